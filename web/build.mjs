@@ -14,7 +14,7 @@ import { build } from "esbuild";
 import { inputsMark } from "./inputs.mjs";
 import { postersOf, simulatorOf } from "./posters.mjs";
 import { firstScene } from "./site/outline.mjs";
-import { readLessons, readTasks } from "./site/tasks.mjs";
+import { readChallenges, readLessons, readTasks } from "./site/tasks.mjs";
 
 const path = (name) => fileURLToPath(new URL(name, import.meta.url));
 
@@ -71,15 +71,19 @@ async function simulator(minify, isPreview) {
   return { module: part("module"), worker: part("worker") };
 }
 
-/** Returns the tasks and lessons, with the conditions and pictures that pages show before the simulator has started. */
+/** Returns the tasks, lessons and challenges, with the conditions and pictures that pages show before the simulator has started. */
 async function course(simulator) {
   const tasks = [];
   for (const task of readTasks()) {
     const conditions = await simulator.call("conditions", task.options);
     tasks.push({ ...task, conditions, posters: await postersOf(simulator, task, task.cluster) });
   }
+  const lessons = readLessons();
+  for (const { figure } of lessons) {
+    if (figure) figure.posters = await postersOf(simulator, figure, figure.cluster);
+  }
   const [name, scene] = firstScene(tasks);
-  return { tasks, lessons: readLessons(), first: await postersOf(simulator, tasks.find((task) => task.name === name), scene) };
+  return { tasks, lessons, challenges: readChallenges(), first: await postersOf(simulator, tasks.find((task) => task.name === name), scene) };
 }
 
 /** Returns the course as one HTML document. */

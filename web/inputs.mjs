@@ -4,10 +4,9 @@
 import { createHash } from "node:crypto";
 import { readFileSync, readdirSync, statSync } from "node:fs";
 
-import { readLessons, readTasks } from "./site/tasks.mjs";
-
 /** The files and directories of web/ that the build reads. */
 const INPUTS = ["bindgen", "build.mjs", "engine", "inputs.mjs", "package-lock.json", "posters.mjs", "site", "../crates/quipu-lessons/topics",
+  "../crates/quipu-lessons/challenges", "../crates/quipu-harness/src/workload/messages.md",
   "../crates/quipu-lessons/runtimes/js", "../crates/quipu-lessons/runtimes/python", "tsconfig.json"];
 
 /** The names of files that editors, compilers and operating systems leave behind. */
@@ -20,8 +19,6 @@ export function inputsMark() {
     const content = readFileSync(new URL(path, import.meta.url));
     hash.update(`${path}\0${content.length}\0`).update(content);
   }
-  // The build reads these from the table of lessons in Rust.
-  hash.update(JSON.stringify([readLessons(), readTasks().map(({ slug }) => slug)]));
   return `<!-- inputs sha256:${hash.digest("hex")} -->`;
 }
 

@@ -6,7 +6,7 @@ import { Worker } from "node:worker_threads";
 import { latest, prepare, storesOf, watched } from "./site/cluster/trace.js";
 
 /**
- * @typedef {import("./site/types.d.ts").Task} Task
+ * @typedef {import("./site/types.d.ts").Staged} Staged
  * @typedef {{ call: (name: string, ...args: any[]) => Promise<any>, stop: () => void }} Simulator
  */
 
@@ -36,11 +36,23 @@ export function simulatorOf(script, module) {
 /**
  * The telling moments of a task's start and solution in a scene.
  * @param {Simulator} simulator
- * @param {Task} task
+ * @param {Staged} task
  * @param {import("./site/types.d.ts").Scene} scene
  */
 export async function postersOf(simulator, task, scene) {
   return { start: await poster(simulator, task.start.javascript, scene), solution: await poster(simulator, task.solution.javascript, scene) };
+}
+
+/**
+ * Runs a program through a scene, as the live figure does.
+ * @param {Pick<Simulator, "call">} simulator
+ * @param {string} source
+ * @param {import("./site/types.d.ts").Scene} scene
+ */
+export async function played(simulator, source, scene) {
+  const setup = { ...scene, seed: scene.seed ?? 1 };
+  const trace = await simulator.call("cluster", { language: "javascript", source }, storesOf({ source }).length > 0 ? setup : watched(setup));
+  return { setup, trace, prepared: /** @type {any} */ (prepare(trace, setup, { source })) };
 }
 
 /**
@@ -50,11 +62,7 @@ export async function postersOf(simulator, task, scene) {
  * @param {import("./site/types.d.ts").Scene} scene
  */
 async function poster(simulator, source, scene) {
-  const setup = { ...scene, seed: scene.seed ?? 1 };
-  const stores = storesOf({ source });
-  const trace = await simulator.call("cluster", { language: "javascript", source }, stores.length > 0 ? setup : watched(setup));
-  /** @type {any} */
-  const { nodes, states, readings } = prepare(trace, setup, { source });
+  const { setup, trace, prepared: { nodes, stores, states, readings } } = await played(simulator, source, scene);
   const time = setup.moment ?? setup.until;
   const reads = nodes.flatMap((/** @type {string} */ node, /** @type {number} */ at) => {
     const reading = latest(readings[node], time);

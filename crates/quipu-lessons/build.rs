@@ -61,9 +61,10 @@ fn collect(root: &Path, path: &str, paths: &mut Vec<String>) -> io::Result<()> {
 /// The name of the generated table that holds a file. The code of a lesson is compiled, and not embedded.
 fn table_of(path: &str) -> Option<&'static str> {
     match path.rsplit('/').next()?.split_once('.') {
-        Some(("task" | "outline", "json")) => Some("DEFINITIONS"),
-        Some(("text", "md")) => Some("TEXTS"),
+        Some(("task", "json")) => Some("DEFINITIONS"),
+        _ if path.starts_with("runtimes/") => Some("SOURCES"),
+        Some((_, "md")) => Some("TEXTS"),
         Some(("start" | "solution", _)) => Some("SOURCES"),
-        _ => path.starts_with("runtimes/").then_some("SOURCES"),
+        _ => None,
     }
 }

@@ -79,7 +79,7 @@ class Engine {
     return this.#pool.run("examine", program, rulesOf(task));
   }
 
-  /** Measures a lesson of `quipu learn`. Returns its title and its sections as HTML. */
+  /** Measures a lesson of `quipu learn`. Returns its sections as HTML. */
   lesson(name, seeds) {
     return this.#pool.run("lesson", name, seeds);
   }

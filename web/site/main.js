@@ -5,6 +5,7 @@ import "./style.css";
 import { parse, unpack } from "./address.js";
 import { h, svg } from "./dom.js";
 import { getEngine, stopEngine } from "./engine.js";
+import { challengePage } from "./pages/challenge.js";
 import { comparison } from "./pages/comparison.js";
 import { figurePage } from "./pages/figure.js";
 import { home } from "./pages/home.js";
@@ -31,7 +32,7 @@ const PAGES = {
 /** Pages whose address ends with a name.
  * @type {Record<string, (name: string, shared: Shared) => HTMLElement | null>}
  */
-const NAMED = { task: taskPage, lesson: lessonPage, figure: figurePage };
+const NAMED = { task: taskPage, lesson: lessonPage, figure: figurePage, challenge: challengePage };
 
 const sign = h("span", { class: "sign" });
 const main = h("main", { id: "main", tabindex: "-1" });
@@ -52,13 +53,13 @@ function drawProgress() {
   sign.replaceChildren(svg("svg", { viewBox: "0 0 34 32", "aria-hidden": "true" }, svg("path", { d: `M0 3H34${parts.map((_, cord) => `M${x(cord)} 3V31`).join("")}` }), knots));
 }
 
-/** The content of a page. A name alone leads to the task or, without one, to the lesson.
+/** The content of a page. A name alone leads to the task or, without one, to the lesson or challenge.
  * @param {string[]} path
  * @param {Shared} shared
  */
 function content([page, name], shared) {
   if (name && page in NAMED) return NAMED[page](name, shared);
-  return PAGES[page]?.[1](shared, name) ?? taskPage(page, shared) ?? lessonPage(page);
+  return PAGES[page]?.[1](shared, name) ?? taskPage(page, shared) ?? lessonPage(page) ?? challengePage(page);
 }
 
 let turn = 0;

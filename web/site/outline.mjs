@@ -1,12 +1,12 @@
 // @ts-check
-// The order of the course, which `quipu new` shares.
-//
-// An item is a task (a folder of `crates/quipu-lessons/topics`) or, if there is no such task, a lesson.
+// The order of the course, which `quipu learn` and `quipu new` share.
 
 import parts from "../../crates/quipu-lessons/topics/outline.json" with { type: "json" };
 
-/** @type {{ id: string, title: string, about: string, items: string[] }[]} */
+/** @type {{ id: string, title: string, about: string, topics: { name: string, summary: string, formerly?: string }[] }[]} */
 export const PARTS = parts;
+
+export const TOPICS = PARTS.flatMap(({ id, topics }) => topics.map((topic) => ({ ...topic, part: id })));
 
 /**
  * The scene of the first page: two adds at the same moment. Returns the name of its task, too.

@@ -2,7 +2,7 @@
 // The panel of a solved task.
 
 import { h, prose } from "./dom.js";
-import { find, next } from "./tasks.js";
+import { next } from "./tasks.js";
 
 /**
  * The techniques of `quipu_lessons::grade` that describe a solution other than the reference.
@@ -29,7 +29,7 @@ const DESCRIPTIONS = {
  * @param {string[]} [observed] The techniques of the node that has just run. Missing on a later visit.
  */
 export function solvedPanel(task, observed) {
-  const after = next(task);
+  const after = next(task.slug);
   const isLikeReference = observed !== undefined && (task.techniques ?? []).every((name) => observed.includes(name));
   return h("section", { class: "solved-panel", "aria-label": "Solved task" },
     h("p", { class: "solved-mark" }, "Solved"),
@@ -39,7 +39,7 @@ export function solvedPanel(task, observed) {
     task.why && [h("h3", {}, isLikeReference ? "Why it works" : "Why the reference solution works"), prose(task.why)],
     h("h3", {}, "Say it in an interview"), h("blockquote", {}, prose(task.say)),
     h("h3", {}, isLikeReference ? "What it does not do" : "What the reference solution does not do"), prose(task.limits),
-    after && h("a", { class: "button main", href: `#/task/${after}` }, `Next: ${find(after)?.title}`));
+    h("a", { class: "button main", href: after.href }, `Next: ${after.title}`));
 }
 
 /** @param {string[]} observed */

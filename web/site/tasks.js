@@ -1,16 +1,17 @@
 // @ts-check
 // The tasks and lessons of the course. The page holds them as text, so that it can be served without solutions.
 
-import { CONTINUES, PARTS, firstScene } from "./outline.mjs";
+import { CONTINUES, PARTS, TOPICS, firstScene } from "./outline.mjs";
 
 export { PARTS };
 
 /**
  * @typedef {import("./types.d.ts").Task} Task
  * @typedef {import("./types.d.ts").Lesson} Lesson
+ * @typedef {import("./types.d.ts").Staged} Staged
  */
 
-/** @type {{ tasks: Task[], lessons: Lesson[], first: Task["posters"] }} */
+/** @type {{ tasks: Task[], lessons: Lesson[], challenges: import("./types.d.ts").Challenge[], first: Task["posters"] }} */
 const all = JSON.parse(document.getElementById("tasks")?.textContent ?? "");
 
 export const find = (/** @type {string} */ name) => all.tasks.find((task) => task.name === name || task.slug === name);
@@ -31,15 +32,27 @@ export const findLesson = (/** @type {string} */ name) => all.lessons.find((less
 export const ofPart = (/** @type {string} */ part) => all.tasks.filter((task) => task.part === part);
 /** The tasks that go on with a lesson. */
 export const tasksOf = (/** @type {string} */ lesson) => all.tasks.filter(({ lessons }) => lessons?.includes(lesson));
-/** The name of the task after a task. */
-export const next = (/** @type {Task} */ task) => all.tasks[all.tasks.indexOf(task) + 1]?.name;
+
+export const { challenges } = all;
+
+/** Returns the title and the address of a topic's page. */
+export function topicLink(/** @type {string} */ name) {
+  const task = find(name);
+  return task ? { title: task.title, href: taskAddress(name) } : { title: findLesson(name)?.title, href: `#/lesson/${name}` };
+}
+
+/** Returns the link to the topic after this one. The challenges follow the last. */
+export function next(/** @type {string} */ topic) {
+  const after = TOPICS[TOPICS.findIndex(({ name }) => name === topic) + 1];
+  return after ? topicLink(after.name) : { title: "Gossip Glomers", href: `#/challenge/${challenges[0].name}` };
+}
 
 /** True if the page has the solutions. */
 export const hasSolutions = all.tasks.some((task) => task.solution.javascript);
 
 /**
  * The start or the solution of a task, as a program for the engine.
- * @param {Task} task
+ * @param {Staged} task
  * @param {"start" | "solution"} which
  * @param {import("./types.d.ts").Language} language
  * @returns {{ language: import("./types.d.ts").Language, source: string }}
@@ -48,7 +61,7 @@ export const program = (task, which, language = "javascript") => ({ language, so
 
 /**
  * A version of a task's node for its scene in a live cluster.
- * @param {Task} task
+ * @param {Staged} task
  * @param {"start" | "solution"} which
  * @param {import("./types.d.ts").Child} [title]
  */

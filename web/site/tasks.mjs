@@ -1,78 +1,123 @@
 // @ts-check
-// Tasks are folders of `crates/quipu-lessons/topics`, and lessons rows of a table in Rust. This module reads both, for the page and for tests.
+// Reads the topics and challenges of `crates/quipu-lessons`, for the page and for tests.
 
 import { existsSync, readFileSync, readdirSync } from "node:fs";
-import { basename, extname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import { PARTS } from "./outline.mjs";
+import { html, inline, items, split } from "./markdown.mjs";
+import { TOPICS } from "./outline.mjs";
 
-const FOLDER = fileURLToPath(new URL("../../crates/quipu-lessons/topics", import.meta.url));
-const LESSONS = new URL("../../crates/quipu-lessons/src/lesson.rs", import.meta.url);
-/** @type {Record<string, string>} */
-const LANGUAGES = { ".js": "javascript", ".py": "python", ".go": "go", ".rs": "rust" };
+const CRATE = new URL("../../crates/quipu-lessons/", import.meta.url);
+const EXTENSIONS = { javascript: "js", python: "py", go: "go", rust: "rs" };
 
-/**
- * Returns the lessons of `quipu learn` in their order.
- * @returns {import("./types.d.ts").Lesson[]}
- */
-export function readLessons() {
-  const rows = readFileSync(LESSONS, "utf8").matchAll(/^ {4}\d+ (\w+) \w+ \w+ "([^"]+)" "([^"]+)" "([^"]+)";$/gm);
-  return [...rows].map(([, part, name, title, summary]) => ({ part: part.toLowerCase(), name, title, summary }));
-}
-
-/**
- * Returns the name of a task in addresses, which is that of its lesson. Its directory and saved progress keep the former name.
- * @param {string} name
- */
-const slugOf = (name) => readFileSync(LESSONS, "utf8").match(new RegExp(`\\("${name}", "([\\w-]+)"\\)`))?.[1] ?? name;
-
-/**
- * Returns all tasks in the order of the course.
- * @returns {import("./types.d.ts").Task[]}
- */
-export function readTasks() {
-  const place = PARTS.flatMap(({ items }) => items);
-  return place.filter((name) => existsSync(join(FOLDER, slugOf(name), "task.json"))).map(readTask);
-}
-
-/**
- * @param {string} name
- * @returns {import("./types.d.ts").Task}
- */
-function readTask(name) {
-  const folder = join(FOLDER, slugOf(name));
-  const read = (/** @type {string} */ file) => readFileSync(join(folder, file), "utf8");
-  const part = PARTS.find(({ items }) => items.includes(name))?.id;
-  if (!part) throw new Error(`${name} has no place in tasks/outline.json`);
-  const task = { ...JSON.parse(read("task.json")), name, slug: slugOf(name), part, ...sections(name, read("text.md")), start: {}, solution: {} };
-  for (const file of readdirSync(folder)) {
-    const language = LANGUAGES[extname(file)];
-    if (language && /^(start|solution)\./.test(file)) task[basename(file, extname(file))][language] = read(file);
-  }
-  return task;
-}
-
-/** The sections of a text after its problem, and the fields that they become. */
+/** The sections of a task, and the fields that they become. */
 const SECTIONS = { Task: "task", Hints: "hints", Solution: "why", Built: "built", Interview: "say", Limits: "limits" };
 
 /**
- * Splits a text into its title, the problem, and its sections, as HTML.
- * @param {string} name
- * @param {string} text
+ * The workloads of the challenges whose directory has another name.
+ * @type {Record<string, string>}
  */
-function sections(name, text) {
-  const [problem, ...rest] = text.replace(/^# (.*)\n/, "").split(/^## /m);
-  const named = Object.fromEntries(rest.map((section) => {
-    const end = section.indexOf("\n");
-    return [section.slice(0, end), section.slice(end).trim()];
-  }));
-  const found = Object.entries(SECTIONS).map(([heading, field]) => {
-    const section = named[heading];
-    if (!section) throw new Error(`${name}/text.md lacks the section ${heading}`);
-    return [field, field === "hints" ? section.split(/\n?^- /m).slice(1).map(hint) : html(section)];
+const WORKLOADS = { counter: "g-counter", txn: "txn-rw-register" };
+
+const read = (/** @type {string} */ path) => readFileSync(new URL(path, CRATE), "utf8");
+const has = (/** @type {string} */ topic, /** @type {string} */ file) => existsSync(new URL(`topics/${topic}/${file}`, CRATE));
+
+/** Returns the parts of a topic's text, in Markdown. */
+export const readText = (/** @type {string} */ topic) => split(read(`topics/${topic}/text.md`));
+
+/**
+ * Returns the topics that have a task, in order.
+ * @returns {import("./types.d.ts").Task[]}
+ */
+export function readTasks() {
+  return TOPICS.filter(({ name }) => has(name, "task.json")).map(({ name, formerly, part }) => {
+    const definition = JSON.parse(read(`topics/${name}/task.json`));
+    const programs = (/** @type {string} */ stem) =>
+      Object.fromEntries(Object.entries(EXTENSIONS).map(([language, extension]) => [language, read(`topics/${name}/${stem}.${extension}`)]));
+    return {
+      ...definition, name: formerly ?? name, slug: name, part, ...teaching(name), ...taskSections(name),
+      messages: messages(definition.options.workload), start: programs("start"), solution: programs("solution"),
+    };
   });
-  return { title: text.match(/^# (.*)/)?.[1], problem: html(problem), ...Object.fromEntries(found) };
+}
+
+/**
+ * Returns the topics that have a lesson, in order.
+ * @returns {import("./types.d.ts").Lesson[]}
+ */
+export function readLessons() {
+  return TOPICS.filter(({ name }) => has(name, "lesson.rs")).map(({ name, part, summary }) => {
+    const lesson = { part, name, title: readText(name).title, summary };
+    return has(name, "task.json") ? lesson : { ...lesson, text: teaching(name), figure: figure(name) };
+  });
+}
+
+/**
+ * Returns the challenges of Gossip Glomers, in order.
+ * @returns {import("./types.d.ts").Challenge[]}
+ */
+export function readChallenges() {
+  const paths = readdirSync(new URL("challenges", CRATE), { recursive: true, encoding: "utf8" });
+  return paths.filter((path) => /\/\d\w?\.md$/.test(path)).map((path) => {
+    const [family, name] = path.split(/[/.]/);
+    const { title, head, sections } = split(read(`challenges/${path}`));
+    const shown = ["The idea", "Task", "Goals"].map((heading) => `<h2>${heading}</h2>${html(sections[heading])}`);
+    return { name, title, text: html(head) + shown.join(""), messages: messages(WORKLOADS[family] ?? family) };
+  }).sort((a, b) => a.name.localeCompare(b.name));
+}
+
+/**
+ * Returns all that a topic says before its task.
+ * @param {string} name
+ * @returns {import("./types.d.ts").Teaching}
+ */
+function teaching(name) {
+  const { title, head, sections } = readText(name);
+  const [needs, ...problem] = head.split("\n\n");
+  const explanation = Object.entries(sections).filter(([heading]) => !(heading in SECTIONS)).map(([heading, body]) => ({ heading, body: html(body) }));
+  return { title, needs: html(needs), problem: html(problem.join("\n\n")), explanation };
+}
+
+/** @param {string} name */
+function taskSections(name) {
+  const { sections } = readText(name);
+  return Object.fromEntries(Object.entries(SECTIONS).map(([heading, field]) => {
+    const section = sections[heading];
+    if (!section) throw new Error(`${name}/text.md lacks the section ${heading}`);
+    return [field, field === "hints" ? items(section).map(hint) : html(section)];
+  }));
+}
+
+/**
+ * Returns the manual's section on a workload. Where that refers to the rules for changes, they follow in place.
+ * @param {string} workload
+ */
+function messages(workload) {
+  const { sections } = split(read("../quipu-harness/src/workload/messages.md"));
+  const [before, after] = sections[workload].split("\n(see `changes`)");
+  const legend = "`>` marks a request, and `<` its reply. The runtime handles `msg_id` and `in_reply_to`.";
+  return html(legend) + html(after ? `${before}${after}\n\n${sections.changes}` : before);
+}
+
+/**
+ * Returns the figure of a topic without a task. It borrows the programs of tasks, or has its own.
+ * @param {string} name
+ * @returns {import("./types.d.ts").Figure}
+ */
+function figure(name) {
+  const definition = JSON.parse(read(`topics/${name}/figure.json`));
+  const program = (/** @type {string} */ version, /** @type {string} */ exported) =>
+    ({ javascript: definition.borrows ? read(`topics/${definition.borrows[version]}`) : script(name, exported) });
+  return { ...definition, start: program("start", "broken"), solution: program("solution", "fixed") };
+}
+
+/**
+ * Turns one export of a `figure.js` into a plain script, which the engine runs. Each import and export there is one line.
+ * @param {string} name
+ * @param {string} exported
+ */
+function script(name, exported) {
+  const own = read(`topics/${name}/figure.js`).replace(`export const ${exported}`, "const node").replace(/^(import|export) .*/gm, "");
+  return read("topics/figures.js").replace(/^export /gm, "") + own;
 }
 
 /**
@@ -80,30 +125,8 @@ function sections(name, text) {
  * @param {string} text
  */
 function hint(text) {
-  const [common, ...items] = text.split(/^ +- (?=(?:js|python|go|rust): )/m);
+  const [common, ...variants] = text.split(/^ +- (?=(?:js|python|go|rust): )/m);
   const withItem = (/** @type {string} */ label) =>
-    [common, ...items.filter((item) => item.startsWith(label)).map((item) => item.slice(label.length))].map((part) => `<p>${inline(part)}</p>`).join("");
+    [common, ...variants.filter((item) => item.startsWith(label)).map((item) => item.slice(label.length))].map((part) => `<p>${inline(part)}</p>`).join("");
   return { javascript: withItem("js: "), python: withItem("python: ") };
-}
-
-/**
- * Turns the few forms of Markdown that tasks use into HTML: paragraphs, lists, and the inline forms. Paragraphs that
- * begin with `(terminal)` are left out.
- * @param {string} text
- */
-function html(text) {
-  const block = (/** @type {string} */ lines) => lines.startsWith("- ")
-    ? `<ul>${lines.split(/\n?^- /m).slice(1).map((item) => `<li>${inline(item)}</li>`).join("")}</ul>`
-    : `<p>${inline(lines)}</p>`;
-  const shown = text.trim().split(/\n\n+/).filter((lines) => !lines.startsWith("(terminal) "));
-  return shown.map((lines) => block(lines.replace(/^\(browser\) /, ""))).join("");
-}
-
-/** @param {string} text */
-function inline(text) {
-  return text.trim()
-    .replace(/&/g, "&amp;").replace(/</g, "&lt;")
-    .replace(/`([^`]+)`/g, "<code>$1</code>")
-    .replace(/\*\*([^*]+)\*\*/g, "<strong>$1</strong>")
-    .replace(/\*([^*]+)\*/g, "<em>$1</em>");
 }

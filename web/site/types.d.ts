@@ -34,16 +34,49 @@ export interface Poster {
   replies: any[];
 }
 
-/** A folder of `crates/quipu-lessons/topics`. The texts are HTML. */
-export interface Task {
-  /** The directory, and the key of saved progress. Addresses with it keep working. */
+/** All that a topic says before its task, as HTML. */
+export interface Teaching {
+  title: string;
+  /** The prerequisites. */
+  needs: string;
+  problem: string;
+  /** The idea, why it works, its costs and its uses. */
+  explanation: { heading: string; body: string }[];
+}
+
+/** A scene, with a broken and a fixed node by language. */
+export interface Staged {
+  cluster: Scene;
+  start: Record<string, string>;
+  solution: Record<string, string>;
+  /** The states and answers at the telling moment of the scene. */
+  posters?: Partial<Record<"start" | "solution", Poster>>;
+}
+
+/** The figure of a topic without a task. */
+export interface Figure extends Staged {
+  /** The name of its set of buttons in `cluster/actions.js`. */
+  buttons: string;
+}
+
+/** A challenge of Gossip Glomers. The texts are HTML. */
+export interface Challenge {
   name: string;
-  /** The name in addresses. A task has the name of its lesson. */
+  title: string;
+  text: string;
+  messages: string;
+}
+
+/** A topic with a task. The texts are HTML. */
+export interface Task extends Teaching, Staged {
+  /** The first released name, and the key of saved progress. Addresses with it keep working. */
+  name: string;
+  /** The name of the topic: its directory, and its name in addresses. */
   slug: string;
   part: string;
-  title: string;
-  problem: string;
   task: string;
+  /** The formats of the requests and replies. */
+  messages: string;
   hints: Record<Language, string>[];
   /** The reason why the solution works. Missing, like the solution, if the course is served without solutions. */
   why?: string;
@@ -53,16 +86,11 @@ export interface Task {
   say: string;
   /** The limits of the solution. */
   limits: string;
-  start: Record<string, string>;
-  solution: Record<string, string>;
   options: Record<string, any>;
   /** The load, the faults and the deadline of the test, in words. The build adds them. */
   conditions?: string;
-  cluster: Scene;
   lessons?: string[];
   compare?: string[];
-  /** The states and answers at the telling moment of the scene. */
-  posters?: Partial<Record<"start" | "solution", Poster>>;
   /** The merges whose laws are checked. */
   merges?: { name: string }[];
   /** The situations in which the node is measured. */
@@ -79,6 +107,9 @@ export interface Lesson {
   name: string;
   title: string;
   summary: string;
+  /** The text and the figure of a topic without a task. */
+  text?: Teaching;
+  figure?: Figure;
 }
 
 /** A mistake in the source, or an error that nobody caught. */
@@ -178,7 +209,7 @@ export interface Engine {
   test(program: Program, options: Record<string, any>): Promise<Report>;
   explore(program: Program, options: Record<string, any>, seeds: number, onProgress?: (progress: Progress) => void): Promise<Explored>;
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
-  lesson(name: string, seeds: number): Promise<{ title: string; html: string; confirmed: boolean }>;
+  lesson(name: string, seeds: number): Promise<{ html: string; confirmed: boolean }>;
   examine(program: Program, task: Task): Promise<Assessment>;
   assess(program: Program, task: Task): Promise<Assessment>;
   download(program: { language: string; source: string }): string;

@@ -1,28 +1,68 @@
 // @ts-check
-// The order and the names of the course's pages, and the captions of its figures. Needs no browser.
+// The topics of the course, their worked examples, and the captions of their figures. Needs no browser.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { prepare } from "../site/cluster/trace.js";
-import { PARTS } from "../site/outline.mjs";
-import { readLessons, readTasks } from "../site/tasks.mjs";
+import { played } from "../posters.mjs";
+import { latest, prepare } from "../site/cluster/trace.js";
+import { requestWords, short } from "../site/cluster/words.js";
+import { steps } from "../site/markdown.mjs";
+import { TOPICS } from "../site/outline.mjs";
+import { readLessons, readTasks, readText } from "../site/tasks.mjs";
+import { calls } from "./engine.mjs";
 
-test("the course and `quipu learn` have one order, and one name for each thing", () => {
-  const lessons = readLessons();
-  const [tasks, items] = [readTasks(), PARTS.flatMap(({ items }) => items)];
-  const titles = items.map((item) => (tasks.find(({ name }) => name === item) ?? lessons.find(({ name }) => name === item))?.title);
-  assert.deepEqual(titles.filter((title, at) => titles.indexOf(title) !== at), [], "two pages with one title");
-  const own = items.filter((item) => lessons.some(({ name }) => name === item)).map((item) => lessons.findIndex(({ name }) => name === item));
-  assert.deepEqual(own, [...own].sort((a, b) => a - b), "the order of the lessons");
-  for (const { name, title, part } of lessons) {
-    const same = tasks.find((task) => task.slug === name);
-    if (same) assert.equal(same.title, title);
-    if (same && same.part !== "mistakes") assert.equal(same.part, part);
-    assert.ok(tasks.every((task) => task.title !== title || task === same), `${title} has two names`);
-    assert.ok(items.includes(name) || tasks.some((task) => task.lessons?.includes(name)), `${name} has no place`);
-  }
+const [tasks, lessons] = [readTasks(), readLessons()];
+const simulator = { call: (/** @type {string} */ name, /** @type {any[]} */ ...args) => calls[name](...args) };
+
+test("each topic has a title of its own, and tasks refer to lessons that exist", () => {
+  assert.equal(new Set(TOPICS.map(({ name }) => readText(name).title)).size, TOPICS.length);
+  assert.deepEqual(tasks.flatMap((task) => task.lessons ?? []).filter((name) => !lessons.some((lesson) => lesson.name === name)), []);
 });
+
+/** Describes a store as the figure does, which omits the key of a single map or list. */
+function content(/** @type {object} */ state) {
+  const [first, ...others] = Object.values(state);
+  return short(typeof first === "object" && others.length === 0 ? first : state);
+}
+
+/**
+ * Returns all that a step may say of a figure at a time.
+ * @param {any} trace
+ * @param {number} time
+ */
+function factsAt({ nodes, stores, readings, requests, states }, time) {
+  const facts = stores.map((/** @type {string} */ store) => `${store} holds \`${content(latest(states[store], time)?.state ?? {})}\``);
+  const values = new Set();
+  for (const node of nodes) {
+    const reading = latest(readings[node], time);
+    const value = reading && requestWords(reading.body);
+    values.add(value);
+    facts.push(`${node} shows \`${value}\``);
+
+    const answer = latest(requests[node], time)?.answer;
+    if (answer?.at <= time) facts.push(`${node} answers \`${requestWords(answer.body)}\``);
+  }
+  return values.size === 1 ? [...facts, `all show \`${[...values]}\``] : facts;
+}
+
+for (const { name } of TOPICS) {
+  test(`${name}: the worked example has the values of the figure`, async () => {
+    const figure = tasks.find(({ slug }) => slug === name) ?? lessons.find((lesson) => lesson.name === name)?.figure ?? assert.fail("no figure");
+    const { head, sections } = readText(name);
+    for (const [text, source] of [[head, figure.start.javascript], [sections["The idea"], figure.solution.javascript]]) {
+      const { prepared } = await played(simulator, source, figure.cluster);
+      assert.equal(prepared.problem, null);
+      assert.ok(steps(text).some(({ facts }) => facts.length > 0), "no step states a value");
+
+      for (const { at, facts } of steps(text)) {
+        assert.ok(at <= figure.cluster.until, `${at} ms is after the end`);
+        const actual = factsAt(prepared, at);
+        for (const fact of facts) assert.ok(actual.includes(fact), `at ${at} ms, not ${fact}, but ${actual.join("; ")}`);
+      }
+    }
+  });
+}
 
 test("only a program that takes the maximum is said to do so", () => {
   const add = { at: 0, node: "n0", request: { type: "add", delta: 1 } };

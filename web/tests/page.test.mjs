@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
 import { inputsMark } from "../inputs.mjs";
-import { readLessons, readTasks } from "../site/tasks.mjs";
+import { readChallenges, readLessons, readTasks } from "../site/tasks.mjs";
 import { paste, run, start } from "./browser.mjs";
 
 /** @typedef {import("./browser.mjs").Page} Page */
@@ -24,6 +24,10 @@ const ROUTES = [
   "", "sandbox", "mistakes", "questions", "comparison", "terms", "figure/first", "figure/sandbox",
   ...tasks.flatMap(({ slug }) => [`task/${slug}`, `figure/${slug}`]),
   ...readLessons().map(({ name }) => `lesson/${name}`),
+  ...readChallenges().map(({ name }) => `challenge/${name}`),
+  "figure/stock", "stock", "3d",
+  // Released names.
+  "task/one-per-node", "lesson/heavy-load", "figure/three-laws", "floats",
 ];
 
 /**
@@ -60,6 +64,34 @@ test("every route shows its page without an error", () => visit("terms", async (
     assert.notEqual(await page.locator("main h1").first().textContent(), "Page not found", route);
     assert.deepEqual(await page.locator("p.problem:not(:empty)").allTextContents(), [], route);
   }
+}));
+
+test("a step of an example shows its moment, whatever the reader has done to the figure", () => visit("task/maximum", async (page) => {
+  const shows = (/** @type {string} */ counts) => page.waitForFunction((counts) => {
+    return [...document.querySelectorAll(".node .count")].map((text) => text.textContent).join(" ") === counts;
+  }, counts);
+  await page.getByRole("button", { name: "130 ms" }).first().click();
+  await shows("1 1 0");
+  await page.getByRole("button", { name: "+1 at n0" }).click();
+  await shows("3 3 3");
+  await page.getByRole("button", { name: "270 ms" }).last().click();
+  await shows("2 2 2");
+
+  await page.setViewportSize({ width: 390, height: 844 });
+  await page.getByRole("button", { name: "270 ms" }).first().click();
+  await shows("1 1 1");
+  assert.equal(await page.locator("li:has([aria-current]) .cluster").count(), 1);
+}));
+
+test("a task shows its message formats, and links to its prerequisites", () => visit("task/mv-register", async (page) => {
+  assert.match(await page.locator(".formats").textContent() ?? "", /"context":\["n1:1"[^]*name changes with strings/);
+  await page.locator(".needs a").click();
+  await page.locator("h1", { hasText: "OR-Set" }).waitFor();
+}));
+
+test("the first page leads to each challenge and its limits", () => visit("", async (page) => {
+  await page.getByRole("link", { name: "3d. " }).click();
+  assert.match(await page.locator(".challenge").innerText(), /below 400 ms[^]*quipu new 3d --lang go/);
 }));
 
 test("a lesson shows its measurements", () => visit("lesson/lost-update", async (page) => {

@@ -1,7 +1,7 @@
 //! The lessons, each in the directory of its topic.
 //!
 //! Each has a function `run`, which makes the lesson's measurements and returns its [`crate::Report`]. Functions named
-//! `problem`, `idea`, `questions`, `claims` and `extension` build the parts of the report with those names.
+//! `questions`, `claims` and `extension` build the parts of the report with those names.
 
 #[path = "../topics/amnesia/lesson.rs"]
 pub(crate) mod amnesia;

@@ -18,7 +18,8 @@
 //! ```
 //!
 //! # Code map
-//! - `lesson.rs`: [`Lesson`], [`LESSONS`], [`find`]. `lessons/`: one file per lesson.
+//! - [`outline`]: the order of the topics. Each is a directory of `../topics/`, with its text, lesson and task.
+//! - `lesson.rs`: [`Lesson`], [`LESSONS`], [`find`]. `lessons.rs` declares each topic's `lesson.rs`.
 //! - `lab.rs`, `test_node.rs`: [`Lab`] and [`TestNode`]: rates over seeds, shortest failing runs, the same schedule with
 //!   another node.
 //! - `lab/steps.rs`, `lab/culprit.rs`: the steps of a run, and the one at which it goes wrong.
@@ -33,6 +34,7 @@ pub mod grade;
 mod lab;
 mod lesson;
 mod lessons;
+pub mod outline;
 pub mod plain;
 mod report;
 pub mod site;
@@ -43,7 +45,7 @@ mod toys;
 
 pub use lab::trim::trim;
 pub use lab::{Lab, LessonError, Watch};
-pub use lesson::{LESSONS, Lesson, Part, find};
+pub use lesson::{LESSONS, Lesson, find};
 pub use report::{Block, Claim, Extension, Question, Report, Story};
 pub use stats::{Rate, Table};
 pub use test_node::TestNode;

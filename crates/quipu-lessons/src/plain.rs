@@ -1,39 +1,72 @@
-//! Formats a lesson's report, the list of lessons and a task's Markdown as lines of text, for a terminal or a file.
+//! Formats the outline, a topic and Markdown as lines of text, for a terminal or a file.
 
-use crate::lesson::{LESSONS, Lesson, Part};
-use crate::report::{Block, Claim, Report, Story};
+use quipu_harness::history::Challenge;
+
+use crate::outline::{self, Topic};
+use crate::report::{Block, Claim, Extension, Report, Story};
 use crate::stats::Table;
-use crate::task::Exercise;
+use crate::task::{Exercise, Text, replace_links};
 
-/// The list of lessons, at most `width` columns wide. `is_done` returns true for lessons that the user has completed.
-pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
-    let longest = LESSONS
-        .iter()
-        .map(|lesson| lesson.name.len())
+/// The outline and the challenges, at most `width` columns wide. `is_done` selects the names that get a mark.
+pub fn index(
+    width: usize,
+    bold: &dyn Fn(&str) -> String,
+    is_done: &dyn Fn(&str) -> bool,
+) -> Vec<String> {
+    let longest = outline::topics()
+        .map(|topic| topic.name.len())
         .max()
         .unwrap_or(0);
+    let row = |name: &str, kind: &str, summary: &str| {
+        let mark = if is_done(name) { "done" } else { "" };
+        wrapped(
+            &format!("{mark:>4}  {name:<longest$}  {kind:<4}  "),
+            summary,
+            width,
+            "",
+        )
+    };
+
     let mut lines = Vec::new();
-    for part in Part::ALL {
-        lines.push(String::new());
-        lines.push(part.title().to_owned());
-        for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
-            let mark = if is_done(lesson.name) { "done" } else { "" };
-            let prefix = format!(
-                "{:>4} {:>2}  {:<longest$}  ",
-                mark, lesson.number, lesson.name
-            );
-            lines.extend(wrapped(&prefix, lesson.summary, width, ""));
+    for part in outline::parts() {
+        lines.push(bold(&part.title));
+        for topic in &part.topics {
+            let kind = if topic.has_task() { "task" } else { "read" };
+            lines.extend(row(&topic.name, kind, &topic.summary));
         }
+        lines.push(String::new());
+    }
+
+    lines.push(bold("Gossip Glomers"));
+    for challenge in Challenge::all() {
+        lines.extend(row(&challenge.to_string(), "", challenge.title()));
     }
     lines
 }
 
-/// The report as lines, wrapped to `width` columns. Words, headings, table cells, the numbers of a rate and lines of
-/// code are never broken, and may be longer. `bold` is applied to headings. `quipu` is the command that starts this
-/// program.
+/// A topic's teaching in Markdown, for a reader without a browser. `quipu` is the command that starts this program.
+pub fn teaching(name: &str, quipu: &str) -> String {
+    let text = with_commands(&Text::of_topic(name).teaching(), quipu);
+    let (prerequisites, rest) = text.split_once("\n\n").unwrap_or_default();
+    format!(
+        "{prerequisites}\n\n`{quipu} learn --open {name}` plays this topic's example in a live figure.\n\n{rest}"
+    )
+}
+
+/// Replaces each link to a topic by its label and the command that shows it.
+pub fn with_commands(text: &str, quipu: &str) -> String {
+    replace_links(text, |label, name| {
+        format!("“{label}” (`{quipu} learn {name}`)")
+    })
+}
+
+/// The lines that follow a topic's teaching: its lesson's report, if it has one, and its exercise.
+///
+/// They are wrapped to `width` columns. Words, headings, table cells, the numbers of a rate and lines of code are never
+/// broken, and may be longer. `bold` is applied to headings. `quipu` is the command that starts this program.
 pub fn report(
-    lesson: &Lesson,
-    report: &Report,
+    topic: &Topic,
+    report: Option<&Report>,
     width: usize,
     bold: &dyn Fn(&str) -> String,
     quipu: &str,
@@ -45,20 +78,19 @@ pub fn report(
         quipu,
     };
 
-    page.heading(&format!("{}. {}", lesson.number, lesson.title));
-    report.problem.iter().for_each(|text| page.paragraph(text));
+    let Some(report) = report else {
+        page.exercise(topic, None);
+        return page.lines;
+    };
+
     page.heading("The failure");
+    if let Some(setup) = &report.setup {
+        page.paragraph(setup);
+    }
     page.blocks(&report.failure);
-    page.heading("The idea");
-    report.idea.iter().for_each(|text| page.paragraph(text));
     page.heading("The fix");
     page.blocks(&report.fix);
-
-    page.heading("Exercise");
-    page.exercise(lesson, report);
-    page.paragraph("The same topic in the browser, with a live cluster and an editor:");
-    page.command(&format!("learn --open {}", lesson.name));
-    page.line("");
+    page.exercise(topic, report.extension.as_ref());
 
     page.heading("Interview questions");
     for question in &report.questions {
@@ -218,8 +250,9 @@ impl Page<'_> {
         self.lines.extend(lines);
     }
 
-    fn exercise(&mut self, lesson: &Lesson, report: &Report) {
-        if let Some(exercise) = Exercise::find(lesson.exercise()) {
+    fn exercise(&mut self, topic: &Topic, extension: Option<&Extension>) {
+        self.heading("Exercise");
+        if let Some(exercise) = Exercise::find(topic.exercise()) {
             let (label, title) = (exercise.label(), exercise.title());
             self.paragraph(&format!(
                 "Solve {label} ({title}), with `--lang go`, `rust`, `python` or `js`:"
@@ -228,7 +261,7 @@ impl Page<'_> {
             self.command("check DIR");
             self.line("");
         }
-        if let Some(extension) = &report.extension {
+        if let Some(extension) = extension {
             self.paragraph(&format!("Then go further. {}", extension.task));
             self.command(&format!(
                 "test --bin DIR/runtime/main.py {}",

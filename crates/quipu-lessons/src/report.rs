@@ -5,12 +5,10 @@ use crate::stats::{Rate, Table};
 /// The result of a lesson: text and measurements. [`crate::plain`] and [`crate::site`] format it.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The problem, in paragraphs.
-    pub problem: Vec<String>,
+    /// The setup of the experiments, where the topic's text and the blocks leave it open.
+    pub setup: Option<String>,
     /// The failure: its rate and the shortest story.
     pub failure: Vec<Block>,
-    /// The idea, in paragraphs.
-    pub idea: Vec<String>,
     /// The fix: the results of the correct node on the same seeds and the same schedule.
     pub fix: Vec<Block>,
     /// A further step after the lesson's exercise, if no task covers its subject.

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::lesson::{LESSONS, Lesson, Part};
-use crate::report::{Block, Report, Story};
+use crate::lesson::{self, LESSONS};
+use crate::outline::{self, Topic};
+use crate::report::{Block, Extension, Report, Story};
 use crate::stats::Table;
-use crate::task::{Exercise, Language};
+use crate::task::{Exercise, Language, Text, replace_links};
 
 const STYLE: &str = include_str!("site.css");
 
@@ -20,20 +21,19 @@ pub struct Site {
 }
 
 impl Site {
-    /// The site of these reports.
-    pub fn new(reports: &[(&Lesson, Report)]) -> Self {
+    /// The site of these topics, each with the report of its lesson if it has one.
+    pub fn new(reports: &[(&Topic, Option<Report>)]) -> Self {
         let mut site = Self::default();
         site.add_file("style.css", STYLE.into());
         site.files.extend(starters());
 
-        let included: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
-        for (index, (lesson, report)) in reports.iter().enumerate() {
-            let neighbours = (
-                index.checked_sub(1).map(|before| included[before]),
-                included.get(index + 1).copied(),
-            );
-            let page = Page::standalone(lesson, report, neighbours);
-            site.add_file(&page_path(lesson), page.html);
+        let included: Vec<&str> = reports
+            .iter()
+            .map(|(topic, _)| topic.name.as_str())
+            .collect();
+        for (topic, report) in reports {
+            let page = Page::standalone(topic, report.as_ref(), &included);
+            site.add_file(&page_path(&topic.name), page.html);
             site.files.extend(page.pictures);
         }
         site.add_file("index.html", index(&included));
@@ -50,8 +50,20 @@ impl Site {
     }
 }
 
-fn page_path(lesson: &Lesson) -> String {
-    format!("{:02}-{}.html", lesson.number, lesson.name)
+fn page_path(name: &str) -> String {
+    match lesson::find(name) {
+        Some(lesson) => format!("{:02}-{name}.html", lesson.number),
+        None => format!("{name}.html"),
+    }
+}
+
+/// Links `label` to a topic's page, if the site includes that topic.
+fn link(label: &str, name: &str, included: &[&str]) -> String {
+    if included.contains(&name) {
+        format!("<a href='{}'>{label}</a>", page_path(name))
+    } else {
+        label.to_owned()
+    }
 }
 
 /// The starting code of all exercises, by path. Each file appears under the id of its exercise. The Rust and Python
@@ -62,7 +74,7 @@ fn starters() -> BTreeMap<String, String> {
         let languages = &[Language::Rust, Language::Python][..];
         Some((
             lesson.file_stem.to_owned(),
-            Exercise::find(lesson.exercise())?,
+            Exercise::find(lesson.name)?,
             languages,
         ))
     });
@@ -85,33 +97,23 @@ fn starter_path(exercise: &str, language: Language) -> String {
     format!("skeletons/{exercise}.{}", language.extension())
 }
 
-fn index(included: &[&Lesson]) -> String {
+fn index(included: &[&str]) -> String {
     let mut body = String::from(
         "<header><h1>Lessons on replicated data</h1><p>Each lesson runs tests, measures how often they fail, and \
          shows a fix. All results were measured when the pages were written.</p></header>\n",
     );
-    for part in Part::ALL {
+    for part in outline::parts() {
         append(
             &mut body,
-            format_args!("<section><h2>{}</h2>\n<ol class='path'>\n", part.title()),
+            format_args!("<section><h2>{}</h2>\n<ol class='path'>\n", part.title),
         );
-        for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
-            let title = escape(lesson.title);
-            let name = if included
-                .iter()
-                .any(|included| included.number == lesson.number)
-            {
-                format!("<a href='{}'>{title}</a>", page_path(lesson))
-            } else {
-                title
-            };
+        for topic in &part.topics {
+            let title = escape(Text::of_topic(&topic.name).title());
+            let title = link(&title, &topic.name, included);
+            let summary = escape(&topic.summary);
             append(
                 &mut body,
-                format_args!(
-                    "<li value='{}'><b>{name}</b><span>{}</span></li>\n",
-                    lesson.number,
-                    escape(lesson.summary)
-                ),
+                format_args!("<li><b>{title}</b><span>{summary}</span></li>\n"),
             );
         }
         body.push_str("</ol></section>\n");
@@ -130,9 +132,9 @@ fn document(title: &str, body: &str) -> String {
 }
 
 /// The sections of a lesson as HTML with its pictures, to be put into another page.
-pub fn sections(lesson: &Lesson, report: &Report) -> String {
+pub fn sections(topic: &Topic, report: &Report) -> String {
     let mut page = Page {
-        lesson,
+        topic,
         html: String::new(),
         pictures: Vec::new(),
         is_embedded: true,
@@ -143,7 +145,7 @@ pub fn sections(lesson: &Lesson, report: &Report) -> String {
 
 /// A lesson's page under construction.
 struct Page<'a> {
-    lesson: &'a Lesson,
+    topic: &'a Topic,
     html: String,
     pictures: Vec<(String, String)>,
     /// True if it becomes part of another page and has no files of its own.
@@ -151,36 +153,40 @@ struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// Builds a complete document, with links to the previous and the next lesson.
-    fn standalone(
-        lesson: &'a Lesson,
-        report: &Report,
-        neighbours: (Option<&Lesson>, Option<&Lesson>),
-    ) -> Self {
+    /// Builds a complete document, with links to the other `included` topics.
+    fn standalone(topic: &'a Topic, report: Option<&Report>, included: &[&str]) -> Self {
         let mut page = Self {
-            lesson,
+            topic,
             html: String::new(),
             pictures: Vec::new(),
             is_embedded: false,
         };
-        let kicker = format!("{} · lesson {}", lesson.part.title(), lesson.number);
+        let text = Text::of_topic(&topic.name);
         page.append(format_args!(
-            "<nav><a href='index.html'>All lessons</a></nav>\n<header><p class='kicker'>{}</p><h1>{}</h1></header>\n",
-            escape(&kicker),
-            escape(lesson.title)
+            "<nav><a href='index.html'>All lessons</a></nav>\n<header><h1>{}</h1></header>\n",
+            escape(text.title())
         ));
-        page.sections(report);
-        page.neighbours(neighbours);
-        page.html = document(&format!("{}. {}", lesson.number, lesson.title), &page.html);
+
+        let teaching: String = text.teaching().split("\n\n").map(block_html).collect();
+        let teaching = replace_links(&teaching, |label, name| link(label, name, included));
+        page.section("The problem", |page| page.html.push_str(&teaching));
+        match report {
+            Some(report) => page.sections(report),
+            None => page.section("Exercise", |page| page.exercise(None)),
+        }
+
+        page.neighbours(included);
+        page.html = document(text.title(), &page.html);
         page
     }
 
     fn sections(&mut self, report: &Report) {
-        self.section("The problem", |page| page.paragraphs(&report.problem));
-        self.section("The failure", |page| page.blocks(&report.failure));
-        self.section("The idea", |page| page.paragraphs(&report.idea));
+        self.section("The failure", |page| {
+            page.paragraphs(report.setup.as_slice());
+            page.blocks(&report.failure);
+        });
         self.section("The fix", |page| page.blocks(&report.fix));
-        self.section("Exercise", |page| page.exercise(report));
+        self.section("Exercise", |page| page.exercise(report.extension.as_ref()));
         self.section("Interview questions", |page| {
             page.html.push_str("<dl>\n");
             for question in &report.questions {
@@ -279,7 +285,7 @@ impl<'a> Page<'a> {
         } else if let Some(picture) = &story.picture {
             let path = format!(
                 "pictures/{}-{}.svg",
-                self.lesson.name,
+                self.topic.name,
                 self.pictures.len() + 1
             );
             self.append(format_args!(
@@ -302,8 +308,8 @@ impl<'a> Page<'a> {
         self.html.push_str("</div>\n</figure>\n");
     }
 
-    fn exercise(&mut self, report: &Report) {
-        let id = self.lesson.exercise();
+    fn exercise(&mut self, extension: Option<&Extension>) {
+        let id = self.topic.exercise();
         self.append(format_args!(
             "<p>These commands write a project in <code>go</code>, <code>rust</code>, <code>python</code> or \
              <code>js</code>, print its task, and check your program:</p>\n\
@@ -314,7 +320,7 @@ impl<'a> Page<'a> {
                 .map(|language| format!("<a href='{}'>{language}</a>", starter_path(id, language)));
             self.append(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
         }
-        if let Some(extension) = &report.extension {
+        if let Some(extension) = extension {
             self.append(format_args!(
                 "<p>Then go further. {}</p>\n<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
                 inline_html(&extension.task),
@@ -323,15 +329,18 @@ impl<'a> Page<'a> {
         }
     }
 
-    fn neighbours(&mut self, (before, after): (Option<&Lesson>, Option<&Lesson>)) {
+    fn neighbours(&mut self, included: &[&str]) {
+        let mut sides = included.split(|name| *name == self.topic.name);
+        let before = sides.next().and_then(<[_]>::last);
+        let after = sides.next().and_then(<[_]>::first);
+
         self.html.push_str("<nav class='neighbours'>");
-        for (lesson, class) in [(before, "before"), (after, "after")] {
-            if let Some(lesson) = lesson {
+        for (name, class) in [(before, "before"), (after, "after")] {
+            if let Some(name) = name {
                 self.append(format_args!(
-                    "<a class='{class}' href='{}'>{}. {}</a>",
-                    page_path(lesson),
-                    lesson.number,
-                    escape(lesson.title)
+                    "<a class='{class}' href='{}'>{}</a>",
+                    page_path(name),
+                    escape(Text::of_topic(name).title())
                 ));
             }
         }
@@ -351,28 +360,45 @@ fn escape(text: &str) -> String {
         .replace('\'', "&#39;")
 }
 
-/// Escapes text for HTML, and converts Markdown's backticks and asterisks to `<code>` and `<em>`.
+/// Converts one block of Markdown: a paragraph, a list, fenced text, or a heading, which begins the next section.
+fn block_html(block: &str) -> String {
+    if let Some(heading) = block.strip_prefix("## ") {
+        format!("</section>\n<section>\n<h2>{}</h2>\n", escape(heading))
+    } else if let Some(fenced) = block.strip_prefix("```text\n") {
+        format!(
+            "<pre><code>{}</code></pre>\n",
+            escape(fenced.trim_end_matches('`'))
+        )
+    } else if let Some(list) = block.strip_prefix("- ") {
+        let items: Vec<_> = list.split("\n- ").map(inline_html).collect();
+        format!("<ul><li>{}</li></ul>\n", items.join("</li><li>"))
+    } else {
+        format!("<p>{}</p>\n", inline_html(block))
+    }
+}
+
+/// Escapes text for HTML, and converts Markdown's backticks and asterisks to `<code>`, `<b>` and `<em>`.
 fn inline_html(text: &str) -> String {
     let mut html = String::new();
     for (index, part) in escape(text).split('`').enumerate() {
         if index % 2 == 1 {
             append(&mut html, format_args!("<code>{part}</code>"));
         } else {
-            html.push_str(&emphasised(part));
+            html.push_str(&marked_up(&marked_up(part, "**", "b"), "*", "em"));
         }
     }
     html
 }
 
-/// Wraps the text between pairs of asterisks in `<em>`. Text with an odd number of asterisks stays unchanged.
-fn emphasised(text: &str) -> String {
-    let parts: Vec<&str> = text.split('*').collect();
+/// Wraps the text between pairs of `mark` in an element. Text with an odd number of marks stays unchanged.
+fn marked_up(text: &str, mark: &str, tag: &str) -> String {
+    let parts: Vec<&str> = text.split(mark).collect();
     if parts.len().is_multiple_of(2) {
         return text.to_owned();
     }
     let part = |(index, part): (usize, &&str)| {
         if index % 2 == 1 {
-            format!("<em>{part}</em>")
+            format!("<{tag}>{part}</{tag}>")
         } else {
             (*part).to_owned()
         }
@@ -397,7 +423,9 @@ mod tests {
     fn every_link_of_a_site_leads_to_a_file() {
         let lab = crate::Lab::quiet(Some(4));
         let lesson = crate::find("fixed-point").expect("there is such a lesson");
-        let site = Site::new(&[(lesson, lesson.run(&lab).expect("it makes its runs"))]);
+        let topic = |name| outline::find(name).expect("there is such a topic");
+        let report = lesson.run(&lab).expect("it makes its runs");
+        let site = Site::new(&[(topic("laws"), None), (topic(lesson.name), Some(report))]);
         let exists = |path: &str| site.files().iter().any(|(name, _)| name == path);
         let mut links = 0;
         for (_, text) in site

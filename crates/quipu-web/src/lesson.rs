@@ -1,6 +1,6 @@
 //! Lessons of `quipu learn`, measured in the reader's browser.
 
-use quipu_lessons::{Lab, find, site};
+use quipu_lessons::{Lab, find, outline, site};
 use serde::Serialize;
 
 use crate::Error;
@@ -8,8 +8,6 @@ use crate::Error;
 /// A lesson as part of a page.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
-    /// The title.
-    pub title: &'static str,
     /// The sections as HTML, with their pictures.
     pub html: String,
     /// True if the runs confirm every claim of the text.
@@ -21,11 +19,12 @@ pub struct Measured {
 /// # Errors
 /// There is no such lesson, or its runs failed.
 pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, Error> {
-    let lesson = find(name).ok_or_else(|| Error::UnknownLesson(name.to_owned()))?;
+    let unknown = || Error::UnknownLesson(name.to_owned());
+    let lesson = find(name).ok_or_else(unknown)?;
+    let topic = outline::find(lesson.name).ok_or_else(unknown)?;
     let report = lesson.run(&Lab::quiet(seeds)).map_err(Error::Lesson)?;
     Ok(Measured {
-        title: lesson.title,
-        html: site::sections(lesson, &report),
+        html: site::sections(topic, &report),
         confirmed: report.claims.iter().all(|claim| claim.holds),
     })
 }

@@ -6,6 +6,7 @@
 mod cargo;
 pub(crate) mod checker;
 pub(crate) mod child;
+mod maelstrom;
 pub(crate) mod page;
 pub(crate) mod progress;
 pub(crate) mod project;

@@ -4,6 +4,7 @@ import { h } from "../dom.js";
 import { latest } from "./trace.js";
 
 const WORDS = ["green", "gold", "grey", "pink", "white"];
+const CITIES = ["Rome", "Kyoto", "Accra"];
 
 const REQUESTS = {
   "g-counter": [["+1", () => ({ type: "add", delta: 1 })], ["Read", () => ({ type: "read" })]],
@@ -13,7 +14,23 @@ const REQUESTS = {
   text: [["Type x", (player, node) => ({ type: "insert", position: Array.from(shown(player, node)).length, text: "x" })],
     ["Delete", () => ({ type: "delete", position: 0, length: 1 })]],
   cart: [["+ milk", () => ({ type: "add_item", product: "milk", quantity: 1 })], ["− milk", () => ({ type: "remove_item", product: "milk" })]],
+  // The figures of topics without a task.
+  session: [["+1", () => ({ type: "add", delta: 1 })], ["Read", (player) => ({ type: "read", token: token(player) })]],
+  viewers: ["Ana", "Eva"].map((element) => [`+ ${element}`, () => ({ type: "add", element })]),
+  views: [["Late view", (player) => ({ type: "add", element: `view ${player.setup.actions.length}`, happened: 0 })]],
+  register: [["Move", (player) => ({ type: "write", value: CITIES[player.setup.actions.length % CITIES.length] })], ["Read", () => ({ type: "read" })]],
+  transactions: [["Read both", () => ({ type: "txn", txn: [["r", "Ana", null], ["r", "Ben", null]] })]],
+  log: [["Append", () => ({ type: "send", key: "orders", msg: "bread" })]],
 };
+
+/** The causal token of a client that has made all adds so far. */
+function token({ setup, time }) {
+  const counts = {};
+  for (const { at, node, request } of setup.actions) {
+    if (at <= time && request?.delta) counts[node] = (counts[node] ?? 0) + request.delta;
+  }
+  return counts;
+}
 
 /** Returns the buttons for a node. */
 export function buttons(player, node, workload) {

@@ -5,6 +5,8 @@ import { isCounts, number, short } from "./words.js";
 
 const HEIGHT = 84;
 const WIDTH = 24;
+/** The number of entries shown of each map. */
+const ENTRIES = 8;
 
 /**
  * Draws a state. Counts of nodes become cords in the colours of the nodes, a number beside them a plain cord, and
@@ -14,22 +16,31 @@ export function drawState(state, nodes, merges = []) {
   if (!state) return [];
   const merged = (key, name) => merges.find((merge) => merge.key === key && merge.name === name);
   const cords = [], lines = [];
-  const isPair = Object.values(state).filter((value) => isCounts(value, nodes)).length > 1;
+  const needsKeys = Object.values(state).filter((value) => typeof value === "object").length > 1;
   const isPlain = Object.values(state).every((value) => typeof value !== "object" || isCounts(value, nodes));
   for (const [key, value] of Object.entries(state)) {
     if (isCounts(value, nodes)) {
       const group = Object.entries(value).map(([name, count]) => cord(name, count, nodes.indexOf(name), merged(key, name)));
-      cords.push(h("div", { role: "img", "aria-label": `${key}: ${short(value)}` }, isPair && h("span", { class: "key" }, key), h("div", { class: "cords" }, group)));
+      cords.push(h("div", { role: "img", "aria-label": `${key}: ${short(value)}` }, needsKeys && h("span", { class: "key" }, key), h("div", { class: "cords" }, group)));
     } else if (typeof value === "number" && isPlain) {
       cords.push(h("div", { class: "cords", role: "img", "aria-label": `${key}: ${number(value)}` }, cord(key, value, null, merged(key, key))));
     } else if (typeof value === "object" && value !== null) {
-      lines.push(...Object.entries(value).slice(-5).map(([name, part]) => h("div", {}, h("b", {}, name), ` ${detail(part)}`)));
+      if (nodes.includes(key)) lines.push(entry([key, short(value)]));
+      else lines.push(...Object.entries(value).slice(-ENTRIES).map(entry));
+    } else if (typeof value === "string") {
+      lines.push(entry([key, value]));
     }
   }
   return [cords.length > 0 && h("div", { class: "quipu" }, cords), lines.length > 0 && h("div", { class: "entries" }, lines)].filter(Boolean);
 }
 
+/** One line of a state. A tombstone is struck out. */
+function entry([name, part]) {
+  return h("div", { class: part?.deleted ? "deleted" : null }, h("b", {}, name), ` ${detail(part)}`);
+}
+
 function detail(part) {
+  if (typeof part?.text === "string" && typeof part.after === "string") return `“${part.text}” after ${part.after || "start"}`;
   return typeof part === "object" && part !== null ? Object.values(part).filter((value) => typeof value !== "boolean" && value !== "").map(short).join(" ") : short(part);
 }
 

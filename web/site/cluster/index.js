@@ -7,7 +7,7 @@ import { Network } from "./network.js";
 import { Player } from "./player.js";
 import { timeline } from "./timeline.js";
 import { latest } from "./trace.js";
-import { number, requestWords } from "./words.js";
+import { hasContent, number, requestWords } from "./words.js";
 
 /** The time for which a merge stays highlighted, in milliseconds of the cluster. */
 const GLOW = 130;
@@ -178,6 +178,5 @@ function lastRequest(requests, time) {
   if (!last) return "";
   const words = requestWords(last.request);
   if (!last.answer || last.answer.at > time) return `${words} …`;
-  const isRead = last.request.type === "read" || last.answer.body.type === "error";
-  return isRead ? `${words}: ${requestWords(last.answer.body)}` : `${words} ✓`;
+  return hasContent(last.answer.body) ? `${words}: ${requestWords(last.answer.body)}` : `${words} ✓`;
 }

@@ -71,6 +71,14 @@ export class Player {
     if (await this.run()) this.replay();
   }
 
+  /** Stands at a time of the original scene, with these programs. */
+  async visit(programs, time) {
+    this.isTouched = true;
+    this.pause();
+    this.programs = programs;
+    if (await this.reset()) this.seek(time);
+  }
+
   /** Adds an action at the time that is shown, even if that is in the past. */
   act(action) {
     this.isTouched = true;

@@ -1,6 +1,6 @@
 // A trace of the engine, prepared for display: what each node knows and shows at any time, and which messages bring news.
 
-import { explain, requestWords } from "./words.js";
+import { explain, hasContent, requestWords } from "./words.js";
 
 /** Milliseconds between two hidden reads, which tell what a client would see. */
 const WATCH = 20;
@@ -90,7 +90,7 @@ function events({ nodes, messages, states, readings, requests }, actions, usesMa
   for (const request of Object.values(requests).flat()) {
     all.push({ at: request.at, node: request.node, words: [`${request.node} receives: ${requestWords(request.request)}.`] });
     const { answer } = request;
-    if (answer && request.request.type === "read") {
+    if (answer && hasContent(answer.body)) {
       all.push({ at: answer.at, node: request.node, words: [`${request.node} answers: ${requestWords(answer.body)}.`] });
     }
   }

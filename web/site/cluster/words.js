@@ -23,6 +23,9 @@ export function number(value) {
   return String(Number.isInteger(value) ? value : Number(value.toFixed(3)));
 }
 
+/** True if a reply says more than that its request is done. */
+export const hasContent = ({ type }) => ["read_ok", "send_ok", "txn_ok", "error"].includes(type);
+
 /** A request or a reply to one, as words. */
 export function requestWords({ type, ...body }) {
   const value = body.value ?? body.values ?? body.text ?? body.lines;
@@ -33,6 +36,10 @@ export function requestWords({ type, ...body }) {
     case "remove_item": return `remove ${body.product}`;
     case "insert": return `insert “${body.text}” at ${body.position}`;
     case "write": return `write ${short(body.value)}`;
+    case "send": return `append ${body.msg}`;
+    case "send_ok": return `offset ${body.offset}`;
+    case "txn": return body.txn.map(([kind, key, written]) => (kind === "r" ? `read ${key}` : `set ${key} ${written}`)).join(", ");
+    case "txn_ok": return body.txn.filter(([kind]) => kind === "r").map(([, key, read]) => `${key} is ${read}`).join(", ");
     case "read_ok": return value === "" ? "nothing" : short(value);
     case "error": return `error: ${body.text ?? body.code}`;
     default: return type.replace(/_ok$/, " done").replace(/_/g, " ");

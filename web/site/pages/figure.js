@@ -3,36 +3,37 @@
 
 import { liveCluster } from "../cluster/index.js";
 import { copyText, h } from "../dom.js";
-import { actor, find, taskAddress } from "../tasks.js";
+import { actor, find, findLesson, topicLink } from "../tasks.js";
 import { firstFigure } from "./home.js";
 import { sandboxFigure } from "./sandbox.js";
 
 /**
- * @param {string} name a task, `first` or `sandbox`
+ * @param {string} name a topic, `first` or `sandbox`
  * @param {import("../types.d.ts").Shared} shared the settings of a sandbox
  */
 export function figurePage(name, shared) {
-  const task = find(name);
-  const figure = name === "first" ? firstFigure() : name === "sandbox" ? sandboxFigure(shared) : task && taskFigure(task);
+  const staged = find(name) ?? findLesson(name)?.figure;
+  const { title, href } = topicLink(name);
+  const figure = name === "first" ? firstFigure() : name === "sandbox" ? sandboxFigure(shared) : staged && taskFigure(staged);
   if (!figure) return null;
-  const home = name === "first" ? "#/" : name === "sandbox" ? "#/sandbox" : taskAddress(name);
+  const home = name === "first" ? "#/" : name === "sandbox" ? "#/sandbox" : href;
   const isEmbedded = window.top !== window;
   return h("div", { class: "figure-page" },
-    h("h1", { class: "unseen" }, task?.title ?? "Quipu"), figure,
-    h("p", { class: "source" }, h("a", { href: home, target: isEmbedded ? "_blank" : null }, task ? `Quipu: ${task.title}` : "Quipu")),
+    h("h1", { class: "unseen" }, title ?? "Quipu"), figure,
+    h("p", { class: "source" }, h("a", { href: home, target: isEmbedded ? "_blank" : null }, title ? `Quipu: ${title}` : "Quipu")),
     !isEmbedded && embedding());
 }
 
 /**
  * Both versions of a task's node on the same requests.
- * @param {import("../types.d.ts").Task} task
+ * @param {import("../types.d.ts").Task | import("../types.d.ts").Figure} task
  * @param {string} [page] the name of the figure's own page, to link to it
  */
 export function taskFigure(task, page) {
   const { program: _, ...setup } = task.cluster;
   const programs = [actor(task, "start", "Broken")];
   if (task.solution.javascript) programs.push(actor(task, "solution", "Fixed"));
-  return liveCluster(programs, setup, task.options.workload, page).element;
+  return liveCluster(programs, setup, "buttons" in task ? task.buttons : task.options.workload, page).element;
 }
 
 /** The HTML that shows this page in another one. Other pages cannot show a file. */

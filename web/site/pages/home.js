@@ -6,17 +6,23 @@ import { h } from "../dom.js";
 import { counted } from "../options.js";
 import { exported, imported, isSolved } from "../progress.js";
 import { PARTS, find, findLesson, first, hasSolutions, ofPart, taskAddress } from "../tasks.js";
+import { challengeList } from "./challenge.js";
 
 export function home() {
   const next = PARTS.flatMap(({ id }) => ofPart(id)).find(({ name }) => !isSolved(name));
+  const challenges = challengeList();
   return h("div", { class: "home" },
     h("header", { class: "lead" },
       h("h1", {}, "Count on several machines without losing anything"),
       h("p", {}, "A hands-on course on CRDTs. Build a G-Counter, a PN-Counter, an OR-Set, an MV-Register and an RGA, show that they lose nothing, and learn to explain why in an interview. ",
         "Your code runs on this page, in a simulated cluster that cuts links, tries a thousand runs, and points to the message that broke it."),
-      next && h("a", { class: "button main", href: taskAddress(next.name) }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`)),
+      h("p", { class: "needs" }, h("strong", {}, "Before you start: "), "you need functions, loops, maps and ", h("code", {}, "await"),
+        " in JavaScript or Python, and nothing about distributed systems. Each topic explains its idea before it asks for code."),
+      next && h("a", { class: "button main", href: taskAddress(next.name) }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`),
+      h("button", { type: "button", class: "button", onclick: () => challenges.querySelector("a")?.focus() }, "Solve the Gossip Glomers challenges")),
     firstFigure(),
     h("section", { class: "map", "aria-label": "The course" }, PARTS.map(part)),
+    challenges,
     keepProgress());
 }
 
@@ -30,13 +36,13 @@ export function firstFigure() {
 }
 
 /** @param {typeof PARTS[number]} part */
-function part({ id, title, about, items }) {
+function part({ id, title, about, topics }) {
   const tasks = ofPart(id);
   const solved = tasks.filter(({ name }) => isSolved(name)).length;
   return h("section", { class: "pendant" },
     h("h2", {}, title), h("p", {}, about),
     h("p", { class: "solved-count" }, tasks.length > 0 ? `${solved} of ${tasks.length} solved` : "Reading, with measurements"),
-    h("ol", {}, items.map(knot)));
+    h("ol", {}, topics.map(({ name }) => knot(name))));
 }
 
 /** A task as a knot on its cord; a lesson without a task as a loop.

@@ -1,9 +1,10 @@
 // @ts-check
-// A lesson of `quipu learn`, measured while it is read.
+// A topic's text, and its lesson, which is measured while it is read.
 
 import { h, inert } from "../dom.js";
 import { getEngine } from "../engine.js";
 import { find, findLesson, taskAddress, tasksOf } from "../tasks.js";
+import { nextTopic, teaching, topicFigure } from "../topic.js";
 
 /** Tests per measurement. The terminal takes more. */
 const SEEDS = 30;
@@ -30,11 +31,18 @@ export function lessonPage(name) {
     if (error.name !== "AbortError") place.replaceChildren(h("p", { class: "problem" }, `This lesson cannot be shown: ${error.message}`));
   });
   const tasks = tasksOf(lesson.name);
+  const task = find(lesson.name);
+  const text = task ?? lesson.text;
+  const staged = task ?? lesson.figure;
+  const figure = staged && topicFigure(staged, lesson.figure?.buttons ?? task?.options.workload, lesson.name);
   return h("article", {},
-    h("p", { class: "kicker" }, "Measured in your browser. In the terminal: ", h("code", {}, `quipu learn ${lesson.name}`)),
+    h("p", { class: "kicker" }, "In the terminal: ", h("code", {}, `quipu learn ${lesson.name}`)),
     h("h1", {}, lesson.title), h("p", { class: "about" }, sentence(lesson.summary)),
+    h("button", { type: "button", class: "quiet", onclick: () => place.scrollIntoView() }, "Skip to the measurements"),
+    text && teaching(text, figure),
     tasks.length > 0 && h("p", {}, "Write it yourself: ", list(tasks.map((task) => h("a", { href: taskAddress(task.name) }, task.title)))),
-    place);
+    h("p", { class: "about" }, "The example was one run. The following numbers come from many, measured in your browser."),
+    place, nextTopic(lesson.name));
 }
 
 /** Scrolls a diagram that is wider than the screen to the message that goes wrong, or else to its middle.

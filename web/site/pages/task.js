@@ -1,7 +1,6 @@
 // @ts-check
-// A task: the problem with a live cluster, the editor with its tests, hints, and the solution.
+// A task: its topic's text with a live cluster, the editor with its tests, hints, and the solution.
 
-import { liveCluster } from "../cluster/index.js";
 import { h, prose } from "../dom.js";
 import { codeBlock } from "../editor.js";
 import { lawsArgued } from "../laws.js";
@@ -9,8 +8,9 @@ import { measurements } from "../measure.js";
 import { newProject } from "../options.js";
 import { isSolved, language } from "../progress.js";
 import { reference } from "../reference.js";
-import { PARTS, actor, find, next, ofPart, program, taskAddress } from "../tasks.js";
+import { PARTS, find, ofPart } from "../tasks.js";
 import { withTerms } from "../terms.js";
+import { nextTopic, teaching, topicFigure } from "../topic.js";
 import { Workbench } from "../workbench.js";
 import { lessonLinks } from "./lesson.js";
 
@@ -25,16 +25,18 @@ export function taskPage(name, shared) {
   if (!task) return null;
   const part = PARTS.find(({ id }) => id === task.part);
   const siblings = ofPart(task.part);
-  const after = next(task);
   const bench = new Workbench(task, shared);
+  const figure = topicFigure(task, task.options.workload, task.slug, () => bench.program);
+  bench.onran = (node) => figure.show("own", { node });
+  // A shared link is about its code, which stands below the text.
+  if (shared.source) requestAnimationFrame(() => bench.element.scrollIntoView());
   return h("article", { class: "task" },
     h("header", {},
       h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(task.name) && " · solved"),
       h("h1", {}, task.title),
-      h("button", { type: "button", class: "skip", onclick: () => bench.editor.view.focus() }, "Skip to the editor")),
-    h("div", { class: "problem-and-cluster" },
-      h("div", {}, withTerms(prose(task.problem)), h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${task.conditions}`)),
-      scene(task, bench)),
+      h("button", { type: "button", class: "quiet", onclick: () => toEditor(bench) }, "Skip to the editor")),
+    teaching(task, figure, [h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${task.conditions}`)]),
+    h("details", { class: "formats" }, h("summary", {}, "Message formats: the requests and their replies"), prose(task.messages)),
     bench.element,
     h("p", { class: "hint own-editor" }, "To solve this task in Go or Rust, or in your own editor, run ",
       h("code", {}, newProject(task.slug, "go")), ". The languages are ", h("code", {}, "go"), ", ", h("code", {}, "rust"), ", ", h("code", {}, "python"), " and ", h("code", {}, "js"), "."),
@@ -42,32 +44,13 @@ export function taskPage(name, shared) {
     task.name === "three-laws" && lawsArgued(),
     task.lessons && lessonLinks(task.lessons),
     task.compare && measurements(task.compare, task.options),
-    after && h("nav", { class: "next", "aria-label": "Next task" }, h("a", { href: taskAddress(after) }, `Next: ${find(after)?.title}`)));
+    nextTopic(task.slug));
 }
 
-/** The cluster of a task. It shows the broken node first, and the reader's code after each run of it.
- * @param {Task} task
- * @param {Workbench} bench
- */
-function scene(task, bench) {
-  /** @type {[string, string, () => import("../types.d.ts").Program][]} */
-  const all = [
-    ["start", "Broken", () => program(task, "start")],
-    ["own", "My code", () => bench.program],
-    ["solution", "Solution", () => program(task, "solution")],
-  ];
-  const choices = all.filter(([id]) => id !== "solution" || task.solution.javascript);
-  const { program: preferred = "start", ...setup } = task.cluster;
-  const first = task.solution.javascript ? preferred : "start";
-  const buttons = choices.map(([id, title, chosen]) => h("button", { type: "button", "aria-pressed": String(id === first), onclick: () => show(id, chosen()) }, title));
-  const show = (/** @type {string} */ chosen, /** @type {import("../types.d.ts").Program} */ node) => {
-    buttons.forEach((button, index) => button.setAttribute("aria-pressed", String(choices[index][0] === chosen)));
-    return player.change([{ program: node }]);
-  };
-  const title = h("div", { class: "choices", role: "group", "aria-label": "Program in the cluster" }, buttons);
-  const { element, player } = liveCluster([actor(task, first, title)], setup, task.options.workload, task.slug);
-  bench.onran = (node) => show("own", node);
-  return element;
+/** @param {Workbench} bench */
+function toEditor(bench) {
+  bench.element.scrollIntoView();
+  bench.editor.view.focus();
 }
 
 /** Hints open one by one, in the reader's language. The solution stands beside the reader's own code.

@@ -2,14 +2,14 @@
 // All terms of the course.
 
 import { h } from "../dom.js";
-import { find, findLesson, taskAddress } from "../tasks.js";
+import { topicLink } from "../tasks.js";
 import { TERMS } from "../terms.js";
 
 export function terms() {
   return h("div", { class: "terms" }, h("h1", {}, "Terms"),
     h("p", { class: "about" }, "Each term links to the page that introduces it."),
     h("dl", {}, TERMS.map(({ term, meaning, first }) => {
-      const page = find(first) ?? findLesson(first);
-      return h("div", {}, h("dt", {}, term), h("dd", {}, meaning, " ", h("a", { href: find(first) ? taskAddress(first) : `#/lesson/${first}` }, page?.title)));
+      const { title, href } = topicLink(first);
+      return h("div", {}, h("dt", {}, term), h("dd", {}, meaning, " ", h("a", { href }, title)));
     })));
 }

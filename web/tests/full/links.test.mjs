@@ -126,7 +126,7 @@ test("code cannot reach the network", async () => {
 });
 
 const LESSONS = readLessons().map(({ name }) => `lesson/${name}`);
-const PAGES = ["", "sandbox", "mistakes", "questions", "comparison", "terms", "figure/first", "figure/sandbox", "figure/gossip",
+const PAGES = ["", "sandbox", "mistakes", "questions", "comparison", "terms", "figure/first", "figure/sandbox", "figure/gossip", "challenge/4",
   ...readTasks().map(({ name }) => `task/${name}`)];
 
 for (const path of [...PAGES, ...LESSONS]) {

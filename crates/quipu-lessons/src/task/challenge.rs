@@ -1,6 +1,7 @@
 //! The texts and the starting code of the Gossip Glomers challenges.
 //!
-//! The parts of a challenge share a directory, such as `challenges/broadcast` for 3a to 3e.
+//! The parts of a challenge share a directory, such as `challenges/broadcast` for 3a to 3e. Each part has its own
+//! text there, such as `3d.md`.
 
 use quipu_harness::history::Challenge;
 
@@ -8,7 +9,10 @@ use super::{Language, Text, files};
 
 /// Returns the text of a challenge.
 pub fn text(challenge: Challenge) -> Text {
-    Text(files::text(&format!("challenges/{}/text.md", family(challenge))).unwrap_or_default())
+    Text(
+        files::text(&format!("challenges/{}/{challenge}.md", family(challenge)))
+            .unwrap_or_default(),
+    )
 }
 
 /// Returns the file that a learner starts with.

@@ -3,6 +3,7 @@
 use quipu_harness::history::Challenge;
 
 use super::{Language, Task, Text, challenge};
+use crate::outline;
 
 /// A task of the course or a challenge of Gossip Glomers.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +23,7 @@ impl Exercise {
             .chain(Challenge::all().map(Self::Challenge))
     }
 
-    /// Finds a task, a challenge, or the exercise of a lesson. `3` and `broadcast` name the first part of challenge 3.
+    /// Finds a task, a challenge, or the exercise of a topic. `3` and `broadcast` name the first part of challenge 3.
     pub fn find(name: &str) -> Option<Self> {
         let name = name.trim_end_matches('/').to_lowercase();
         let number: String = name
@@ -33,13 +34,13 @@ impl Exercise {
             let id = known.to_string();
             id == number || id == format!("{number}a") || challenge::family(*known) == name
         };
-        let of_lesson = || {
-            let lesson = crate::LESSONS.iter().find(|lesson| lesson.name == name)?;
-            Self::all().find(|exercise| exercise.id() == lesson.exercise())
+        let of_topic = || {
+            let topic = outline::find(&name)?;
+            Self::all().find(|exercise| exercise.id() == topic.exercise())
         };
         (super::find(&name).map(Self::Task))
             .or_else(|| Challenge::all().find(is_named).map(Self::Challenge))
-            .or_else(of_lesson)
+            .or_else(of_topic)
     }
 
     /// The name on the command line, such as `or-set` or `3b`.
@@ -127,11 +128,11 @@ mod tests {
     }
 
     #[test]
-    fn every_lesson_has_an_exercise() {
-        for lesson in crate::LESSONS {
+    fn every_topic_has_an_exercise() {
+        for topic in outline::topics() {
             assert_eq!(
-                Exercise::find(lesson.name).map(Exercise::id).as_deref(),
-                Some(lesson.exercise())
+                Exercise::find(&topic.name).map(Exercise::id).as_deref(),
+                Some(topic.exercise())
             );
         }
     }

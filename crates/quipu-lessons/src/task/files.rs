@@ -2,12 +2,12 @@
 
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// Returns a `task.json`, or `topics/outline.json`, which orders the tasks and lessons of the course.
+/// Returns a `task.json`.
 pub(super) fn definition(path: &str) -> Option<&'static str> {
     get(DEFINITIONS, path)
 }
 
-/// Returns a `text.md`.
+/// Returns the text of a topic or a challenge.
 pub(super) fn text(path: &str) -> Option<&'static str> {
     get(TEXTS, path)
 }
@@ -29,12 +29,4 @@ fn get(table: &[(&str, &'static str)], path: &str) -> Option<&'static str> {
         .iter()
         .find(|(known, _)| *known == path)
         .map(|(_, content)| *content)
-}
-
-/// Returns the directories of all tasks.
-#[cfg(test)]
-pub(super) fn task_directories() -> impl Iterator<Item = &'static str> {
-    DEFINITIONS
-        .iter()
-        .filter_map(|(path, _)| path.strip_prefix("topics/")?.strip_suffix("/task.json"))
 }

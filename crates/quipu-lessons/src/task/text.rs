@@ -1,17 +1,25 @@
-//! The text of a task, as the terminal shows it.
+//! The text of a topic or a challenge, as the terminal shows it.
 //!
 //! A `text.md` has a title, the problem, and sections under `##` headings.
 //! - A paragraph that starts with `(browser)` or `(terminal)` is shown only there.
+//! - A link leads to the `text.md` of another topic.
 //! - Each item of the section `Hints` is a hint. Its sub-items `js:`, `python:`, `go:` and `rust:` continue it in one
 //!   language.
 
-use super::Language;
+use super::{Language, files};
 
-/// The text of a task or a challenge, in Markdown.
+const LINK_END: &str = "/text.md)";
+
+/// The text of a topic or a challenge, in Markdown.
 #[derive(Clone, Copy, Debug)]
 pub struct Text(pub(super) &'static str);
 
 impl Text {
+    /// Returns the text of a topic. It is empty if there is no such topic.
+    pub fn of_topic(name: &str) -> Self {
+        Self(files::text(&format!("topics/{name}/text.md")).unwrap_or_default())
+    }
+
     /// The title.
     pub fn title(self) -> &'static str {
         self.0
@@ -21,10 +29,20 @@ impl Text {
             .unwrap_or_default()
     }
 
-    /// The paragraphs before the first section.
-    pub fn problem(self) -> String {
-        let head = self.0.split("\n## ").next().unwrap_or_default();
-        for_terminal(head.split_once('\n').map_or("", |(_, body)| body))
+    /// Returns everything between the title and the task: the prerequisites, the problem, and the sections that
+    /// explain the idea. Each heading is a paragraph of its own.
+    pub fn teaching(self) -> String {
+        let head = self.0.split("\n## Task\n").next().unwrap_or_default();
+        let mut spaced = String::new();
+        for line in head.lines().skip(1) {
+            spaced.push_str(line);
+            spaced.push_str(if line.starts_with("## ") {
+                "\n\n"
+            } else {
+                "\n"
+            });
+        }
+        for_terminal(&spaced)
     }
 
     /// Returns the section under a heading, such as `Task` or `Solution`.
@@ -46,6 +64,19 @@ impl Text {
             .filter_map(|item| hint(item, language))
             .collect()
     }
+}
+
+/// Replaces each link to a topic by the result of `replace`, which gets the link's label and the topic's name.
+pub fn replace_links(text: &str, mut replace: impl FnMut(&str, &str) -> String) -> String {
+    let replace_at_end = |piece: &str| {
+        let replaced = piece.strip_suffix(LINK_END).and_then(|rest| {
+            let (before, link) = rest.rsplit_once('[')?;
+            let (label, path) = link.split_once("](")?;
+            Some(before.to_owned() + &replace(label, path.rsplit('/').next()?))
+        });
+        replaced.unwrap_or_else(|| piece.to_owned())
+    };
+    text.split_inclusive(LINK_END).map(replace_at_end).collect()
 }
 
 /// Drops the paragraphs for the browser, and removes the marker from those for the terminal.
@@ -87,7 +118,7 @@ mod tests {
     #[test]
     fn a_text_has_a_title_a_problem_and_sections() {
         assert_eq!(
-            (TEXT.title(), TEXT.problem().as_str()),
+            (TEXT.title(), TEXT.teaching().as_str()),
             ("Title", "Both.\n\nType.")
         );
         assert_eq!(TEXT.section("Task").as_deref(), Some("Fix it."));

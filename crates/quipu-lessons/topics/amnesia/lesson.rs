@@ -53,14 +53,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "A node loses its newest changes, because it crashed before they reached the disk, or because \
-             its disk was restored from a backup. Other nodes may have received these changes. What can go \
-             wrong when the node starts again?"
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: Some(extension()),
         questions: vec![Question::new(
@@ -75,21 +69,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         )],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A change is identified by its replica and a number. A node that has lost change 7 uses the number \
-         7 again, for another change. Replicas that know the first change 7 treat the second one as \
-         already known, and ignore it or consider it removed. The merge obeys its laws, but the laws \
-         assume that each identifier stands for one change only."
-            .into(),
-        "So each start after a possible loss needs a new replica id: the node's name and an incarnation, a \
-         number that no other start uses. The node receives its lost changes back from the others, under \
-         the old id, and never adds a change under that id again. The cost is one more entry in the \
-         version vector per start."
-            .into(),
-    ]
 }
 
 fn extension() -> Extension {

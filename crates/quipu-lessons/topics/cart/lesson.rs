@@ -102,9 +102,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     fix.push(Block::Table(table));
 
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions([replaced, united, correct]),
@@ -126,26 +125,11 @@ fn questions([replaced, united, correct]: [&Measured; 3]) -> Vec<Question> {
     )]
 }
 
-fn problem() -> Vec<String> {
-    vec![
-        "A customer uses one cart on two phones. One phone is offline. On it, the customer removes the \
-         milk and adds tea and eggs. On the other phone, the customer adds one more milk and a loaf of \
-         bread. Then both phones synchronize. What is in the cart?"
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "If one cart replaces the other, updates are lost. With a union, removed items come back. Both \
-         merges ignore which changes each side has seen."
-            .into(),
-        "A cart built from an OR-Set and counters records this. Each addition has a unique tag, and \
-         quantities add up. A removal deletes only the additions that its node has seen, so a concurrent \
-         addition stays. If a removal should also delete concurrent additions, use a remove-wins set. That \
-         choice depends on what customers expect, not on the network."
-            .into(),
-    ]
+fn setup() -> String {
+    String::from(
+        "One phone is offline. On it, the customer removes the milk and adds tea and eggs. On the other \
+         phone, the customer adds one more milk and a loaf of bread.",
+    )
 }
 
 /// Both phones have two milk and then lose contact. One removes the milk and adds tea and eggs. The other adds one

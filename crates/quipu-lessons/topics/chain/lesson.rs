@@ -50,13 +50,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     fix.push(Block::Table(table));
 
     Ok(Report {
-        problem: vec![
-            "The goal is a counter that is correct on *every* sequentially consistent store, not only on \
-             one implementation. Each read must include all adds that were acknowledged before it began."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: vec![
@@ -80,19 +75,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "One key holds the sum and, for each node, the number of operations it has counted, reads \
-         included. An add replaces the last known value by one that counts one more operation. A read does \
-         the same and adds 0."
-            .into(),
-        "The counts only grow, so no value ever repeats, and no value counts an operation that begins \
-         after the value was made. A node answers an operation only from a value that counts it. So a read \
-         includes everything that was answered before it began, and nothing that begins after its answer. \
-         The counter is therefore linearizable, although its store is not. If reads do not swap, a read \
-         returns the last state that its node has seen, which may be stale."
-            .into(),
-    ]
 }

@@ -73,9 +73,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: problem(),
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&comparison, &unfenced, options.node_count),
@@ -104,25 +103,5 @@ fn questions(comparison: &Comparison, unfenced: &Measured, node_count: u16) -> V
                 unfenced.rate.percent()
             ),
         ),
-    ]
-}
-
-fn problem() -> Vec<String> {
-    vec![
-        "A plain write overwrites changes that were made since the read. There are two solutions: let only \
-         one node at a time read and write, or let the store refuse a write that is based on an old value."
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "`cas key from to` stores `to` if the key still holds `from`. Otherwise it changes nothing and \
-         returns an error. A refused swap costs a round trip, but no add: the node reads and swaps again. \
-         A stale read before the swap does no harm, because the store refuses a swap from an old value."
-            .into(),
-        "This fixes `add`, but not `read`. A read does not swap, so it may still be stale. The table shows \
-         both."
-            .into(),
     ]
 }

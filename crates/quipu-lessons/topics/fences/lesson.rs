@@ -75,14 +75,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "On *Maelstrom's* store, a node that has just changed the store has seen the newest state. So a \
-             counter that writes something before each read passes all tests. Is it correct on every \
-             sequentially consistent store?"
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -106,18 +100,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Sequential consistency requires a single order of all operations that preserves the order of each \
-         node's own operations. A write to a key that no other node reads can be placed early in this \
-         order, and so can the read after it. The same holds for a lock that no other node has held in the \
-         meantime, and for a swap that changes nothing. The tests pass because of the behaviour of one \
-         store, not because of its guarantee."
-            .into(),
-        "A correct fence is an operation that cannot be placed earlier in the order, because it depends on \
-         a value that did not exist earlier."
-            .into(),
-    ]
 }

@@ -64,7 +64,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let smallest_example = smallest_example();
     let (float_story, fixed_story) = stories(smallest_example)?;
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure: vec![
             Block::text("The payments added as 64-bit floats:"),
             Block::Rate(differ.clone()),
@@ -74,7 +74,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ),
             Block::Story(float_story),
         ],
-        idea: idea(),
         fix: vec![
             Block::text("The same payments in the same orders, as an `AmountCounter` in cents:"),
             Block::Rate(fixed.clone()),
@@ -109,25 +108,11 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-fn problem() -> Vec<String> {
-    vec![format!(
-        "{PAYMENTS} payments of up to 100 euros reach {REPLICAS} replicas, each in a different order. Every \
-         replica adds them up. Do all replicas show the same sum?"
-    )]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A float cannot represent 0.1 exactly. Each addition rounds, and the rounding depends on the sum \
-         so far. Float addition is commutative but not associative, so it breaks one of the laws of \
-         merging. Replicas that received the same payments can differ permanently. The difference is too \
-         small for a test that rounds, but not for one that compares exactly."
-            .into(),
-        "Count in integers of the smallest unit, and make the unit part of the type. The sum of integers \
-         does not depend on their order. The library returns an error on overflow instead of wrapping, and \
-         a division states where the remainder goes."
-            .into(),
-    ]
+fn setup() -> String {
+    format!(
+        "{PAYMENTS} payments of up to 100 euros reach {REPLICAS} replicas, each in a different order. \
+         Every replica adds them up."
+    )
 }
 
 /// A payment: the payer, and the amount in cents.

@@ -48,14 +48,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(crate::report::Claim::happens(&twice));
 
     Ok(Report {
-        problem: vec![
-            "With a shared store, every add needs a request to the store. Instead, each node could count \
-             by itself and inform the others. But messages between nodes can be lost, arrive twice, or \
-             arrive in any order."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -82,16 +76,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A message about an *event* must arrive exactly once, but a message about the current *state* does \
-         not have to. Each node keeps one number per node, increases only its own, and sends all of them \
-         repeatedly. A receiver keeps the larger value of each number. The value of the counter is the sum."
-            .into(),
-        "This is a G-Counter. A lost message only causes a delay, because the next one contains the same \
-         information. A duplicate has no effect, and the order of messages does not matter."
-            .into(),
-    ]
 }

@@ -108,9 +108,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ];
 
     Ok(Report {
-        problem: problem(),
+        setup: None,
         failure: failure.into_iter().chain(wrong.map(Block::Story)).collect(),
-        idea: idea(),
         fix: right.map(Block::Story).into_iter().chain(fix).collect(),
         extension: None,
         questions: questions(&early, &half_round, &latest),
@@ -156,23 +155,6 @@ fn questions(early: &Row, half_round: &Row, latest: &Row) -> Vec<Question> {
                 latest.delay_ms
             ),
         ),
-    ]
-}
-
-fn problem() -> Vec<String> {
-    vec![
-        "Nodes that gossip in rounds eventually show the same value. How long does this take?"
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A change waits for the next round, which takes up to one interval, and then for one message delay. \
-         If a node also sends each change at once, the others see it after one message, and the rounds \
-         repeat whatever was lost. Shorter intervals would help too, but they cost messages even when \
-         nothing changes."
-            .into(),
     ]
 }
 

@@ -44,13 +44,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "The store refuses a swap if another node has changed the key, so more writers cause more \
-             retries. If each node writes only its own key, there is no conflict."
-                .into(),
-        ],
+        setup: Some(setup()),
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -79,16 +74,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-fn idea() -> Vec<String> {
-    vec![
-        "This is a G-Counter in a store: one number per node, which only its owner increases, and the \
-         value is the sum. No add is lost. But the read of each key may be stale."
-            .into(),
-        "The node `slots` changes its own key by compare-and-swap, also before a read. This changes the \
-         store, so on Maelstrom's store the node has then seen the newest state, and its next reads are \
-         current. If the reply to a swap is lost, the node reads its own key to see whether the swap took \
-         effect: no other node writes that key. Sequential consistency alone does not guarantee current \
-         reads; see the lesson `fences`."
-            .into(),
-    ]
+fn setup() -> String {
+    String::from(
+        "The fixed node, `slots`, changes its own key by compare-and-swap, also before a read.",
+    )
 }

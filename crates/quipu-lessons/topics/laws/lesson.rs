@@ -190,9 +190,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ];
 
     Ok(Report {
-        problem: problem(),
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&rates, found.as_ref()),
@@ -232,31 +231,6 @@ fn questions(rates: &[Vec<Rate>], found: Option<&Failure>) -> Vec<Question> {
                 found.map_or(0, |found| found.story.len())
             ),
         ),
-    ]
-}
-
-fn problem() -> Vec<String> {
-    vec![
-        "Replicas receive each other's states in any order, in any grouping, and more than once. When do \
-         they all reach the same value?"
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "The merge must obey three laws, one for each behaviour of a network. Messages arrive in any order, \
-         so the merge must be *commutative*. A replica may forward what it has merged, so the merge must be \
-         *associative*. Messages arrive twice, so the merge must be *idempotent*. Replicas that have \
-         received the same updates are then in the same state. This property is called strong eventual \
-         consistency."
-            .into(),
-        "Each law can be broken independently. *Own value* depends on which replica merges. *Mean* depends \
-         on the order of the merges. *Sum* counts repeated messages again. *Maximum* obeys all three laws, \
-         and so do a maximum per node and combinations of such parts. The laws do not say *which* value is \
-         correct: a type that always shows 0 obeys them. A data type therefore also needs a specification, \
-         and the executions above compare every state with one."
-            .into(),
     ]
 }
 

@@ -47,41 +47,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(&alone.rate));
 
     Ok(Report {
-        problem: vec![
-            "A client writes its new address through one server, and gets an acknowledgement. Then it reads \
-             the address through another server, and sees the old one. With a single computer this cannot \
-             happen: there is one copy, and every write is immediately visible to everyone."
-                .into(),
-            "Shared data that behaves like such a single copy is called *linearizable*, no matter how many \
-             servers store it."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: Some(extension()),
         questions: questions(&comparison, &alone),
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Each operation takes time: the client sends a request, and later gets a reply. In a linearizable \
-         register, each operation takes effect at one instant between the two. This gives the real-time \
-         rule: if a write completes before a read begins, the read returns that value or a later one. \
-         Operations that overlap may take effect in either order."
-            .into(),
-        "A test cannot see these instants. It knows only the requests, the replies and their times. So it \
-         searches for an order that obeys the real-time rule, and in which a single copy would have given \
-         exactly these replies. If there is no such order, the register is not linearizable."
-            .into(),
-        "*Sequential consistency* is weaker. There is still one order for all operations, and each server's \
-         own operations keep their order in it. But a read may be placed before a write that ended long \
-         ago. This is often good enough for a news feed. It is not good enough for a lock, or for checking \
-         whether a user name is free."
-            .into(),
-    ]
 }
 
 fn extension() -> Extension {

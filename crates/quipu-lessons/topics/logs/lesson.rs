@@ -50,18 +50,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "A log is a list to which clients append messages: orders, payments, clicks. The server gives \
-             each message a number, its *offset*, and never changes the order. A reader asks for the \
-             messages starting at some offset. The server therefore does not have to track its readers, and \
-             each reads at its own pace."
-                .into(),
-            "From time to time, a reader *commits* its offset: it tells the server how far it has read. If \
-             it crashes, its successor asks for the committed offset and resumes from there."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&comparison, &owned),
@@ -78,22 +68,6 @@ fn costs(comparison: &Comparison, owned: &Measured) -> Table {
         ]);
     }
     table
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Each offset belongs to one message, and each message has one offset. Two servers that read the \
-         same log at the same time both see the same free offset. Both return it to their clients, and the \
-         one that writes last erases the other's message. No client gets an error."
-            .into(),
-        "So the order of messages must be decided in one place. That place can be the store: a server \
-         replaces the log only if it has not changed since it was read, and retries otherwise. Or it can be \
-         a single server that appends to the log, while the others forward their messages to it."
-            .into(),
-        "Readers rely on a second rule: polls never go backwards and never leave gaps. A server that \
-         returns offset 7 before it has offset 6 makes its readers skip 6, because they resume at 8."
-            .into(),
-    ]
 }
 
 fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {

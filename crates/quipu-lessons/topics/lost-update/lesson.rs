@@ -47,14 +47,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "Several servers share a store, which keeps a counter under one key. A server answers `add` by \
-             reading the sum, adding to it, and writing the new sum. Each step is correct, and every test \
-             on one machine passes."
-                .into(),
-        ],
+        setup: Some(setup()),
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -80,15 +74,9 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-fn idea() -> Vec<String> {
-    vec![
-        "Another server may write between this server's read and its write. The later write is based on the \
-         older sum, so it erases the other server's add. Neither client receives an error. Waiting does not \
-         help, because the add is no longer stored anywhere."
-            .into(),
-        "The write must therefore state the sum that it is based on, and take effect only if the store \
-         still holds that sum. This operation is called compare-and-swap. The node below is built on it. \
-         The next four lessons explain why one swap is not enough."
-            .into(),
-    ]
+fn setup() -> String {
+    String::from(
+        "These tests have several servers, so the sum has to stay in the store. The fixed node uses \
+         compare-and-swap, which a later topic explains.",
+    )
 }

@@ -29,13 +29,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(comparison.failure_blocks());
 
     Ok(Report {
-        problem: vec![
-            "A merge by maximum seems to discard information: of 5 and 7, only 7 remains. Does a G-Counter \
-             lose concurrent increments?"
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![Question::new(
@@ -52,17 +47,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         )],
         claims: comparison.claims(),
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Two nodes both have 5. Each adds 1 and sends 6. The maximum of 6 and 6 is 6, so one add is lost. \
-         Taking the maximum is not the mistake. The mistake is that the same number stands for two \
-         different adds."
-            .into(),
-        "With one number per node, each number has a single writer and never decreases. So the larger of \
-         two values is the *later* one, and it includes everything that the smaller one includes. \
-         Concurrent increments change different numbers, and the sum contains both."
-            .into(),
-    ]
 }

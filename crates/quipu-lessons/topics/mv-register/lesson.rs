@@ -32,13 +32,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(comparison.failure_blocks());
 
     Ok(Report {
-        problem: vec![
-            "Two users write the same field at the same time. Many systems keep only the later value. What \
-             does this cost?"
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![Question::new(
@@ -55,18 +50,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         )],
         claims: comparison.claims(),
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "When two writes are concurrent, neither is \"later\". A rule that picks one discards the other, \
-         although it was acknowledged and no client has read it. All replicas agree on the result, so a \
-         convergence check finds no error."
-            .into(),
-        "A multi-value register keeps both values until a client that has read both writes a new one. A \
-         read returns the values and a context. The next write sends the context back, and replaces \
-         exactly the values that were read. The application or its user resolves the conflict. \
-         Last-writer-wins is a good choice where any of the values is acceptable."
-            .into(),
-    ]
 }

@@ -66,9 +66,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec!["Your node passes the test. Is it correct?".into()],
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: vec![
@@ -95,18 +94,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A test is a sample. One passing test shows only that the node does not always fail. If no test \
-         fails, the upper end of the 95 % interval shrinks in proportion to one over the number of tests. \
-         To distinguish a failure rate of one in a thousand from zero, thousands of tests are needed. In \
-         real time this takes days. In virtual time it takes seconds, and every failing seed can be \
-         replayed."
-            .into(),
-        "No number of tests proves that a node never fails. That needs a proof, as for the chain, or a \
-         check of all short executions, as for the data types. Tests find the flaws in such arguments."
-            .into(),
-    ]
 }

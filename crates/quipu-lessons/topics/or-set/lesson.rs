@@ -28,13 +28,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(comparison.failure_blocks());
 
     Ok(Report {
-        problem: vec![
-            "A grow-only set can be merged by union. A set with removal cannot: if one node has removed `x` \
-             and another still has it, is `x` a new element or a removed one?"
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -55,25 +50,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "No. An add and a remove are also concurrent if neither node has received the other's \
                      message yet. The union's shortest failing run has {} faults.",
-                    comparison.shortest.as_ref().map_or(0, |it| it.schedule.script.faults.len())
+                    comparison
+                        .shortest
+                        .as_ref()
+                        .map_or(0, |it| it.schedule.script.faults.len())
                 ),
             ),
         ],
         claims: comparison.claims(),
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "The elements alone do not contain the answer. A tombstone for each removed element would, but \
-         tombstones are never deleted, and a removed element could never be added again."
-            .into(),
-        "An OR-Set gives each *add* a unique tag, called a dot, which consists of a replica and a number. \
-         It also keeps a summary of all dots it has ever seen, the causal context. Suppose one replica has \
-         a dot that the other lacks. If the other's context contains the dot, the element was removed \
-         there. If not, the element is new. A remove deletes only the adds that its node has seen, so a \
-         concurrent add wins. After a million removals, the context still needs only one number per \
-         replica."
-            .into(),
-    ]
 }

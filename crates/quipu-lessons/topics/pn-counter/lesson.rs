@@ -56,13 +56,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(&built_in.rate));
 
     Ok(Report {
-        problem: vec![
-            "A counter of likes must also go down. But a G-Counter is merged by maximum, so its numbers \
-             can only grow."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: vec![
@@ -88,17 +83,4 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Only the *information* of a replica must grow, not the value. A decrement is additional \
-         information, so a second G-Counter counts the decrements. Both counters only grow, both are \
-         merged by maximum, and the value is their difference."
-            .into(),
-        "If the second counter is not merged, each node shows the increments of all nodes but only its own \
-         decrements. Every unit test of one replica passes. The bug appears only when a decrement and a \
-         read happen at different nodes: the read then misses the other nodes' decrements."
-            .into(),
-    ]
 }

@@ -70,7 +70,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     }
 
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure: vec![
             Block::text(
                 "A gossiped counter behind a load balancer that sends each request to one of three nodes \
@@ -79,7 +79,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Rate(any.violations.clone()),
             Block::Story(wrong),
         ],
-        idea: idea(),
         fix: [
             Block::text("All methods on the same seeds:"),
             Block::Table(table),
@@ -124,31 +123,12 @@ fn questions(healthy: &[Sessions], partitioned: &[Sessions]) -> Vec<Question> {
     ]
 }
 
-fn problem() -> Vec<String> {
-    vec![format!(
-        "A user likes a post and reloads the page, and the like is gone. The two requests went to \
-         different replicas. Here, each session makes {OPERATIONS} adds, each followed by a read. A \
-         message between nodes, or to the store, takes {} ms on average.",
+fn setup() -> String {
+    format!(
+        "Each session makes {OPERATIONS} adds, each followed by a read. A message between nodes, or to \
+         the store, takes {} ms on average.",
         LATENCY.as_millis()
-    )]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "The counter converges, but it gives no guarantee to a *single* client. There are four ways to \
-         give one, each with a different cost."
-            .into(),
-        "Sticky session: a client always uses the same node. This costs nothing until that node fails."
-            .into(),
-        "Causal token: the client receives a token with each write and sends it with each read. The node \
-         delays the read until it has that write. The client must merge its tokens, because the node that \
-         took its last write may not know the earlier ones."
-            .into(),
-        "Synchronous replication: a write waits until every node has it.".into(),
-        "Linearizable store: the guarantee holds for all clients, but every operation needs a round trip \
-         to the store."
-            .into(),
-    ]
+    )
 }
 
 fn claims(

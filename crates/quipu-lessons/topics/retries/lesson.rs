@@ -82,9 +82,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     fix.push(Block::Table(table));
 
     Ok(Report {
-        problem: problem(),
+        setup: None,
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&comparison, &rate_at_low_loss, loss),
@@ -118,27 +117,5 @@ fn questions(comparison: &Comparison, rate_at_low_loss: &str, loss: f64) -> Vec<
                 available(&comparison.failing)
             ),
         ),
-    ]
-}
-
-fn problem() -> Vec<String> {
-    vec![
-        "A node sends a request to the store and receives no reply. Either the request or the reply was \
-         lost, and the node cannot know which. Is it safe to retry?"
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "If the swap took effect and only its reply was lost, a second swap adds the number again. There \
-         are two correct solutions. The node can return an indefinite error, meaning \"outcome unknown\", \
-         and let the client decide. Or it can store an operation number with the value, check whether that \
-         number is there, and retry only if it is not."
-            .into(),
-        "An idempotency key in a web API is the same idea. A G-Counter needs none between its nodes, \
-         because their messages contain states. It does need one between client and node, because clients \
-         may retry an add."
-            .into(),
     ]
 }

@@ -52,14 +52,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ));
 
     Ok(Report {
-        problem: vec![
-            "The store is sequentially consistent: there is a single order of all operations, and it \
-             preserves the order of each node's own operations. The store does not promise that a read \
-             returns the *newest* state in this order."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: None,
         questions: vec![
@@ -85,21 +79,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         claims,
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "An operation that changes nothing may take effect anywhere between the last state that its node \
-         has seen and the newest state. Maelstrom's store keeps its old states and answers a plain read \
-         from one of them, chosen at random. An operation that changes the store always takes effect at \
-         the end, and its node has then seen the newest state."
-            .into(),
-        "A node that made the last change has seen the newest state, so its reads are correct. A node that \
-         is one change behind may return the old or the new value, at random, on every read. Time alone \
-         does not help: a node catches up only through its own requests. So the same program passes some \
-         tests and fails others."
-            .into(),
-    ]
 }
 
 /// Measures the failure rate with 2, 5 and 10 nodes. Returns the table, the rate with 2 nodes, and the rate with 10.

@@ -31,14 +31,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     failure.extend(comparison.failure_blocks());
 
     Ok(Report {
-        problem: vec![
-            "Ten items are in stock, and three nodes sell them. They must never sell more than ten. A \
-             counter that converges eventually shows the correct number, but by then an order may have been \
-             accepted that cannot be filled."
-                .into(),
-        ],
+        setup: None,
         failure,
-        idea: idea(),
         fix: comparison.fix_blocks(),
         extension: Some(extension()),
         questions: vec![
@@ -57,25 +51,14 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ),
             Question::new(
                 "How short is the shortest run that oversells?",
-                format!("The shortest failing run found has {} operations.", comparison.shortest_length()),
+                format!(
+                    "The shortest failing run found has {} operations.",
+                    comparison.shortest_length()
+                ),
             ),
         ],
         claims: comparison.claims(),
     })
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A replica on its own cannot guarantee that the stock never goes below zero, because two nodes may \
-         both see the last item. Either the nodes coordinate for each sale, or they agree in advance how \
-         many items each may sell."
-            .into(),
-        "Escrow is the second solution. A node that adds items receives the rights to sell them, and it can \
-         transfer rights to other nodes. Each sale uses up one right per item. A node with rights can sell \
-         without asking, even during a partition, and the rights in total never exceed the stock. The cost \
-         is refused sales: a node without rights must refuse, even if other nodes still have items."
-            .into(),
-    ]
 }
 
 fn extension() -> Extension {

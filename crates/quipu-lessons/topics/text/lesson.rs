@@ -65,9 +65,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ]);
 
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&comparison, &rates),
@@ -112,27 +111,12 @@ fn questions(comparison: &Comparison, rates: &[Vec<Rate>]) -> Vec<Question> {
     ]
 }
 
-fn problem() -> Vec<String> {
-    vec![
-        "Two users edit copies of the same text. What does a position mean after the other user's edits, \
-        and whose text comes first at the same position?"
-            .into(),
-    ]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "A position lies between two characters. So an edit must refer to these characters by unique IDs, \
-         not by index. Deleted characters leave tombstones behind, so that later edits still find their \
-         position."
-            .into(),
-        "The algorithm must also order text that was typed at the *same* position. Fractional positions \
-         between the neighbours interleave the letters. RGA places each letter after its left neighbour, \
-         newest first. Words typed forwards stay together; words typed backwards do not, because all their \
-         letters have the same left neighbour. Fugue stores both neighbours and builds a tree from them. It \
-         is maximally non-interleaving: a word stays together in whichever direction it was typed."
-            .into(),
-    ]
+fn setup() -> String {
+    String::from(
+        "RGA keeps words together that are typed forwards, but not those typed backwards, whose letters \
+         all follow the same character. Fugue records both neighbours of a character, and keeps a word \
+         together in either direction.",
+    )
 }
 
 /// The harness types a different character for each insertion, from a large alphabet. This renames those from U+3000

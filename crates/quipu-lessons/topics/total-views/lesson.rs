@@ -104,7 +104,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let (wrong_story, right_story) = stories()?;
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure: vec![
             Block::text(
                 "There are two obvious methods: count a view when its report arrives, or count each report \
@@ -114,7 +114,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Rate(retried.clone()),
             Block::Story(wrong_story),
         ],
-        idea: idea(),
         fix: vec![
             Block::text(
                 "The same reports, counted once each by the time of the view, and merged over all nodes:",
@@ -166,25 +165,12 @@ fn questions(
     ]
 }
 
-fn problem() -> Vec<String> {
-    vec![format!(
-        "How many views were there in the last minute? Phones report a view up to half a minute later, and \
-         resend the report if it is not acknowledged. {NODES} nodes count {EVENTS} views over {SPAN} s."
-    )]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        format!(
-            "Count views by *event time*, the time at which they happened. Keep a G-Counter for each bucket \
-             of {WIDTH} s. A window is the sum of {WINDOW} buckets and moves with the newest event. An \
-             event that is more than {LATENESS} bucket late is counted separately: it is not lost, and it \
-             does not change a window that was already reported. Memory use is a fixed number of buckets."
-        ),
-        "A node must also recognize a repeated report. Each report therefore contains the reporter and a \
-         number, so clients can retry as often as they need."
-            .into(),
-    ]
+fn setup() -> String {
+    format!(
+        "{NODES} nodes count {EVENTS} views over {SPAN} s. Phones report a view up to half a minute \
+         later. A window is {WINDOW} buckets of {WIDTH} s. An event that is more than {LATENESS} bucket \
+         late is counted separately."
+    )
 }
 
 /// Random reports in the order of arrival. Each is up to 30 s late, and 5 % are repeated up to 5 s after that.

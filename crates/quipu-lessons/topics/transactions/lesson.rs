@@ -46,15 +46,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.extend(models_differ(&rates));
 
     Ok(Report {
-        problem: vec![
-            "A transaction is a group of reads and writes that belong together, such as: read both \
-             accounts, and take money from one of them if the total covers it. Programmers think of \
-             transactions as if they ran one after the other. Databases that promise this are called \
-             *serializable*. Many do not promise it, because it costs time."
-                .into(),
-        ],
+        setup: Some(setup()),
         failure,
-        idea: idea(),
         fix,
         extension: None,
         questions: questions(&comparison, &rates),
@@ -128,26 +121,11 @@ fn models_differ(rates: &[[Rate; 3]]) -> Vec<Claim> {
     .collect()
 }
 
-fn idea() -> Vec<String> {
-    vec![
-        "How can a test know whether an order exists? It writes each value only once, so every read reveals \
-         which write it saw. That gives three rules. If B read what A wrote, A comes first. If B replaced \
-         what A wrote, A comes first. If A read a value that B replaced, A did not see B, so again A comes \
-         first."
-            .into(),
-        "Draw an arrow for each rule. If the arrows form a loop, there is no order: A has to come before B, \
-         and B before A. Such a *cycle* proves that the database is not serializable, and its arrows show \
-         why. In the run above, each of the transactions missed what the other one wrote."
-            .into(),
-        "Weaker models allow some cycles. *Read committed* forbids only the worst: nobody sees the writes \
-         of an aborted transaction, or an intermediate value of any transaction. *Strict* serializability \
-         forbids more: a transaction that begins after another has ended also comes later in the order."
-            .into(),
-        "To forbid all cycles, the nodes have to agree on one order. The node below keeps all registers in \
-         one value of a shared store. It computes the new value, and stores it by compare-and-swap. If that \
-         fails, another transaction came first, and the node retries."
-            .into(),
-    ]
+fn setup() -> String {
+    String::from(
+        "The strongest model in these tests is *strict* serializability: a transaction that begins after \
+         another has ended also comes later in the order.",
+    )
 }
 
 fn questions(comparison: &Comparison, rates: &[[Rate; 3]]) -> Vec<Question> {

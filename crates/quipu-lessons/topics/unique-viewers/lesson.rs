@@ -58,7 +58,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (wrong_story, right_story) = stories();
 
     Ok(Report {
-        problem: problem(),
+        setup: Some(setup()),
         failure: vec![
             Block::text(format!(
                 "The counts of all nodes are added, for {VIEWERS} viewers who each visit one to {NODES} \
@@ -68,7 +68,6 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Rate(summed.clone()),
             Block::Story(wrong_story),
         ],
-        idea: idea(),
         fix: vec![
             Block::Rate(joined.clone()),
             Block::Table(table),
@@ -145,27 +144,8 @@ fn by_size(days: u64) -> (Table, bool) {
     (table, is_close_to_prediction)
 }
 
-fn problem() -> Vec<String> {
-    vec![format!(
-        "{NODES} nodes serve a video. How many *different* people have watched it? Each node can count its \
-         own distinct viewers, but many people visit more than one node."
-    )]
-}
-
-fn idea() -> Vec<String> {
-    vec![
-        "Distinct viewers form a set, and sets can be merged by union. But a set of all viewers is large, \
-         and counts cannot be merged. HyperLogLog hashes each viewer and divides the hashes into a few \
-         thousand buckets. For each bucket, a register keeps the largest number of leading zeros. Many \
-         leading zeros are rare, so the registers give an estimate of the number of distinct viewers. The \
-         merge is a maximum per register: commutative, associative and idempotent. The result is the same \
-         as if one node had seen all viewers."
-            .into(),
-        "The result is an estimate, not an exact count. The registers do not contain the list of viewers, \
-         and they cannot give the intersection of two audiences. Anyone who knows the hash function can \
-         choose viewers that inflate the count. Use a hash with a secret key where this matters."
-            .into(),
-    ]
+fn setup() -> String {
+    format!("{NODES} nodes serve a video, and many people visit more than one of them.")
 }
 
 fn extension() -> Extension {

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quipu_harness::report::store::check_directory;
+use quipu_lessons::outline::{self, Topic};
 use quipu_lessons::site::Site;
 use quipu_lessons::task::{Exercise, Language};
-use quipu_lessons::{LESSONS, Lab, Lesson, Report, find, plain};
+use quipu_lessons::{Lab, Report, find, plain};
 
 use crate::course::page;
 use crate::course::progress::Progress;
@@ -23,14 +24,15 @@ use offline::Pyodide;
 
 /// Take the course on CRDTs and replication, in the terminal or browser.
 ///
-/// Each lesson runs tests, measures how often they fail, and shows a fix. Without arguments, this lists the lessons.
+/// Each topic explains an idea on an example. Its lesson then measures how often a broken node and its fix fail.
+/// Without arguments, this lists the topics.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct LearnCommand {
-    /// Lessons to show, by name or number
+    /// Topics to show, by name or by their lesson's number
     lessons: Vec<String>,
-    /// Show all lessons
+    /// Show all topics
     #[arg(long, conflicts_with = "lessons")]
     all: bool,
     /// Open the course in the browser, where you write nodes and test them under faults. Given a course link or the
@@ -71,8 +73,8 @@ and states whether this run confirms them. With few seeds, a correct claim may r
 
 Examples:
   quipu learn --open                open the course in the browser
-  quipu learn                       list all lessons
-  quipu learn 3                     show lesson 3
+  quipu learn                       list all topics
+  quipu learn stale-reads           show one topic
   quipu learn or-set --seeds 500    show a lesson with more seeds
   quipu new or-set --lang go        solve its exercise in your own editor
   quipu learn --pages lessons       write all lessons as pages; open lessons/index.html
@@ -101,7 +103,7 @@ impl LearnCommand {
         let mut chosen = self
             .lessons
             .iter()
-            .map(|name| find_lesson(name))
+            .map(|name| find_topic(name))
             .collect::<Result<Vec<_>, _>>()?;
         let progress = if self.no_progress {
             Progress::disabled()
@@ -113,7 +115,7 @@ impl LearnCommand {
             return Ok(0);
         }
         if chosen.is_empty() {
-            chosen = LESSONS.iter().collect();
+            chosen = outline::topics().collect();
         }
 
         let is_pages_dir_empty = self
@@ -135,9 +137,14 @@ impl LearnCommand {
         };
         let lab = Lab::new(self.seeds, self.jobs(), &watch);
 
+        let is_printed = self.all || self.pages.is_none();
         let mut reports = Vec::new();
-        for lesson in chosen {
-            let report = lesson.run(&lab);
+        for topic in chosen {
+            // The learner can read while the lesson measures.
+            if is_printed {
+                page::print_topic(topic);
+            }
+            let report = find(&topic.name).map(|lesson| lesson.run(&lab)).transpose();
             line.lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
                 .finish();
@@ -146,18 +153,13 @@ impl LearnCommand {
             }
 
             let report = report.map_err(Exit::crash)?;
-            if self.all || self.pages.is_none() {
-                let paint = Paint::of_stdout();
-                let bold = |text: &str| paint.bold(text);
-                for line in plain::report(lesson, &report, text_width(), &bold, &program_name()) {
-                    print_line(line);
-                }
-                print_line("");
+            if is_printed {
+                print_report(topic, report.as_ref());
             }
-            if report.claims.iter().all(|claim| claim.holds) {
-                progress.record_line(lesson.name);
+            if report.as_ref().is_some_and(is_confirmed) {
+                progress.record_line(&topic.name);
             }
-            reports.push((lesson, report));
+            reports.push((topic, report));
         }
 
         match &self.pages {
@@ -218,42 +220,51 @@ impl LearnCommand {
 /// A subdirectory by which an output directory of `--pages` is recognized.
 const MARKER_DIR: &str = "skeletons";
 
-fn find_lesson(name: &str) -> Result<&'static Lesson, Exit> {
-    find(name).ok_or_else(|| {
-        Exit::usage(format!(
-            "there is no lesson `{name}`; `{} learn` lists them",
-            program_name()
-        ))
+/// Finds a topic by one of its names, or by the number of its lesson.
+fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
+    outline::find(find(name).map_or(name, |lesson| lesson.name)).ok_or_else(|| {
+        let quipu = program_name();
+        Exit::usage(match Exercise::find(name) {
+            Some(exercise) => format!(
+                "there is no topic `{name}`; `{quipu} new {}` starts {}",
+                exercise.id(),
+                exercise.label()
+            ),
+            None => format!("there is no topic `{name}`; `{quipu} learn` lists them"),
+        })
     })
 }
 
 fn print_list(progress: &Progress) {
+    page::print(
+        "You need functions, loops and maps in Go, Rust, Python or JavaScript, and nothing about distributed \
+         systems. Each topic names the earlier ones that it builds on.",
+    );
     let mut done = progress.lines();
     done.extend(progress.solved());
-    plain::index(text_width(), &|name| done.contains(name))
-        .iter()
-        .for_each(print_line);
-    print_line("");
+    page::print_outline(&done);
+}
 
-    let quipu = program_name();
-    print_line(format!(
-        "`{quipu} learn NAME` shows a lesson. `{quipu} learn --open` opens the course in the browser."
-    ));
-    print_line(format!(
-        "`{quipu} new` lists the tasks, which you can also solve in your own editor."
-    ));
+fn print_report(topic: &Topic, report: Option<&Report>) {
+    let paint = Paint::of_stdout();
+    let bold = |text: &str| paint.bold(text);
+    for line in plain::report(topic, report, text_width(), &bold, &program_name()) {
+        print_line(line);
+    }
+    print_line("");
 }
 
 /// Writes the lessons as HTML pages. Prints the claims that were not confirmed, and the path of the index.
-fn write_site(reports: &[(&Lesson, Report)], dir: &Path) -> Result<(), Exit> {
+fn write_site(reports: &[(&Topic, Option<Report>)], dir: &Path) -> Result<(), Exit> {
     let site = Site::new(reports);
     for (path, text) in site.files() {
         write(&dir.join(path), text)?;
     }
 
-    for (lesson, report) in reports {
-        for claim in report.claims.iter().filter(|claim| !claim.holds) {
-            print_line(format!("{}: {}", lesson.name, plain::claim(claim)));
+    for (topic, report) in reports {
+        let claims = report.iter().flat_map(|report| &report.claims);
+        for claim in claims.filter(|claim| !claim.holds) {
+            print_line(format!("{}: {}", topic.name, plain::claim(claim)));
         }
     }
     print_line(format!(
@@ -264,10 +275,15 @@ fn write_site(reports: &[(&Lesson, Report)], dir: &Path) -> Result<(), Exit> {
     Ok(())
 }
 
-fn all_confirmed(reports: &[(&Lesson, Report)]) -> bool {
+fn all_confirmed(reports: &[(&Topic, Option<Report>)]) -> bool {
     reports
         .iter()
-        .all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
+        .filter_map(|(_, report)| report.as_ref())
+        .all(is_confirmed)
+}
+
+fn is_confirmed(report: &Report) -> bool {
+    report.claims.iter().all(|claim| claim.holds)
 }
 
 /// Writes a project in Rust and one in Python for each lesson or task, and prints the exercise.
@@ -279,10 +295,8 @@ fn write_exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
     }
 
     for name in names {
-        let (id, stem) = match quipu_lessons::task::find(name) {
-            Some(task) if find(name).is_none() => (task.id, task.id),
-            _ => find_lesson(name).map(|lesson| (lesson.exercise(), lesson.file_stem))?,
-        };
+        let id = find_topic(name)?.exercise();
+        let stem = find(name).map_or(id, |lesson| lesson.file_stem);
         let exercise =
             Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
 

@@ -1,18 +1,22 @@
-//! The texts of the course: an exercise with its messages, a project's README, hints, and the list of exercises.
+//! The texts of the course: an exercise with its messages, a project's README, hints, and the outline.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::fs;
 
-use quipu_harness::history::{Challenge, NemesisKind, Workload};
+use quipu_harness::history::{NemesisKind, Workload};
 use quipu_harness::workload::messages;
 use quipu_lessons::grade::Rules;
+use quipu_lessons::outline::Topic;
 use quipu_lessons::plain;
-use quipu_lessons::task::{self, Exercise, Language};
+use quipu_lessons::task::{self, Exercise, Text};
 
+use super::maelstrom;
 use super::progress::Progress;
 use super::project::{Project, file_error};
 use crate::exit::Exit;
 use crate::terminal::{Paint, print_line, text_width};
+use crate::test_flags::program_name;
 
 /// Prints Markdown, followed by an empty line.
 pub(crate) fn print(markdown: &str) {
@@ -22,9 +26,16 @@ pub(crate) fn print(markdown: &str) {
         .for_each(print_line);
 }
 
+/// Prints the title and the teaching of a topic.
+pub(crate) fn print_topic(topic: &Topic) {
+    let title = Text::of_topic(&topic.name).title();
+    let teaching = plain::teaching(&topic.name, &program_name());
+    print(&format!("# {title}\n\n{teaching}"));
+}
+
 /// Prints a project's exercise and the messages of its workload.
 pub(crate) fn print_exercise(project: &Project) -> Result<(), Exit> {
-    print(&Statement::new(project.exercise)?.markdown);
+    print(&Statement::new(project)?.markdown);
     Ok(())
 }
 
@@ -64,46 +75,40 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Prints all tasks and challenges, and marks the solved ones.
-pub(crate) fn print_list(progress: &Progress) {
+/// Prints the outline, with a mark at each name in `done`.
+pub(crate) fn print_outline(done: &BTreeSet<String>) {
     let paint = Paint::of_stdout();
-    let solved = progress.solved();
-    let print_part = |title: &str, exercises: Vec<Exercise>| {
-        if exercises.is_empty() {
-            return;
-        }
-        print_line(paint.bold(title));
-        for exercise in exercises {
-            let mark = if solved.contains(&exercise.id()) {
-                "done"
-            } else {
-                ""
-            };
-            print_line(format!(
-                "{mark:>4}  {:<18}{}",
-                exercise.id(),
-                exercise.title()
-            ));
-        }
-        print_line("");
-    };
+    plain::index(text_width(), &|text| paint.bold(text), &|name| {
+        done.contains(name)
+    })
+    .iter()
+    .for_each(print_line);
+    print_line("");
 
-    for part in task::parts() {
-        print_part(&part.title, part.tasks().map(Exercise::Task).collect());
-    }
-    print_part(
-        "Gossip Glomers",
-        Challenge::all().map(Exercise::Challenge).collect(),
-    );
+    let quipu = program_name();
+    print(&format!(
+        "- `{quipu} learn NAME` explains a topic.\n\
+         - `{quipu} new NAME` starts a task or a challenge in your own editor.\n\
+         - `{quipu} learn --open` opens the course in the browser."
+    ));
+}
+
+/// Prints the outline, and marks the solved exercises. A topic without a task is marked once it has been read.
+pub(crate) fn print_list(progress: &Progress) {
+    let mut done = progress.lines();
+    done.retain(|name| task::find(name).is_none());
+    done.extend(progress.solved());
+    print_outline(&done);
     print_line(progress.summary());
 }
 
 /// Returns the README of a project.
-pub(crate) fn readme(exercise: Exercise, language: Language) -> Result<String, Exit> {
+pub(crate) fn readme(project: &Project) -> Result<String, Exit> {
+    let language = project.language;
     let Statement {
         mut markdown,
         has_stores,
-    } = Statement::new(exercise)?;
+    } = Statement::new(project)?;
 
     let source = language.source_path();
     let _ = write!(
@@ -139,7 +144,8 @@ struct Statement {
 }
 
 impl Statement {
-    fn new(exercise: Exercise) -> Result<Self, Exit> {
+    fn new(project: &Project) -> Result<Self, Exit> {
+        let exercise = project.exercise;
         let (options, conditions) = match exercise {
             Exercise::Task(task) => {
                 let rules = Rules::parse(task.json).map_err(Exit::crash)?;
@@ -155,22 +161,47 @@ impl Statement {
             );
 
         let text = exercise.text();
+        let quipu = program_name();
+        let (teaching, maelstrom) = match exercise {
+            Exercise::Task(task) => (plain::teaching(task.id, &quipu), None),
+            Exercise::Challenge(challenge) => (
+                text.teaching(),
+                Some(maelstrom::instructions(
+                    challenge,
+                    project.language,
+                    &project.directory,
+                )),
+            ),
+        };
         let markdown = [
             format!(
-                "# {} ({})\n\n{}\n\n",
+                "# {} ({})\n\n{teaching}\n\n",
                 exercise.title(),
-                exercise.label(),
-                text.problem()
+                exercise.label()
             ),
             section("Task", text.section("Task").as_deref()),
+            section("Goals", text.section("Goals").as_deref()),
             section("The test", conditions.as_deref()),
-            section("Messages", messages::section(&options.workload.to_string())),
+            section("Messages", message_formats(options.workload).as_deref()),
+            section("Under Maelstrom", maelstrom.as_deref()),
         ];
         Ok(Self {
-            markdown: markdown.concat(),
+            markdown: plain::with_commands(&markdown.concat(), &quipu),
             has_stores,
         })
     }
+}
+
+/// Returns the manual's section on a workload. Where that refers to the rules for changes, they follow in place.
+fn message_formats(workload: Workload) -> Option<String> {
+    let own = messages::section(&workload.to_string())?;
+    let complete = match own.split_once("\n(see `changes`)") {
+        Some((before, after)) => format!("{before}{after}\n\n{}", messages::section("changes")?),
+        None => own.to_owned(),
+    };
+    Some(format!(
+        "`>` marks a request, and `<` its reply. The runtime handles `msg_id` and `in_reply_to`.\n\n{complete}"
+    ))
 }
 
 /// Returns a section of Markdown, or nothing if it has no body.

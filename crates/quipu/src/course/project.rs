@@ -204,7 +204,7 @@ impl Project {
 
         let mut files = vec![
             (language.source_path().into(), start.to_owned()),
-            ("README.md".into(), page::readme(exercise, language)?),
+            ("README.md".into(), page::readme(self)?),
             (".gitignore".into(), format!(".quipu/\n{ignored}")),
             (MARKER.into(), format!("{marker:#}\n")),
         ];

@@ -5,22 +5,36 @@ use std::fs;
 use crate::TempDir;
 
 #[test]
-fn without_a_name_the_lessons_are_listed_in_their_parts() {
+fn learn_and_new_list_the_same_outline() {
     let dir = TempDir::new();
-    let outcome = dir.quipu("learn --no-progress");
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-
-    let lessons: Vec<_> = outcome
-        .stdout
-        .lines()
-        .filter(|line| line.trim_start().starts_with(|c: char| c.is_ascii_digit()))
+    let names: Vec<_> = quipu_lessons::outline::topics()
+        .map(|topic| topic.name.as_str())
         .collect();
-    assert_eq!(lessons.len(), 26, "{outcome:?}");
-    assert!(lessons[0].contains("lost-update"), "{outcome:?}");
-    assert!(
-        outcome.stdout.contains("A counter without a store"),
-        "{outcome:?}"
-    );
+    for command in ["learn --no-progress", "new"] {
+        let outcome = dir.quipu(command);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+        let rows = outcome
+            .stdout
+            .lines()
+            .filter(|line| line.contains("  task  ") || line.contains("  read  "));
+        let listed: Vec<_> = rows
+            .filter_map(|row| row.split_whitespace().find(|word| *word != "done"))
+            .collect();
+        assert_eq!(listed, names);
+        for heading in ["A counter without a store", "Gossip Glomers"] {
+            assert!(outcome.stdout.contains(heading), "{outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn a_topic_without_a_lesson_is_taught_too() {
+    let outcome = TempDir::new().quipu("learn locks --no-progress");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    for part in ["\nThe idea\n", "\nWhat it costs\n", " new locks --lang"] {
+        assert!(outcome.stdout.contains(part), "{outcome:?}");
+    }
 }
 
 #[test]

@@ -68,6 +68,52 @@ fn new_overwrites_no_file_and_suggests_names() {
 }
 
 #[test]
+fn a_readme_teaches_and_refers_to_nothing_that_it_lacks() {
+    let dir = TempDir::new();
+    quipu(&dir, "new mv-register --lang go p");
+    let readme = dir.read("p/README.md");
+
+    let (teaching, task) = readme.split_once("\n## Task\n").unwrap();
+    for part in ["learn or-set`", "## Why it converges", "`context`"] {
+        assert!(teaching.contains(part), "{part}");
+    }
+    assert!(task.contains("name changes with strings"), "{task}");
+    for stray in ["(see `changes`)", "text.md", "(browser)", "## Hints"] {
+        assert!(!readme.contains(stray), "{stray}");
+    }
+}
+
+#[test]
+fn a_challenge_has_a_maelstrom_command_for_each_official_run() {
+    let dir = TempDir::new();
+    let flags = |challenge: &str| {
+        quipu(&dir, &format!("new {challenge} --lang js {challenge}"));
+        let readme = dir.read(&format!("{challenge}/README.md"));
+        let commands = readme
+            .lines()
+            .filter_map(|line| line.split_once(" --node-count "));
+        commands
+            .map(|(_, flags)| flags.to_owned())
+            .collect::<Vec<_>>()
+    };
+
+    assert_eq!(
+        flags("4"),
+        ["3 --time-limit 20 --rate 100 --nemesis partition"]
+    );
+    let broadcast = "25 --time-limit 20 --rate 100 --latency 100";
+    assert_eq!(
+        flags("3d"),
+        [broadcast, &format!("{broadcast} --nemesis partition")]
+    );
+    let txn = "2 --time-limit 20 --rate 1000 --concurrency 2n --consistency-models read-committed";
+    assert_eq!(
+        flags("6c"),
+        [format!("{txn} --availability total --nemesis partition")]
+    );
+}
+
+#[test]
 fn hints_are_in_the_language_of_the_project() {
     let dir = TempDir::new();
     for (language, code) in [

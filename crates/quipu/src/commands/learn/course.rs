@@ -40,6 +40,12 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
         task.insert("solution".into(), Json::Object(serde_json::Map::new()));
         task.remove("posters");
     }
+    // Some figures run the solutions of tasks.
+    for lesson in course["lessons"].as_array_mut().into_iter().flatten() {
+        if lesson.pointer("/figure/borrows").is_some() {
+            lesson["figure"] = Json::Null;
+        }
+    }
     Ok(format!(
         "{before}{}{after}",
         course.to_string().replace('<', "\\u003c")
@@ -138,15 +144,14 @@ mod tests {
         };
         let all = tasks(true);
         let some = tasks(false);
+        let page = text(false).unwrap();
 
         assert!(all.len() >= 20 && all.len() == some.len());
         for (task, without) in all.iter().zip(&some) {
             let solution = task["solution"]["javascript"].as_str().unwrap();
             assert!(
                 !solution.is_empty()
-                    && !without
-                        .to_string()
-                        .contains(&Json::from(solution).to_string())
+                    && !page.contains(&Json::from(solution).to_string().replace('<', "\\u003c"))
             );
             assert_eq!(task["start"], without["start"]);
         }

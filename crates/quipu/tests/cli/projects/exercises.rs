@@ -3,6 +3,7 @@
 //!
 //! The step `runtimes` of `cargo xtask` checks one task with few seeds, and the step `projects` checks all exercises.
 
+use std::process::Command;
 use std::{env, fs};
 
 use quipu_lessons::grade::PROGRAM_RUNS;
@@ -181,6 +182,38 @@ fn check_all_exercises(language: Language) {
     }
 
     assert!(failed.is_empty(), "in {language}: {failed:?}");
+}
+
+#[test]
+#[ignore = "run by the step runtimes"]
+fn the_maelstrom_commands_of_a_readme_work_in_another_directory() {
+    for language in Language::ALL {
+        let (dir, elsewhere) = (TempDir::new(), TempDir::new());
+        quipu(&dir, &format!("new 4 --lang {} it's", language.name()));
+        let solution = quipu(&dir, "check it's --solution").stdout;
+        fs::write(dir.path("it's").join(language.source_path()), solution).unwrap();
+
+        let readme = dir.read("it's/README.md");
+        let (_, section) = readme.split_once("## Under Maelstrom").unwrap();
+        let (_, commands) = section.split_once("```sh\n").unwrap();
+        let (commands, _) = commands.split_once("```").unwrap();
+        let script = commands
+            .replace("maelstrom test", r#""$QUIPU" test --seed 1 --quiet-time 1"#)
+            .replace("--time-limit 20", "--time-limit 1");
+
+        let output = Command::new("sh")
+            .args(["-ec", &script])
+            .env("QUIPU", env!("CARGO_BIN_EXE_quipu"))
+            .env("CARGO_TARGET_DIR", elsewhere.path("target"))
+            .current_dir(&elsewhere.0)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            printed.contains("Everything looks good"),
+            "{script}{output:?}"
+        );
+    }
 }
 
 #[test]

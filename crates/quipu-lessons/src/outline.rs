@@ -1,0 +1,61 @@
+//! The parts and topics of the course, from `topics/outline.json`. The browser reads the same file.
+//!
+//! A *topic* is a directory of `topics/`. Its text teaches one idea. It also has a *task*, in which the learner writes
+//! a node, a *lesson*, which measures built-in nodes, or both.
+
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+/// A part of the course.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Part {
+    /// The heading.
+    pub title: String,
+    /// Its topics, in order.
+    pub topics: Vec<Topic>,
+}
+
+/// A topic of the course.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Topic {
+    /// The name of its directory, on the command line and in addresses.
+    pub name: String,
+    /// A summary in one line.
+    pub summary: String,
+    /// The name of its task in earlier releases, which keeps working.
+    formerly: Option<String>,
+    /// The task or challenge that practises it, if it has no task of its own.
+    exercise: Option<String>,
+}
+
+impl Topic {
+    /// Returns the id of the task or challenge that practises it.
+    pub fn exercise(&self) -> &str {
+        self.exercise.as_ref().unwrap_or(&self.name)
+    }
+
+    /// True if it has a task of its own.
+    pub const fn has_task(&self) -> bool {
+        self.exercise.is_none()
+    }
+}
+
+/// Returns the parts, in order.
+pub fn parts() -> &'static [Part] {
+    static PARTS: LazyLock<Vec<Part>> = LazyLock::new(|| {
+        serde_json::from_str(include_str!("../topics/outline.json"))
+            .expect("the embedded outline is valid")
+    });
+    &PARTS
+}
+
+/// Returns all topics, in order.
+pub fn topics() -> impl Iterator<Item = &'static Topic> {
+    parts().iter().flat_map(|part| &part.topics)
+}
+
+/// Finds a topic by its name or its former name.
+pub fn find(name: &str) -> Option<&'static Topic> {
+    topics().find(|topic| topic.name == name || topic.formerly.as_deref() == Some(name))
+}
