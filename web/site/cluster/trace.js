@@ -88,10 +88,10 @@ function travelling(messages, states, actions) {
 function events({ nodes, messages, states, readings, requests }, actions, usesMax) {
   const all = [];
   for (const request of Object.values(requests).flat()) {
-    all.push({ at: request.at, node: request.node, words: [`${request.node} receives: ${requestWords(request.request)}.`] });
+    all.push({ at: request.at, node: request.node, words: [`A client asks ${request.node} to ${requestWords(request.request)}.`] });
     const { answer } = request;
     if (answer && hasContent(answer.body)) {
-      all.push({ at: answer.at, node: request.node, words: [`${request.node} answers: ${requestWords(answer.body)}.`] });
+      all.push({ at: answer.at, node: request.node, words: [`${request.node} answers the client: ${requestWords(answer.body)}.`] });
     }
   }
   for (const { at, cut, heal, kill, restart } of actions) {

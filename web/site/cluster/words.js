@@ -69,15 +69,32 @@ function serviceLabel(type, body) {
 }
 
 /**
+ * A request to a store, or its answer, as a sentence.
+ * @param {string} from
+ * @param {string} to
+ * @param {Record<string, any>} body
+ */
+function serviceWords(from, to, body) {
+  const key = `key ${short(body.key)}`;
+  switch (body.type) {
+    case "read": return `${from} asks ${to} for the value of ${key}.`;
+    case "write": return `${from} writes ${short(body.value)} to ${key} in ${to}.`;
+    case "cas": return `${from} tries to change ${key} from ${short(body.from)} to ${short(body.to)}.`;
+    case "read_ok": return `${from} tells ${to} that the value is ${short(body.value)}.`;
+    case "write_ok": return `${from} tells ${to} that the write is done.`;
+    case "cas_ok": return `${from} accepts ${to}'s change.`;
+    case "error": return /not exist/.test(body.text) ? `${from} tells ${to} that the key has no value yet.` : `${from} refuses ${to}'s request.`;
+    default: return `${from} sends ${to}: ${body.type}.`;
+  }
+}
+
+/**
  * Tells what a message changed at its receiver. `states` are the states that the receiver may have had after it. Returns
  * null if there is nothing to tell. Only a program that `usesMax` is said to do so: overwriting can have the same result.
  */
 export function explain(message, before, states, nodes, usesMax) {
   const { from, to, kind, body } = message;
-  if (kind === "service") {
-    const [asks, what] = [nodes.includes(from), serviceLabel(body.type, body)];
-    return { words: [asks ? `${to} receives from ${from}: ${what}.` : `${from} answers ${to}: ${what}.`] };
-  }
+  if (kind === "service") return { words: [serviceWords(from, to, body)] };
   const after = states.find((state) => isMaximum(body, before, state, nodes)) ?? states[0];
   if (!isObject(before) || !isObject(after)) return null;
   const isPlain = Object.values(body).every((part) => !isObject(part) || isCounts(part, nodes));

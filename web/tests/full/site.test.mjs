@@ -49,8 +49,8 @@ test("the former name of a task leads to it and to its lesson", async () => {
 
 /** The step that loses the update, for tasks in which it is not visible in any reply. */
 const WRONG_STEPS = {
-  "lost-update": /seq-kv: write/, "one-per-node": /n\d sends n\d/, "pn-counter": /n\d sends n\d/, "or-set": /n\d sends n\d/,
-  "mv-register": /n\d sends n\d/, "local-reads": /asks n\d: add/,
+  "lost-update": /writes \d+ to key/, "one-per-node": /n\d sends n\d/, "pn-counter": /n\d sends n\d/, "or-set": /n\d sends n\d/,
+  "mv-register": /n\d sends n\d/, "local-reads": /asks n\d to add/,
 };
 
 test("the step that loses the update is marked, and a phone shows it in the picture", async () => {

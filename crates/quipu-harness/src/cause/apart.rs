@@ -12,7 +12,7 @@ use quipu_sim::{Endpoint, LossCause};
 
 use super::flow::{CausalPast, loss_reason};
 use super::timeline::Timeline;
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support, Suspect};
 use crate::history::{Action, Operation};
 use crate::text::printable;
 
@@ -68,13 +68,20 @@ pub(super) fn explain_missed_change(
         !matches!(history[later.operation].action, Action::WriteKey { .. })
     };
 
+    let mut first_unseen = None;
     for later in answered.iter().filter(depends_on_state) {
         let past = CausalPast::back_from(timeline, later.node, later.replied);
-        let mut unseen =
-            earlier_changes(later).filter(|it| !past.covers(timeline, it.node, it.received));
-        if let Some(earlier) = unseen.next() {
-            return Some(unseen_change_cause(timeline, &earlier, later, lesson));
+        for earlier in
+            earlier_changes(later).filter(|it| !past.covers(timeline, it.node, it.received))
+        {
+            if must_know(&history[earlier.operation], &history[later.operation]) {
+                return Some(unseen_change_cause(timeline, &earlier, later, lesson));
+            }
+            first_unseen.get_or_insert((earlier, later));
         }
+    }
+    if let Some((earlier, later)) = first_unseen {
+        return Some(unseen_change_cause(timeline, &earlier, later, lesson));
     }
 
     answered
@@ -146,7 +153,7 @@ fn unseen_change_cause(
         let seconds = timeline.seconds(earlier.received, crash);
         (
             CauseKind::Forgotten,
-            format!("n{from} was killed {seconds:.1} s after that, and had told nobody"),
+            format!("n{from} was killed {seconds:.1} s after that"),
         )
     } else if let Some((_, cause)) = lost {
         (
@@ -177,14 +184,34 @@ fn unseen_change_cause(
         "{}: {reason}",
         describe_pair(timeline, earlier, later, "without knowing")
     );
-    build_cause(
-        timeline,
-        kind,
-        sentence,
-        lesson,
-        (earlier, later),
-        lost.map(|(id, _)| id),
-    )
+
+    let history = &timeline.run.history;
+    let support = match (crash, lost) {
+        (Some(_), _) => Support::Suspected(Suspect::Kills),
+        (None, Some((id, _))) => Support::Suspected(timeline.transmissions[&id].suspect()),
+        // A node that was killed may have kept the change on its disk.
+        (None, None) => Support::Trace.provided(timeline.incarnation(to, later.replied) == 0),
+    };
+    let message = lost.map(|(id, _)| id);
+    Cause {
+        support: support.provided(must_know(
+            &history[earlier.operation],
+            &history[later.operation],
+        )),
+        ..build_cause(timeline, kind, sentence, lesson, (earlier, later), message)
+    }
+}
+
+/// True if `later` cannot be right without knowing `earlier`. A poll during the load may lag, and so may a transaction
+/// under most consistency models.
+fn must_know(earlier: &Operation, later: &Operation) -> bool {
+    let is_ordered = earlier.completed <= later.invoked;
+    match later.action {
+        Action::ReadKey(_) | Action::SwapKey { .. } => is_ordered,
+        Action::Send { .. } => is_ordered || earlier.outcome == later.outcome,
+        Action::Poll | Action::PollAll(_) => later.is_final,
+        _ => false,
+    }
 }
 
 /// Builds the possible cause for a node that could have known the change, but answered without sending a request.
@@ -200,18 +227,14 @@ fn answered_from_memory_cause(
         later,
         "from its own memory, and asked nobody about",
     );
-    let cause = build_cause(
+    build_cause(
         timeline,
         CauseKind::NeverSent,
         sentence,
         lesson,
         (earlier, later),
         None,
-    );
-    Cause {
-        sure: false,
-        ..cause
-    }
+    )
 }
 
 /// Describes both operations, for example:
@@ -258,7 +281,7 @@ fn describe_pair(
     )
 }
 
-/// Builds a verified cause with the messages of both operations as evidence. The decisive message is `message`, or else
+/// Builds an unverified cause with the messages of both operations as evidence. The decisive message is `message`, or else
 /// the reply to `later`.
 fn build_cause(
     timeline: &Timeline<'_>,
@@ -273,7 +296,7 @@ fn build_cause(
     Cause {
         kind,
         sentence,
-        sure: true,
+        support: Support::Seen,
         lesson,
         operation: Some(later.operation),
         message: message.or(Some(later.reply)),

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quipu_sim::{Endpoint, LossCause};
 
 use super::timeline::{Timeline, Transmission};
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support, Suspect};
 
 /// A node with the number of its incarnation, or a service with 0.
 type Participant = (Endpoint, usize);
@@ -139,8 +139,9 @@ pub(super) const MAX_SENT: usize = 4;
 /// Changes that are older than this when their node is killed have usually spread.
 const SPREAD_SECONDS: f64 = 3.0;
 
-/// Explains why the `missing` changes never reached a read. They are grouped by node and reason, and the unverified
-/// cause is about the largest group. `describe` names a group, for example `3 adds (sum 7)`.
+/// Explains why the `missing` changes never reached a read. They are grouped by node and reason, and the cause
+/// is about the largest group. Its support presumes that the read lacks exactly these changes.
+/// `describe` names a group, for example `3 adds (sum 7)`.
 pub(super) fn explain(
     timeline: &Timeline<'_>,
     read: usize,
@@ -167,14 +168,18 @@ pub(super) fn explain(
     let lost_message = lost_after(timeline, last, reader);
     let seconds_left = timeline.seconds(last.received, timeline.operations[read].reply?.1);
     let is_counter = timeline.run.history[last.operation].delta().is_some();
-    let spread_lesson = if is_counter { "g-counter" } else { "gossip" };
+    let spread_lesson = match (timeline.uses_service(source), is_counter) {
+        (true, _) => "",
+        (false, true) => "g-counter",
+        (false, false) => "gossip",
+    };
 
     let (lesson, sentence) = match kind {
         CauseKind::Forgotten => {
             let when = timeline.crash_after(source, last.received)?;
             let seconds = timeline.seconds(last.received, when);
             let mut sentence = format!(
-                "n{source} lost {changes} when it was killed, {seconds:.1} s after the last of them"
+                "n{source} was killed {seconds:.1} s after it had received {changes}, which n{reader}'s read lacks"
             );
 
             // The trace cannot tell whether a later message to another node contained the changes.
@@ -186,7 +191,7 @@ pub(super) fn explain(
         CauseKind::MessageLost => {
             let (_, cause) = lost_message?;
             let sentence = format!(
-                "n{reader} never received {changes} from n{source}: a message sent after them was lost ({}), and no \
+                "n{reader} never received {changes} from n{source}: a message sent afterwards was lost ({}), and no \
                  later one arrived within the {seconds_left:.1} s until the read",
                 loss_reason(cause)
             );
@@ -225,10 +230,16 @@ pub(super) fn explain(
         .chain(sent.take(MAX_SENT).map(|(id, _)| id))
         .collect();
 
+    let support = match (kind, message) {
+        (CauseKind::Forgotten, _) => Support::Suspected(Suspect::Kills),
+        (_, Some(lost)) => Support::Suspected(timeline.transmissions[&lost].suspect()),
+        // A reader that was killed may have received the changes before.
+        _ => Support::Trace.provided(timeline.crash_after(reader, last.received).is_none()),
+    };
     Some(Cause {
         kind,
         sentence,
-        sure: false,
+        support,
         lesson,
         operation: Some(read),
         message,
@@ -310,6 +321,10 @@ fn lost_after(
 fn describe_delay(timeline: &Timeline<'_>, change: &AckedChange, seconds_left: f64) -> String {
     let node = change.node;
     let within = format!("within the {seconds_left:.1} s between the last of them and the read");
+    if timeline.uses_service(node) {
+        return format!("nothing that n{node} stored or sent {within} reached it");
+    }
+
     match timeline
         .sent_by(node)
         .rfind(|(_, it)| it.is_between_nodes())

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use quipu_node::Time;
+use quipu_sim::Endpoint;
 
 use super::story::Sentence;
 use crate::text::counted;
@@ -113,17 +114,14 @@ fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     folded
 }
 
-/// The text of a step without the words of its message that contain digits. Sender and receiver are kept.
+/// The text of a step without the words that contain digits, except for the names of sender and receiver.
 fn shape(text: &str) -> String {
-    let (parties, message) = text.split_once(": ").unwrap_or_default();
-    let words = message.split(|c: char| !c.is_alphanumeric() && c != '_');
-    let words =
+    let is_name = |word: &str| word.parse::<Endpoint>().is_ok();
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    let parties = words.clone().filter(|word| is_name(word)).take(2);
+    let plain =
         words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit()));
-    [parties]
-        .into_iter()
-        .chain(words)
-        .collect::<Vec<_>>()
-        .join(" ")
+    parties.chain(plain).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
-//! Duplicate identifiers: from a node that restarted its counter, from a clock, or from nodes that count on their own.
+//! Duplicate identifiers: from a node that restarted its counter, a clock, rounding, or nodes that count on their own.
 
 use std::collections::BTreeMap;
 
 use quipu_node::{Reply, Value};
 
-use super::flow::CausalPast;
+use super::rounding::MAX_EXACT;
 use super::timeline::Timeline;
-use super::{Cause, CauseKind, first_of_suffix};
+use super::{Cause, CauseKind, Support, Suspect, first_of_suffix};
 use crate::history::{Operation, Outcome};
 
 /// An identifier and the two operations that got it.
 type Duplicate<'a> = (&'a Value, usize, usize);
 
 /// Returns at most one cause: for the first duplicate from two incarnations of one node, or else for the first
-/// duplicate. The former is verified only if restarts explain all duplicates.
+/// duplicate. Kills are suspected only if restarts explain all duplicates.
 pub(super) fn explain_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
     let mut made_by: BTreeMap<&Value, usize> = BTreeMap::new();
@@ -43,7 +43,7 @@ pub(super) fn explain_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     let cause = match (&*after_restart, &*duplicates) {
         ([first, ..], _) => {
             let sentence = format!(
-                "n{} generated {} again after a restart, because it had forgotten which ids it had used{}",
+                "n{} generated {} before a restart, and again after it{}",
                 history[first.2].node,
                 first.0,
                 first_of_suffix(after_restart.len())
@@ -53,7 +53,8 @@ pub(super) fn explain_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
                 first,
                 CauseKind::Forgotten,
                 sentence,
-                after_restart.len() == duplicates.len(),
+                Support::Suspected(Suspect::Kills)
+                    .provided(after_restart.len() == duplicates.len()),
             ))
         }
         (_, [first, ..]) => Some(explain_without_restart(timeline, first, duplicates.len())),
@@ -88,31 +89,76 @@ fn explain_without_restart(
         let sentence = format!(
             "{both}, {apart_ms:.3} ms apart: the ids are the time of a clock in {unit}{count}"
         );
-        return build_cause(timeline, duplicate, CauseKind::SameClock, sentence, true);
+        return build_cause(
+            timeline,
+            duplicate,
+            CauseKind::SameClock,
+            sentence,
+            Support::Trace,
+        );
+    }
+    if looks_rounded(id) && history.iter().filter_map(id_of).all(looks_rounded) {
+        let sentence = format!(
+            "{both}{count}. This id exceeds 2^53 and looks rounded to a 64-bit float, like all the others. JavaScript and \
+             the `Reply` of Maelstrom's Go library round such numbers, so send the id as a string"
+        );
+        return build_cause(
+            timeline,
+            duplicate,
+            CauseKind::Rounding,
+            sentence,
+            Support::Seen,
+        );
     }
     if one == other {
         let sentence = format!("{both}, {apart_ms:.3} ms apart and without a restart{count}");
-        return build_cause(timeline, duplicate, CauseKind::DoneTwice, sentence, false);
+        return build_cause(
+            timeline,
+            duplicate,
+            CauseKind::DoneTwice,
+            sentence,
+            Support::Seen,
+        );
     }
 
-    let received_at = timeline.operations[first].received;
-    let second_reply = timeline.operations[second].reply;
-    let could_know = match (received_at, second_reply) {
-        (Some(received_at), Some((_, replied))) => {
-            CausalPast::back_from(timeline, other, replied).covers(timeline, one, received_at)
-        }
-        _ => true,
-    };
-    let sentence = format!(
-        "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
-    );
+    let is_alone = |node| timeline.sent_by(node).all(|(_, it)| it.to.is_client());
+    let is_named = |node| id.to_string().contains(&format!("n{node}"));
+    if [one, other]
+        .into_iter()
+        .all(|node| is_alone(node) && !is_named(node))
+    {
+        let sentence = format!(
+            "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
+        );
+        return build_cause(
+            timeline,
+            duplicate,
+            CauseKind::NeverSent,
+            sentence,
+            Support::Trace,
+        );
+    }
+
+    let sentence = format!("{both}, {apart_ms:.3} ms apart{count}");
     build_cause(
         timeline,
         duplicate,
-        CauseKind::NeverSent,
+        CauseKind::Unexplained,
         sentence,
-        !could_know,
+        Support::Seen,
     )
+}
+
+/// True if an id is a number above 2^53 that a 64-bit float prints: with all its digits, or with the fewest that
+/// identify it. An id whose low bits are simply unused looks the same.
+fn looks_rounded(id: &Value) -> bool {
+    let digits = id.to_string();
+    let Ok(float) = digits.parse::<f64>() else {
+        return false;
+    };
+    let is_float = matches!(id, Value::Float(_))
+        || [format!("{float:.0}"), float.to_string()].contains(&digits);
+    id.as_text().is_none() && float.abs() > MAX_EXACT as f64 && is_float
 }
 
 /// Builds a cause with the messages of both operations as evidence.
@@ -121,7 +167,7 @@ fn build_cause(
     (_, first, second): &Duplicate<'_>,
     kind: CauseKind,
     sentence: String,
-    sure: bool,
+    support: Support,
 ) -> Cause {
     let messages = |operation: usize| {
         let op_messages = timeline.operations[operation];
@@ -135,8 +181,12 @@ fn build_cause(
     Cause {
         kind,
         sentence,
-        sure,
-        lesson: "amnesia",
+        support,
+        lesson: if kind == CauseKind::Forgotten {
+            "amnesia"
+        } else {
+            ""
+        },
         operation: Some(*second),
         message: timeline.operations[*second].reply.map(|(id, _)| id),
         evidence: messages(*first).chain(messages(*second)).collect(),
@@ -163,7 +213,8 @@ const UNITS: [(&str, f64); 4] = [
 const EPOCH_SECONDS: std::ops::Range<f64> = 1e9..1e10;
 
 /// The unit of the clock, if the ids are Unix times, perhaps with text around them. They count as such if the first and
-/// the last id differ by the time that elapsed between them, give or take a second and 10 %.
+/// the last id differ by the time that elapsed between them, give or take one unit, their latencies and 10 %. Ids
+/// that never change count only in seconds or milliseconds, because many other 64-bit numbers look like finer times.
 fn clock_unit(history: &[Operation]) -> Option<&'static str> {
     let mut made = history
         .iter()
@@ -172,10 +223,15 @@ fn clock_unit(history: &[Operation]) -> Option<&'static str> {
     let (last, to) = made.next_back()?;
     let elapsed = last.invoked.since(first.invoked).as_secs_f64();
 
+    let latency = |op: &Operation| op.completed.since(op.invoked).as_secs_f64();
     let is_clock = |(_, per_second): &&(&str, f64)| {
         let from = from / per_second;
         let to = to / per_second;
-        EPOCH_SECONDS.contains(&from) && (to - from - elapsed).abs() <= 1.0 + 0.1 * elapsed
+        let tolerance = 1.0 / per_second + latency(first) + latency(last) + 0.1 * elapsed;
+        let advances = to > from && elapsed > tolerance;
+        EPOCH_SECONDS.contains(&from)
+            && (to - from - elapsed).abs() <= tolerance
+            && (advances || *per_second <= 1e3)
     };
     UNITS.iter().find(is_clock).map(|(unit, _)| *unit)
 }

@@ -2,8 +2,8 @@
 //!
 //! A checker reports only that a result is wrong. The trace shows more: the state of the store behind each answer, lost
 //! messages and crashed nodes. Most files here search the trace, as indexed by `timeline`, for one kind of mistake.
-//! A cause is *verified*, and has [`Cause::sure`] set, if the read would be right without the mistake, or if the
-//! messages prove the mistake. An unverified one still states only facts, and is reported as a possible cause.
+//! Each cause states its [`Support`], and is *verified* only if that is a proof. An unverified one says what was seen,
+//! and is reported as a possible cause. [`crate::run::confirm`] tests a suspected fault by a rerun.
 //!
 //! A request that is answered late or not at all is explained by what its node sent and received meanwhile.
 //!
@@ -16,6 +16,8 @@ pub(crate) mod culprit;
 mod flow;
 mod fold;
 mod ids;
+mod lowered;
+mod overload;
 mod overwritten;
 mod peer_counter;
 mod reading;
@@ -32,6 +34,7 @@ mod totals;
 mod transactions;
 mod unserved;
 mod wait;
+mod words;
 
 use std::collections::BTreeMap;
 
@@ -40,10 +43,11 @@ use serde_json::{Value as Json, json};
 
 use apart::explain_missed_change;
 
-use crate::check::{Cause, CauseKind, Checked, Validity};
+use crate::check::{Cause, CauseKind, Checked, Support, Suspect, Validity};
 use crate::history::{Operation, Options, Run, Workload};
 pub use check_run::check_run;
 use ids::explain_duplicate_ids;
+pub use overload::{OVERLOAD, account_for_overload};
 use overwritten::{explain_lost_commits, explain_lost_messages};
 use set::explain_missing_elements;
 use stale::explain_stale_reads;
@@ -83,15 +87,19 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     if checked.verdict == Validity::Invalid {
         causes = explain_by_workload(options, &timeline, checked);
     }
+    doubt_loose_sums(checked, &mut causes);
+
     // Only counters have `acceptable`, and `explain_wrong_sums` has already looked at their refused swaps.
     let is_wrong = checked.workload().validity == Validity::Invalid;
-    if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(|cause| cause.sure)
+    if is_wrong
+        && checked.workload().acceptable.is_none()
+        && !causes.iter().any(|cause| cause.is_sure())
     {
         causes.splice(0..0, swaps::explain_ignored_refusal(&timeline));
     }
 
     // The order is: verified causes of a wrong result, causes of a missing result, unverified causes.
-    let position = causes.iter().take_while(|cause| cause.sure).count();
+    let position = causes.iter().take_while(|cause| cause.is_sure()).count();
     causes.splice(
         position..position,
         unserved::explain_failed_check(options, &timeline, checked),
@@ -123,6 +131,24 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
             .collect();
     }
     causes
+}
+
+/// The number of acceptable sums beyond which a corrected sum is likely to be among them by chance.
+const MAX_ACCEPTABLE_SUMS: u128 = 32;
+
+/// Turns proofs by a sum into observations if too many adds are indeterminate.
+fn doubt_loose_sums(checked: &Checked, causes: &mut [Cause]) {
+    let Some(acceptable) = &checked.workload().acceptable else {
+        return;
+    };
+    let count: u128 = acceptable
+        .intervals()
+        .iter()
+        .map(|(from, to)| from.abs_diff(*to) + 1)
+        .sum();
+    for cause in causes.iter_mut().filter(|it| it.support == Support::Sum) {
+        cause.support = Support::Sum.provided(count <= MAX_ACCEPTABLE_SUMS);
+    }
 }
 
 /// Searches for the typical mistakes of the run's workload.
@@ -219,6 +245,7 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
     if wrong_finals.is_empty() {
         let wrong = checked.reads.iter().flat_map(|check| &check.examples);
         let mut wrong = wrong.map(|example| example.operation);
+        let first_wrong = wrong.clone().next();
         let stale = explain_stale_reads(timeline, wrong.clone());
         let rounded = || wrong.find_map(|read| rounding::explain_read(timeline, read));
         let misses_own_writes = checked
@@ -235,6 +262,7 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
         return stale
             .or_else(rounded)
             .or_else(ignored_refusal)
+            .or_else(|| lowered::explain(timeline, first_wrong?, |_| false))
             .into_iter()
             .collect();
     }
@@ -243,7 +271,7 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
     if causes.is_empty() {
         causes = peer_counter::find(timeline, acceptable, &wrong_finals);
     }
-    if !causes.iter().any(|cause| cause.sure) {
+    if !causes.iter().any(|cause| cause.is_sure()) {
         let first = wrong_finals[0];
         let rounded = rounding::explain_final_read(timeline, acceptable, first);
         let value = history[first].counter().unwrap_or_default();
@@ -264,7 +292,15 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
         };
         let unread = || store_counter::explain_unread_keys(timeline, acceptable, first);
         causes.extend(rounded.or_else(unread).or_else(ignored_refusal));
-        causes.sort_by_key(|cause| !cause.sure);
+
+        let is_too_low = acceptable
+            .intervals()
+            .last()
+            .is_some_and(|(_, highest)| value < *highest);
+        if is_too_low && causes.iter().all(|it| it.kind != CauseKind::LostUpdate) {
+            causes.splice(0..0, lowered::explain(timeline, first, fits));
+        }
+        causes.sort_by_key(|cause| !cause.is_sure());
     }
 
     if causes.is_empty() {
@@ -296,7 +332,7 @@ pub fn lines(causes: &[Cause]) -> Vec<String> {
     let line = |cause: &Cause| {
         format!(
             "{:<12} {}",
-            if cause.sure { "cause" } else { "possible" },
+            if cause.is_sure() { "cause" } else { "possible" },
             cause.sentence
         )
     };

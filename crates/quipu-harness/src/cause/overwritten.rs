@@ -3,9 +3,9 @@
 
 use quipu_node::{KvRequest, Value};
 
-use super::stale::key_of;
+use super::stale::{key_of, last_change};
 use super::timeline::{ServedRpc, Timeline};
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support};
 use crate::history::Action;
 
 /// Explains the first send among `operations` whose message was overwritten in a stored log.
@@ -30,7 +30,7 @@ fn find_overwriting_write(timeline: &Timeline<'_>, operation: usize) -> Option<C
 
     let has_message = |rpc: &&ServedRpc<'_>| {
         rpc.written_value()
-            .is_some_and(|log| contains(log, &message.into()))
+            .is_some_and(|log| log.as_list().is_some() && contains(log, &message.into()))
     };
     let since = timeline
         .rpcs
@@ -62,6 +62,14 @@ fn find_overwriting_write(timeline: &Timeline<'_>, operation: usize) -> Option<C
         .find(|rpc| matches!(rpc.observation.request, KvRequest::Read { .. }))
         .filter(|read| read.served_at < added.served_at)?;
 
+    // Every log has the same messages, so only this key can show that the message was written again.
+    let last = last_change(timeline, (added.service, key), usize::MAX);
+    let is_restored = last.is_some_and(|last| {
+        last.written_value()
+            .and_then(Value::as_list)
+            .is_some_and(|log| log.contains(&message.into()))
+    });
+
     let writer = write.node;
     let sender = send.node;
     let who = if writer == sender {
@@ -79,7 +87,7 @@ fn find_overwriting_write(timeline: &Timeline<'_>, operation: usize) -> Option<C
     Some(Cause {
         kind: CauseKind::LostUpdate,
         sentence,
-        sure: true,
+        support: Support::Trace.provided(!is_restored),
         lesson: "logs",
         operation: Some(operation),
         message: Some(write.request_id),
@@ -144,7 +152,11 @@ fn find_lost_commit(
         .into_iter()
         .flat_map(ServedRpc::messages);
     Some(Cause {
-        sure: true,
+        // A client may have committed the lower offset itself.
+        support: Support::Trace.provided(
+            offset(read.observation.held.as_ref()).is_none()
+                || offset(write.written_value()).is_none(),
+        ),
         operation: Some(listing),
         message: Some(write.request_id),
         evidence: evidence

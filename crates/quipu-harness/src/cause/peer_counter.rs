@@ -6,7 +6,7 @@ use quipu_sim::Endpoint;
 
 use super::flow::{AckedChange, changes_before_crashes, explain, loss_reason, unreached};
 use super::timeline::Timeline;
-use super::{Cause, CauseKind, first_of_suffix, totals};
+use super::{Cause, CauseKind, Support, first_of_suffix, totals};
 use crate::check::AcceptableSums;
 use crate::text::counted;
 
@@ -25,7 +25,7 @@ pub(super) fn find(
             .and_then(|received| received.cause(timeline, acceptable));
         received.or_else(
             || match explain_unreached_adds(timeline, acceptable, *read, value) {
-                Some(cause) if cause.sure => Some(cause),
+                Some(cause) if cause.support != Support::Seen => Some(cause),
                 guess => totals::find(timeline, *read, value)
                     .or_else(|| explain_lost_decrements(timeline, acceptable, *read, value))
                     .or(guess)
@@ -56,14 +56,14 @@ fn explain_unreached_adds(
     let certain = unreached(timeline, read);
     let fits = |changes: &[AckedChange]| acceptable.contains(value + sum(changes));
 
-    let (missing, sure) = if fits(&certain) {
+    let (missing, is_exact) = if fits(&certain) {
         (certain, true)
     } else {
         let longer = changes_before_crashes(timeline)
             .into_iter()
             .find_map(|last| extend_until_fits(&certain, &last, fits));
-        let sure = longer.is_some() && !certain.is_empty();
-        (longer.unwrap_or(certain), sure)
+        let is_exact = longer.is_some() && !certain.is_empty();
+        (longer.unwrap_or(certain), is_exact)
     };
 
     let cause = explain(timeline, read, &missing, |changes| {
@@ -72,7 +72,10 @@ fn explain_unreached_adds(
     if sum(&missing) == 0 {
         return None;
     }
-    cause.map(|cause| Cause { sure, ..cause })
+    cause.map(|cause| Cause {
+        support: cause.support.provided(is_exact),
+        ..cause
+    })
 }
 
 /// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes. Returns `None` unless a
@@ -101,25 +104,37 @@ fn explain_lost_decrements(
 
     let first = timeline.operations[missing[0]];
     let op_messages = timeline.operations[read];
+    let source = history[missing[0]].node;
     let decremented_at = first.received?;
     let (reply, replied) = op_messages.reply?;
     let (message, transmission) = timeline.transmissions.iter().find(|(_, it)| {
         let is_merged = it.received.first().is_some_and(|at| *at < replied);
         it.is_between_nodes()
+            && (source == reader || it.from == Endpoint::Node(source))
             && it.to == Endpoint::Node(reader)
             && it.sent > decremented_at
             && is_merged
     })?;
 
     let sentence = format!(
-        "Decrement lost in a merge: n{reader}'s read lacks {} (sum {}), although messages from {} kept arriving; \
-         its merge leaves decrements out, or takes the maximum of a count that went down",
+        "Decrement lost: n{reader}'s read lacks {} (sum {}), although a later message from {} arrived; \
+         the messages or the merge leave decrements out, or the merge takes the maximum of a count that went down",
         counted(missing.len(), "decrement"),
         sum(&missing),
         transmission.from
     );
+
+    // Unless an increment of that node has arrived, the reader may ignore all its changes. A single decrement can be
+    // missing for any reason.
+    let has_increment = history
+        .iter()
+        .any(|op| op.node == source && op.is_ok() && op.delta() > Some(0));
+    let has_losses = timeline
+        .transmissions
+        .values()
+        .any(|it| it.lost.is_some() && it.sent > decremented_at);
     Some(Cause {
-        sure: true,
+        support: Support::Sum.provided(has_increment && !has_losses && missing.len() > 1),
         operation: Some(read),
         message: Some(*message),
         evidence: vec![first.request, *message, op_messages.request, reply],
@@ -328,7 +343,7 @@ impl ReceivedNumbers {
         let mut in_surplus = expected.keys().filter(|key| surplus(key) > 0);
         let twice = in_surplus
             .clone()
-            .filter_map(|key| first_duplicate(timeline, self.arrived.get(key)?));
+            .filter_map(|key| first_duplicate(timeline, self.arrived.get(key)?, expected[key]));
         match twice.min_by_key(|(_, second)| *second) {
             Some(twice) => self.counted_twice(timeline, twice, count(extra)),
             None => in_surplus
@@ -341,7 +356,7 @@ impl ReceivedNumbers {
     fn message_lost(&self, timeline: &Timeline<'_>, message: u64, count: usize) -> Option<Cause> {
         let transmission = timeline.transmissions.get(&message)?;
         let sentence = format!(
-            "{} adds up the numbers it receives, but `{}` from {} never arrived ({}) and was not sent again{}",
+            "{} adds up the numbers it receives, but `{}` from {} never arrived ({}), and neither did a retry{}",
             transmission.to,
             timeline.run.trace[transmission.sent].label,
             transmission.from,
@@ -418,7 +433,7 @@ impl ReceivedNumbers {
         Cause {
             kind,
             sentence,
-            sure: true,
+            support: Support::Sum,
             lesson: "g-counter",
             operation: Some(self.read),
             message: messages.last().copied(),
@@ -434,12 +449,17 @@ impl ReceivedNumbers {
 }
 
 /// The ids of the earliest pair of equal messages. They are the same id if the network delivered a message twice.
-fn first_duplicate(timeline: &Timeline<'_>, messages: &[u64]) -> Option<(u64, u64)> {
+/// If several are `expected`, equal messages can belong to equal adds, so only such a delivery counts.
+fn first_duplicate(
+    timeline: &Timeline<'_>,
+    messages: &[u64],
+    expected: i128,
+) -> Option<(u64, u64)> {
     let bodies = &timeline.run.bodies;
     let again = messages.iter().enumerate().filter_map(|(index, second)| {
-        let first = messages[..index]
-            .iter()
-            .find(|first| bodies.are_equal(**first, *second))?;
+        let first = messages[..index].iter().find(|first| {
+            *first == second || expected <= 1 && bodies.are_equal(**first, *second)
+        })?;
         Some((*first, *second))
     });
     again.min_by_key(|(_, second)| *second)

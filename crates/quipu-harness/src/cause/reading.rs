@@ -65,6 +65,17 @@ pub(super) fn mentions(value: &Value, element: u64) -> bool {
     }
 }
 
+/// True if the name of a key suggests a lock.
+pub(super) fn is_lock_name(key: &Value) -> bool {
+    let name = key.to_string().to_lowercase();
+    let mut words = name.split(|c: char| !c.is_alphabetic());
+    words.any(|word| {
+        ["lock", "mutex", "lease"]
+            .iter()
+            .any(|lock| word.starts_with(lock))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

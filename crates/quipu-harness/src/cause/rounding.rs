@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::Value;
 
 use super::timeline::Timeline;
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support};
 use crate::check::AcceptableSums;
 use crate::history::Operation;
 
@@ -13,7 +13,7 @@ use crate::history::Operation;
 const SCALES: [f64; 4] = [100.0, 1000.0, 10.0, 1e6];
 
 /// The largest integer up to which a 64-bit float holds every integer.
-const MAX_EXACT: u128 = 1 << 53;
+pub(super) const MAX_EXACT: u128 = 1 << 53;
 
 /// Maximum number of messages that are searched for fractions.
 const MAX_MESSAGES: usize = 2000;
@@ -67,18 +67,23 @@ fn explain_near_miss(
 
     let history = &timeline.run.history;
     let node = history[read].node;
-    let (reason, message, sure) = if let Some((id, fraction)) = find_fraction(timeline) {
+    let (reason, message, support) = if let Some((id, fraction)) = find_fraction(timeline) {
         let from = timeline.transmissions.get(&id)?.from;
+        // A small add that is lost or repeated looks like a rounding error.
+        let mut deltas = history
+            .iter()
+            .filter_map(Operation::delta)
+            .filter(|delta| *delta != 0);
         (
             format!("{from} keeps amounts as floating-point numbers, such as {fraction}"),
             Some(id),
-            true,
+            Support::Trace.provided(deltas.all(|delta| u128::from(delta.unsigned_abs()) > error)),
         )
     } else if expected.unsigned_abs() > MAX_EXACT {
         (
             "a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(),
             None,
-            false,
+            Support::Seen,
         )
     } else if timeline
         .transmissions
@@ -97,7 +102,7 @@ fn explain_near_miss(
                 "adding the amounts divided by {scale} as floating-point numbers gives that value"
             ),
             None,
-            false,
+            Support::Seen,
         )
     };
 
@@ -105,7 +110,7 @@ fn explain_near_miss(
     let reply = op_messages.reply.map(|(id, _)| id);
     let sentence = format!("Rounding error: n{node} read {value} instead of {expected}; {reason}");
     Some(Cause {
-        sure,
+        support,
         operation: Some(read),
         message: reply,
         evidence: [message, Some(op_messages.request), reply]

@@ -9,7 +9,7 @@ use super::flow::{AckedChange, MAX_SENT, explain, loss_reason, unreached};
 use super::reading::mentions;
 use super::stale::{describe_stale_read, key_of};
 use super::timeline::{ServedRpc, Timeline, Transmission};
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support, Suspect};
 use crate::history::Operation;
 use crate::text::counted;
 use crate::workload::element_of;
@@ -107,12 +107,15 @@ fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option
     let MissingElement { element, read, .. } = *missing;
     let node = timeline.run.history[read].node;
     let (_, replied) = timeline.operations[read].reply?;
-    let has_element = |value: Option<&Value>| value.is_some_and(|value| mentions(value, element));
+    // A plain number may be a length or a version.
+    let has_element = |value: Option<&Value>| {
+        value.is_some_and(|value| value.as_int().is_none() && mentions(value, element))
+    };
     let before = &timeline.rpcs[..timeline.rpcs.partition_point(|it| it.served_at < replied)];
     let build_cause = |kind, lesson, sentence, rpc: &ServedRpc<'_>, message| Cause {
         kind,
         sentence,
-        sure: true,
+        support: Support::Trace,
         lesson,
         operation: Some(read),
         message,
@@ -145,6 +148,16 @@ fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option
                 .written_value()
                 .is_some_and(|put| !has_element(Some(put)))
     })?;
+
+    // The element may have moved to another key, or have been written again.
+    let stored: BTreeMap<_, _> = before
+        .iter()
+        .filter_map(|it| Some(((it.service, key_of(it)?), it.written_value()?)))
+        .collect();
+    if stored.into_values().any(|value| has_element(Some(value))) {
+        return None;
+    }
+
     let sentence = format!(
         "element {element} is lost: {} held it under key {}, and n{} overwrote it with a value that does not contain it",
         overwritten.service,
@@ -191,18 +204,25 @@ fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Opt
     let arrival = carriers
         .iter()
         .filter(to_reader)
-        .find_map(|id| Some((*id, *transmission(id).received.first()?)));
+        .filter_map(|id| Some((*id, *transmission(id).received.first()?)))
+        .filter(|(_, at)| *at < replied)
+        .max_by_key(|(_, at)| *at);
     let own = (source == reader).then_some((timeline.operations[operation].request, accepted));
 
-    let (kind, lesson, sentence, message) = if let Some((id, received_at)) = own.or(arrival) {
+    let (kind, support, sentence, message) = if let Some((id, received_at)) = arrival.or(own) {
         let crash = timeline
             .crash_after(reader, received_at)
             .filter(|crash| *crash < replied)?;
         let seconds = timeline.seconds(received_at, crash);
         let sentence = format!(
-            "n{reader} had element {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
+            "n{reader} received element {element} and was killed {seconds:.1} s later; the element never arrived again"
         );
-        (CauseKind::Forgotten, "amnesia", sentence, id)
+        (
+            CauseKind::Forgotten,
+            Support::Suspected(Suspect::Kills),
+            sentence,
+            id,
+        )
     } else if let Some(id) = first_lost(timeline, &carriers, reader) {
         let &Transmission { from, to, lost, .. } = transmission(&id);
         let cause = lost?;
@@ -212,16 +232,24 @@ fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Opt
             loss_reason(cause),
             timeline.seconds(transmission(&id).sent, replied)
         );
-        (CauseKind::MessageLost, "gossip", sentence, id)
+        // Another receiver might not have forwarded the element either.
+        let support = if to == Endpoint::Node(reader) {
+            Support::Trace
+        } else {
+            Support::Suspected(transmission(&id).suspect())
+        };
+        (CauseKind::MessageLost, support, sentence, id)
     } else {
         let sentence = format!(
-            "n{reader}'s final read lacks element {element}, which n{source} had acknowledged: no message with it was \
-             sent to n{reader} within the {:.1} s until the read",
+            "n{reader}'s final read lacks element {element}, which n{source} had acknowledged: no message that lists it \
+             reached n{reader} within the {:.1} s until the read",
             timeline.seconds(accepted, replied)
         );
+        // If no message lists the element, it may have arrived in another encoding.
+        let is_plain = !carriers.is_empty() || !timeline.hears_from_peer(reader, accepted, replied);
         (
             CauseKind::NeverSent,
-            "gossip",
+            Support::Trace.provided(is_plain),
             sentence,
             timeline.operations[operation].request,
         )
@@ -242,8 +270,12 @@ fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Opt
     Some(Cause {
         kind,
         sentence,
-        sure: true,
-        lesson,
+        support: support.provided(!timeline.uses_service(reader)),
+        lesson: if kind == CauseKind::Forgotten {
+            "amnesia"
+        } else {
+            "gossip"
+        },
         operation: Some(read),
         message: Some(message),
         evidence,
@@ -345,7 +377,7 @@ fn explain_unreached(
         counted(changes.len(), "acknowledged element")
     })?;
     Some(Cause {
-        sure: changes.len() == missing.len(),
+        support: cause.support.provided(changes.len() == missing.len()),
         ..cause
     })
 }

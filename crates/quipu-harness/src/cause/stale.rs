@@ -10,7 +10,7 @@ use quipu_node::{KvRequest, Service, Value};
 
 use super::reading::{Extractor, number};
 use super::timeline::{ServedRpc, Timeline, quoted};
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support};
 
 /// Maximum length of a value in a sentence, in characters.
 const VALUE_CHARS: usize = 40;
@@ -28,7 +28,7 @@ pub(super) struct ReadBasis<'a> {
     answers: Vec<ServedRpc<'a>>,
     /// The value that the newest state would have produced.
     pub(super) newest: i128,
-    /// True if the node did not ask during the read, but repeated a value that it knew.
+    /// True if the node did not ask during the read, but repeated a value that was current when it got it.
     from_memory: bool,
 }
 
@@ -102,7 +102,7 @@ impl<'a> ReadBasis<'a> {
         Some(Self {
             answers: vec![*last],
             newest: newest?,
-            from_memory: true,
+            from_memory: last.observation.held == last.observation.latest,
         })
     }
 
@@ -158,12 +158,12 @@ impl<'a> ReadBasis<'a> {
     }
 
     /// Returns a cause if the store's newest state would have produced another value: a stale answer, or `NeverSent`
-    /// for a read from memory. The caller sets `sure` if that other value is the correct one.
+    /// for a read from memory. It has a proof as its `support` only if that other value is the correct one.
     pub(super) fn stale_cause(
         &self,
         timeline: &Timeline<'a>,
         operation: usize,
-        sure: bool,
+        support: Support,
     ) -> Option<Cause> {
         let read = &timeline.run.history[operation];
         let value = read.counter().filter(|value| *value != self.newest)?;
@@ -202,7 +202,7 @@ impl<'a> ReadBasis<'a> {
         Some(Cause {
             kind,
             sentence,
-            sure,
+            support,
             lesson,
             operation: Some(operation),
             message,
@@ -247,9 +247,9 @@ pub(super) fn explain_stale_reads(
     timeline: &Timeline<'_>,
     reads: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
-    reads
-        .into_iter()
-        .find_map(|read| ReadBasis::find(timeline, read)?.stale_cause(timeline, read, false))
+    reads.into_iter().find_map(|read| {
+        ReadBasis::find(timeline, read)?.stale_cause(timeline, read, Support::Seen)
+    })
 }
 
 /// The value of the key as an answer reveals it, and as the newest state has it. An inner `None` is a missing key.
@@ -296,7 +296,7 @@ pub(super) fn last_change<'t, 'a>(
         .find(|rpc| (rpc.service, key_of(rpc)) == (key.0, Some(key.1)))
 }
 
-/// Describes a stale answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
+/// Describes a stale answer: `Stale read: seq-kv gave n1 the old value 2 for key n2, although n2 had already set it to 3`.
 pub(super) fn describe_stale_read(old: &ServedRpc<'_>) -> Option<String> {
     let key = key_of(old)?;
     let ServedRpc { service, node, .. } = *old;
@@ -319,14 +319,19 @@ pub(super) fn describe_stale_read(old: &ServedRpc<'_>) -> Option<String> {
     let what = match &old.observation.held {
         None if old.is_read() => {
             format!(
-                "told n{node} that key {key} does not exist, although {}",
+                "told n{node} that key {key} has no value, although {}",
                 changed(" it")
             )
         }
         Some(held) if old.is_read() => {
-            let value = short(held)
-                .map_or_else(|| "an old value".into(), |held| format!("the value {held}"));
-            format!("gave n{node} {value} for key {key}, which {}", changed(""))
+            let value = short(held).map_or_else(
+                || "an old value".into(),
+                |held| format!("the old value {held}"),
+            );
+            format!(
+                "gave n{node} {value} for key {key}, although {}",
+                changed(" it")
+            )
         }
         _ => format!(
             "accepted n{node}'s {} on an old value of key {key}, which {}",

@@ -34,7 +34,7 @@ pub(super) struct OverwritingWrite<'a> {
     pub(super) base_rpc: Option<ServedRpc<'a>>,
     /// The value that the write started from.
     pub(super) base: i128,
-    /// The sum of the changes that it overwrote.
+    /// The sum of the changes that it overwrote. A write that undoes an earlier loss has the opposite amount.
     pub(super) amount: i128,
 }
 
@@ -96,9 +96,17 @@ impl<'a> WriteMistakes<'a> {
         // An add of 0 explains only one write of an unchanged value.
         let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.first_change.is_some();
 
-        if let Some(add) =
-            best_matching_add(recent, to - from, |add| is_open(add) && !is_spent(add))
-        {
+        let is_write = matches!(rpc.observation.request, KvRequest::Write { .. });
+        let is_candidate = |add: &PendingAdd<'_>| is_open(add) && !is_spent(add);
+        let overwrite = overwriting_add(timeline, rpc, to, recent, |add| {
+            is_write && is_candidate(add)
+        });
+
+        // A write of 2 over 1 can repeat `add 1`, but the first write for `add 2` is the simpler explanation.
+        let is_first = |add: usize| recent[add].first_change.is_none();
+        let exact = best_matching_add(recent, to - from, is_candidate)
+            .filter(|add| is_first(*add) || !overwrite.is_some_and(|(other, _)| is_first(other)));
+        if let Some(add) = exact {
             let same = recent
                 .iter()
                 .filter(|add| is_open(add) && add.delta == to - from)
@@ -117,30 +125,36 @@ impl<'a> WriteMistakes<'a> {
             return;
         }
 
-        if !matches!(rpc.observation.request, KvRequest::Write { .. }) {
+        if !is_write {
             return;
         }
-        let overwrite = recent
-            .iter_mut()
-            .filter(|add| is_open(add) && !is_spent(add))
-            .find_map(|add| {
-                let base = to - add.delta;
-                Some((add, base, base_of(timeline, rpc, base, sent_at)?))
-            });
 
         let key = key_of(rpc).map(|key| (rpc.service, key));
         let overwritten = key.and_then(|key| last_change(timeline, key, rpc.served_at));
         let Some(&overwritten) = overwritten else {
             return;
         };
-        if let Some((add, base, base_rpc)) = overwrite {
-            add.first_change.get_or_insert(*rpc);
+        if let Some((add, base_rpc)) = overwrite {
+            let base = to - recent[add].delta;
+            recent[add].first_change.get_or_insert(*rpc);
             self.lost.push(OverwritingWrite {
                 write: *rpc,
                 overwritten,
                 base_rpc,
                 base,
                 amount: from - base,
+            });
+        } else if let Some(Some(read)) = base_of(timeline, rpc, to, sent_at)
+            && read.is_read()
+            && !has_reread(timeline, &read, rpc)
+        {
+            // The node writes back what it has read, without an add.
+            self.lost.push(OverwritingWrite {
+                write: *rpc,
+                overwritten,
+                base_rpc: Some(read),
+                base: to,
+                amount: from - to,
             });
         } else if matches!(base_of(timeline, rpc, 0, sent_at), Some(None)) {
             // A restarted node resets the key, or writes what it has counted since.
@@ -200,6 +214,29 @@ fn best_matching_add(
     fresh.or_else(|| (0..adds.len()).rev().find(fits))
 }
 
+/// Returns the index of an open add that gives `written` from a value that its node has seen, and the RPC that showed that
+/// value. Prefers an add that has not changed the store yet.
+fn overwriting_add<'a>(
+    timeline: &Timeline<'a>,
+    write: &ServedRpc<'a>,
+    written: i128,
+    adds: &[PendingAdd<'a>],
+    is_open: impl Fn(&PendingAdd<'_>) -> bool,
+) -> Option<(usize, Option<ServedRpc<'a>>)> {
+    let sent_at = timeline.request_sent_at(write);
+    let with_base = |(index, add): (usize, &PendingAdd<'a>)| {
+        let base_rpc = base_of(timeline, write, written.checked_sub(add.delta)?, sent_at)?;
+        // A value from before the add is no plausible base if the node has read a newer one since.
+        let is_outdated =
+            |it: ServedRpc<'_>| it.served_at < add.received && has_reread(timeline, &it, write);
+        (!base_rpc.is_some_and(is_outdated)).then_some((index, base_rpc))
+    };
+
+    let open = adds.iter().enumerate().filter(|(_, add)| is_open(add));
+    open.filter_map(with_base)
+        .min_by_key(|(index, _)| adds[*index].first_change.is_some())
+}
+
 /// Finds the RPC before `moment` from which the node of `rpc` learned that the key holds `value`: one that read or
 /// wrote it. Returns `Some(None)` if `value` is 0 and the node has not used the key since its restart, and `None` if
 /// nothing explains the value.
@@ -239,4 +276,23 @@ fn base_of<'a>(
                 .is_some_and(|arrived_at| arrived_at < moment)
     };
     candidates.find(shows).copied().map(Some)
+}
+
+/// True if the writer read the key again after `base`, and got another value before it sent `write`.
+fn has_reread(timeline: &Timeline<'_>, base: &ServedRpc<'_>, write: &ServedRpc<'_>) -> bool {
+    let sent_at = timeline.request_sent_at(write);
+    let known = base.written_value().or(base.observation.held.as_ref());
+    let since = timeline
+        .rpcs
+        .partition_point(|it| it.served_at <= base.served_at);
+    timeline.rpcs[since..]
+        .iter()
+        .take_while(|it| it.served_at < sent_at)
+        .filter(|it| it.node == write.node && it.is_read() && key_of(it) == key_of(write))
+        .filter(|it| it.observation.held.as_ref() != known)
+        .any(|it| {
+            timeline
+                .answer_received_at(it)
+                .is_some_and(|at| at < sent_at)
+        })
 }

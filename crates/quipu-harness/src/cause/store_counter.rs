@@ -6,7 +6,7 @@ use super::reading::number;
 use super::stale::{ReadBasis, key_of};
 use super::store_changes::{OverwritingWrite, RepeatedAdd, WriteMistakes};
 use super::timeline::{ServedRpc, Timeline};
-use super::{Cause, CauseKind, first_of_suffix, swaps};
+use super::{Cause, CauseKind, Support, first_of_suffix, swaps};
 use crate::check::AcceptableSums;
 
 /// Explains the first wrong final read that is based on answers of a service.
@@ -27,8 +27,17 @@ pub(super) fn find(
         return Vec::new();
     };
     if acceptable.contains(basis.newest) {
+        // A read that is wrong despite current answers shows that the node has another bug.
+        let had_current_answers = |read: &usize| {
+            let answers = timeline.answers_during(*read);
+            !answers.is_empty()
+                && answers
+                    .iter()
+                    .all(|it| it.observation.held == it.observation.latest)
+        };
+        let support = Support::Trace.provided(!wrong.iter().any(had_current_answers));
         return basis
-            .stale_cause(timeline, read, true)
+            .stale_cause(timeline, read, support)
             .into_iter()
             .collect();
     }
@@ -42,22 +51,9 @@ pub(super) fn find(
         .sum();
     let sure = acceptable.contains(basis.newest + lost - repeated);
 
-    // Prefer an example whose write changed the stored value. One that rewrote the same value is harder to follow.
-    let has_changing_write = mistakes
-        .lost
-        .iter()
-        .any(|lost| lost.amount != 0 && lost.write.observation.changed);
-    let is_example = |lost: &&OverwritingWrite<'_>| {
-        lost.amount != 0 && (lost.write.observation.changed || !has_changing_write)
-    };
-    let mut examples = mistakes.lost.iter().filter(is_example);
-    let losses = examples.clone().count();
-    // The simplest example: both writers had read the same value.
-    let is_plain = |lost: &&OverwritingWrite<'_>| {
-        number(lost.overwritten.observation.held.as_ref()) == Some(lost.base)
-    };
-    let example = examples.clone().find(is_plain).or_else(|| examples.next());
-    let lost_update = example.and_then(|example| lost_update_cause(example, read, losses));
+    let lost_update = clearest_loss(timeline, &mistakes.lost)
+        .filter(|_| lost != 0)
+        .and_then(|(example, count)| lost_update_cause(example, read, count));
 
     let example = mistakes
         .repeated
@@ -70,7 +66,7 @@ pub(super) fn find(
         causes.reverse();
     }
     for cause in &mut causes {
-        cause.sure = sure;
+        cause.support = Support::Sum.provided(sure);
     }
 
     if !sure {
@@ -82,12 +78,36 @@ pub(super) fn find(
                 .any(|sum| acceptable.contains(sum.saturating_add(amount)))
         };
         match swaps::explain_missing_adds(timeline, fits) {
-            Some(ignored) if ignored.sure && lost == 0 => causes = vec![ignored],
+            Some(ignored) if ignored.is_sure() && lost == 0 => causes = vec![ignored],
             ignored => _ = causes.splice(0..0, ignored),
         }
     }
-    causes.extend(basis.stale_cause(timeline, read, false));
+    causes.extend(basis.stale_cause(timeline, read, Support::Seen));
     causes
+}
+
+/// Returns the overwriting write that is easiest to follow, and the number of harmful ones.
+fn clearest_loss<'w, 'a>(
+    timeline: &Timeline<'a>,
+    writes: &'w [OverwritingWrite<'a>],
+) -> Option<(&'w OverwritingWrite<'a>, usize)> {
+    let only_adds = timeline.only_adds();
+    let is_harmful = |it: &&OverwritingWrite<'_>| it.amount > 0 || it.amount < 0 && !only_adds;
+    let harmful: BTreeMap<usize, _> = writes
+        .iter()
+        .filter(is_harmful)
+        .map(|it| (it.write.served_at, it))
+        .collect();
+
+    // At best, the victim did no harm itself, the write changed the value, and both writers had read the same one.
+    let clearest = harmful.values().min_by_key(|it| {
+        (
+            harmful.contains_key(&it.overwritten.served_at),
+            !it.write.observation.changed,
+            number(it.overwritten.observation.held.as_ref()) != Some(it.base),
+        )
+    })?;
+    Some((clearest, harmful.len()))
 }
 
 /// Explains a read that lacks exactly the counts under keys which its node has not asked for since it started.
@@ -141,7 +161,8 @@ pub(super) fn explain_unread_keys(
         first_of_suffix(unread.len())
     );
     Some(Cause {
-        sure: true,
+        // A node that hears from its peers need not read their keys.
+        support: Support::Sum.provided(!timeline.hears_from_peer(node, 0, replied)),
         operation: Some(read),
         message: Some(reply),
         evidence: change
@@ -176,18 +197,25 @@ fn lost_update_cause(lost: &OverwritingWrite<'_>, read: usize, count: usize) -> 
         (CauseKind::Forgotten, "amnesia", reason)
     } else {
         let who = if is_own {
-            "another of its requests".to_owned()
+            format!("another request at n{loser}")
         } else {
-            format!("n{writer}")
+            format!("n{loser}")
         };
         let is_stale = base_rpc.is_some_and(|base_rpc| base_rpc.served_at > overwritten.served_at);
-        let read = if is_stale {
-            format!("got the stale value {base}")
+        let race = if is_stale {
+            format!("{who} set key {key} to {from}, but n{writer} still got the old value {base}")
         } else {
-            format!("had read {base} before it")
+            let is_absent =
+                base_rpc.is_some_and(|it| it.is_read() && it.observation.held.is_none());
+            let seen = if is_absent {
+                "no value".into()
+            } else {
+                base.to_string()
+            };
+            format!("n{writer} saw {seen} in key {key}. Then {who} set the key to {from}")
         };
         let reason = format!(
-            "n{loser}'s change of key {key} to {from} is lost: {who} {read}, and overwrote it with {to}"
+            "Lost update: {race}. That change is lost, because n{writer} still counted from {base}, and overwrote the {from} with {to}"
         );
         (CauseKind::LostUpdate, "lost-update", reason)
     };
@@ -196,7 +224,7 @@ fn lost_update_cause(lost: &OverwritingWrite<'_>, read: usize, count: usize) -> 
     Some(Cause {
         kind,
         sentence: reason + &first_of_suffix(count),
-        sure: false,
+        support: Support::Seen,
         lesson,
         operation: Some(read),
         message: Some(write.request_id),
@@ -260,7 +288,7 @@ fn done_twice_cause(
             steps(second)?,
             first_of_suffix(count)
         ),
-        sure: false,
+        support: Support::Seen,
         lesson: "retries",
         operation: Some(read),
         message: first.answer,

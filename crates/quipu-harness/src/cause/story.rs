@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_node::{KvRequest, Service, Time};
-use quipu_sim::{Endpoint, Fault, LossCause, Observation, StoreChange, TraceEvent, TraceKind};
+use quipu_node::Time;
+use quipu_sim::{Endpoint, Fault, LossCause, Observation, TraceEvent, TraceKind};
 
 use super::fold::fold;
+use super::words;
 use crate::check::{Checked, Validity};
 use crate::history::{Operation, Run};
 
@@ -127,34 +128,25 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
     sentences
 }
 
-/// Appends a service's answer to the last sentence, which is about its request if it has the same time. Otherwise the
-/// answer gets its own sentence.
+/// Describes a service's answer. It joins the last sentence if that is about the arrival of its request.
 fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&Observation>) {
-    // Only seq-kv can answer from an old state.
-    let observed = if event.from == Endpoint::Service(Service::SeqKv) {
-        observed
-    } else {
-        None
+    let TraceEvent {
+        from, to, label, ..
+    } = event;
+    let exchange = observed.map(|seen| words::exchange(event, seen));
+    let is_request = |last: &&mut Sentence| {
+        last.at == Some(event.at) && last.kind == SentenceKind::Request && last.messages.len() == 1
     };
-    let state = observed.map(|seen| match seen.request {
-        KvRequest::Read { .. } if seen.picked < seen.newest && seen.held == seen.latest => {
-            ", which is up to date".into()
-        }
-        _ => describe_state(seen.picked, seen.newest, &seen.missed),
-    });
-    let answer = format!("{}{}", event.label, state.unwrap_or_default());
 
-    match sentences
-        .last_mut()
-        .filter(|request| request.at == Some(event.at))
-    {
+    match sentences.last_mut().filter(is_request) {
         Some(request) => {
-            request.text = format!("{}; the answer is {answer}", request.text);
+            request.text =
+                exchange.unwrap_or_else(|| format!("{}; {from} answers: {label}", request.text));
             request.messages.push(event.id);
         }
         None => sentences.push(Sentence {
             at: Some(event.at),
-            text: format!("{} answers {}: {answer}", event.from, event.to),
+            text: exchange.unwrap_or_else(|| format!("{from} answers {to}: {label}")),
             kind: SentenceKind::Reply,
             messages: vec![event.id],
         }),
@@ -184,12 +176,12 @@ fn describe_event(event: &TraceEvent) -> Option<(SentenceKind, String)> {
         from, to, label, ..
     } = event;
     Some(match (&event.kind, from, to) {
-        (TraceKind::Sent, Endpoint::Client(_), _)
-        | (TraceKind::Received, Endpoint::Node(_), Endpoint::Service(_)) => {
+        (TraceKind::Sent, Endpoint::Client(_), _) => (Request, words::request(event)),
+        (TraceKind::Received, Endpoint::Node(_), Endpoint::Service(_)) => {
             (Request, format!("{from} asks {to}: {label}"))
         }
         (TraceKind::Received, Endpoint::Node(_), Endpoint::Client(_)) => {
-            (Reply, format!("{from} answers {to}: {label}"))
+            (Reply, words::reply(event))
         }
         (TraceKind::Received, Endpoint::Node(_), Endpoint::Node(_)) => {
             (Other, format!("{from} sends {to}: {label}"))
@@ -222,35 +214,6 @@ const fn loss_reason(cause: LossCause) -> &'static str {
     }
 }
 
-/// Describes the state of seq-kv that an answer came from, and the changes that it lacked. `picked` and `newest` are
-/// state numbers, as in [`Observation`].
-pub(crate) fn describe_state(picked: u64, newest: u64, missed: &[StoreChange]) -> String {
-    if picked >= newest {
-        return format!(" from the newest state ({newest})");
-    }
-
-    let lacking = missed.iter().map(|change| {
-        let before = change
-            .from
-            .as_ref()
-            .map_or_else(|| "nothing".into(), ToString::to_string);
-        format!(
-            "{} changed key {} from {before} to {}",
-            change.by, change.key, change.to
-        )
-    });
-    let lacking: Vec<_> = lacking.collect();
-    let these = if lacking.len() == 1 {
-        "this change"
-    } else {
-        "these changes"
-    };
-    format!(
-        " from an old state ({picked} of {newest}), which lacks {these}: {}",
-        lacking.join(", ")
-    )
-}
-
 /// The verdict, in sentences.
 fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
     // If the workload's own check has failed, report only its finding, which is the most specific.
@@ -266,12 +229,15 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
         .map(|text| format!("Result: {text}."))
         .collect();
 
+    // A wrong final read is reported once, even if it violates further checks.
+    let is_reported =
+        |op: &Operation| op.is_final && checked.workload().wrong_finals.contains(&op.process);
     for check in checked.reads.iter().filter(|check| check.violations > 0) {
         lines.extend(
             check
                 .examples
                 .iter()
-                .take(1)
+                .find(|example| !run.history.get(example.operation).is_some_and(is_reported))
                 .map(|example| format!("Result ({}): {}.", check.name, example.text)),
         );
     }

@@ -4,15 +4,16 @@
 //! progress at its node from the RPC to the answer. On a counter, the swap must also change the number by the delta of
 //! that request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::KvRequest;
 
 use super::reading::number;
 use super::stale::key_of;
 use super::timeline::{ServedRpc, Timeline, quoted};
-use super::{Cause, CauseKind, first_of_suffix};
+use super::{Cause, CauseKind, Support, first_of_suffix};
 use crate::history::Operation;
+use crate::workload::acceptable_sums;
 
 /// Number of the latest client requests of a node, or of the latest RPCs of all nodes, that are searched for one that
 /// is concurrent with a swap. Completed ones count towards the limit.
@@ -29,8 +30,8 @@ const MAX_SHOWN: usize = 4;
 pub(super) struct Attempts<'a> {
     /// The swaps that the service refused, in order.
     pub(super) refused: Vec<ServedRpc<'a>>,
-    /// True if a swap or a write succeeded.
-    pub(super) is_done: bool,
+    /// The swap or write that succeeded.
+    pub(super) success: Option<ServedRpc<'a>>,
 }
 
 /// The attempts of each operation in the history.
@@ -67,7 +68,7 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
         let fits = |operation: &usize| {
             let sizes = history[*operation].delta().zip(increase(rpc));
             replied(*operation) > answered_at
-                && !attempts[*operation].is_done
+                && attempts[*operation].success.is_none()
                 && sizes.is_none_or(|(delta, increase)| i128::from(delta) == increase)
         };
         let recent = changes[begun.saturating_sub(MAX_IN_FLIGHT)..begun]
@@ -83,7 +84,7 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
             Some(operation) if rpc.is_rejected() => {
                 attempts[operation].refused.push(*rpc);
             }
-            Some(operation) => attempts[operation].is_done = true,
+            Some(operation) => attempts[operation].success = Some(*rpc),
             None => {}
         }
     }
@@ -113,7 +114,7 @@ pub(super) fn explain_missing_adds(
     let attempts = attempts(timeline);
     let delta = |operation: usize| i128::from(history[operation].delta().unwrap_or(0));
     let unapplied =
-        || (0..history.len()).filter(|it| history[*it].is_ok() && !attempts[*it].is_done);
+        || (0..history.len()).filter(|it| history[*it].is_ok() && attempts[*it].success.is_none());
     let ignored: Vec<_> = unapplied()
         .filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty())
         .collect();
@@ -122,7 +123,10 @@ pub(super) fn explain_missing_adds(
     };
 
     // If two concurrent adds have the same delta, the rejected swaps of both may have been attributed to one.
-    let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(unapplied().map(delta).sum());
+    let request = |operation: usize| (history[operation].node, delta(operation));
+    let refused: BTreeSet<_> = ignored.iter().copied().map(request).collect();
+    let alike = unapplied().filter(|it| refused.contains(&request(*it)));
+    let is_exact = fits(ignored.iter().copied().map(delta).sum()) || fits(alike.map(delta).sum());
     let example = *ignored
         .iter()
         .take(MAX_EXAMPLES)
@@ -130,7 +134,10 @@ pub(super) fn explain_missing_adds(
         .unwrap_or(first);
     let cause =
         acknowledged_anyway_cause(timeline, example, &attempts[example].refused, ignored.len())?;
-    Some(Cause { sure, ..cause })
+    Some(Cause {
+        support: Support::Sum.provided(is_exact),
+        ..cause
+    })
 }
 
 /// True if no equal request was in progress at the same node, so that the swaps of the two cannot be confused.
@@ -151,7 +158,7 @@ pub(super) fn explain_ignored_refusal(timeline: &Timeline<'_>) -> Option<Cause> 
     let attempts = attempts(timeline);
     let is_ignored = |(operation, attempts): &(usize, &Attempts<'_>)| {
         timeline.run.history[*operation].is_ok()
-            && !attempts.is_done
+            && attempts.success.is_none()
             && !attempts.refused.is_empty()
     };
     let mut ignored = attempts.iter().enumerate().filter(is_ignored);
@@ -251,11 +258,16 @@ fn explain_dropped_swaps(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
         first_of_suffix(refused.len())
     );
 
-    if !fits(amount) {
+    // If the accepted swaps leave no room for the refused ones, the nodes did retry.
+    let accepted = timeline.rpcs.iter().filter(|rpc| !rpc.is_rejected());
+    let attempted = accepted
+        .filter_map(increase)
+        .try_fold(amount, i128::checked_add)?;
+    if !fits(amount) || !acceptable_sums(&timeline.run.history).contains(attempted) {
         return None;
     }
     Some(Cause {
-        sure: true,
+        support: Support::Sum,
         message: first.answer,
         evidence: own
             .into_iter()

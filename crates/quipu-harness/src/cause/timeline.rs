@@ -10,6 +10,7 @@ use std::fmt::Display;
 use quipu_node::{KvRequest, Service, Value};
 use quipu_sim::{Endpoint, LossCause, Observation, TraceEvent, TraceKind};
 
+use crate::check::Suspect;
 use crate::history::{Operation, Run, first_client};
 use crate::text::printable;
 
@@ -242,6 +243,30 @@ impl<'a> Timeline<'a> {
         own.map(|(id, transmission)| (*id, transmission))
     }
 
+    /// True if no client subtracts from the counter.
+    pub(super) fn only_adds(&self) -> bool {
+        self.run
+            .history
+            .iter()
+            .filter_map(Operation::delta)
+            .all(|delta| delta >= 0)
+    }
+
+    /// True if a node has sent a request to a service.
+    pub(super) fn uses_service(&self, node: u16) -> bool {
+        self.sent_by(node)
+            .any(|(_, it)| matches!(it.to, Endpoint::Service(_)))
+    }
+
+    /// True if a message from another node reached `node` between two positions.
+    pub(super) fn hears_from_peer(&self, node: u16, from: usize, to: usize) -> bool {
+        self.run.trace.iter().take(to).skip(from).any(|event| {
+            event.kind == TraceKind::Received
+                && matches!(event.from, Endpoint::Node(_))
+                && event.to == Endpoint::Node(node)
+        })
+    }
+
     /// The description of a message, quoted for a sentence; "nothing" if there is no such message.
     pub(super) fn label(&self, message: Option<u64>) -> String {
         let transmission = message.and_then(|message| self.transmissions.get(&message));
@@ -261,6 +286,15 @@ impl<'a> Timeline<'a> {
 }
 
 impl Transmission {
+    /// The kind of fault to blame for the loss of this message.
+    pub(super) const fn suspect(&self) -> Suspect {
+        match self.lost {
+            Some(LossCause::Down) => Suspect::Kills,
+            _ if self.is_between_nodes() => Suspect::PeerLoss,
+            _ => Suspect::StoreLoss,
+        }
+    }
+
     pub(super) const fn is_between_nodes(&self) -> bool {
         matches!((self.from, self.to), (Endpoint::Node(_), Endpoint::Node(_)))
     }

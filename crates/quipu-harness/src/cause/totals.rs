@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_sim::{Endpoint, TraceKind};
 
 use super::timeline::Timeline;
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support};
 
 /// Maximum number of fields that are tried.
 const MAX_FIELDS: usize = 8;
@@ -33,6 +33,8 @@ struct Replica {
     counts: BTreeMap<u16, (usize, i128)>,
     /// The request of its last add.
     last_add: Option<u64>,
+    /// True if a merge has changed its total.
+    has_adopted: bool,
 }
 
 /// A merge that dropped adds.
@@ -53,6 +55,9 @@ struct Replay {
     first_loss: Loss,
     /// The number of messages whose total differs from the replayed one of their sender.
     mismatches: usize,
+    /// True if nearly all messages match the replay, and a node has shown a total that it adopted. Otherwise the nodes
+    /// may send something else, or ignore what they receive.
+    is_convincing: bool,
 }
 
 /// Explains a wrong `read` of `value` by a merge of totals, if a replay with such a merge reproduces the value.
@@ -73,7 +78,9 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
     let (
         name,
         Replay {
-            first_loss: loss, ..
+            first_loss: loss,
+            is_convincing,
+            ..
         },
     ) = fields.iter().take(MAX_FIELDS).find_map(|field| {
         let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite].map(|merge| {
@@ -95,7 +102,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         .chain([op_messages.reply.map(|(id, _)| id)])
         .flatten();
     Some(Cause {
-        sure: true,
+        support: Support::Trace.provided(is_convincing),
         operation: Some(read),
         message: Some(loss.message),
         evidence: evidence
@@ -127,6 +134,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
     let mut sent: BTreeMap<u64, Replica> = BTreeMap::new();
     let mut first_loss = None;
     let mut mismatches = 0;
+    let mut shows_adoption = false;
     for (at, event) in run.trace[..replied].iter().enumerate() {
         match (&event.kind, event.from, event.to) {
             (TraceKind::Crashed, Endpoint::Node(node), _) => _ = nodes.remove(&node),
@@ -141,6 +149,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                 if let Some((_, total)) = numbers.into_iter().find(|(name, _)| name == field) {
                     let sender = nodes.entry(node).or_default();
                     mismatches += usize::from(sender.total != total);
+                    shows_adoption |= sender.has_adopted && sender.total == total;
                     sent.insert(
                         event.id,
                         Replica {
@@ -161,6 +170,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                 let mine = nodes.entry(to).or_default();
                 let before = mine.total;
                 mine.merge(theirs, merge);
+                mine.has_adopted |= mine.total != before;
                 if first_loss.is_none() && mine.total != mine.sum() {
                     let description = format!(
                         "n{to} had the total {before}, received the total {} from n{from}, and kept {}; the adds behind \
@@ -181,8 +191,12 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
         }
     }
 
+    // In real time, a node may send before it handles a message that has already arrived.
+    let is_faithful = mismatches <= sent.len() / 10;
+    let reader = nodes.get(&run.history[read].node)?;
     Some(Replay {
-        total: nodes.get(&run.history[read].node)?.total,
+        total: reader.total,
+        is_convincing: is_faithful && (shows_adoption || reader.has_adopted),
         first_loss: first_loss?,
         mismatches,
     })

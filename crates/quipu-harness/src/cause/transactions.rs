@@ -7,7 +7,7 @@ use quipu_sim::Endpoint;
 use super::flow::loss_reason;
 use super::stale::describe_stale_read;
 use super::timeline::{ServedRpc, Timeline, quoted};
-use super::{Cause, CauseKind};
+use super::{Cause, CauseKind, Support};
 use crate::history::{Action, Outcome};
 use crate::workload::transaction_results;
 
@@ -31,7 +31,7 @@ pub(super) fn explain_anomaly(
             kind,
             sentence,
             // A stale answer need not be the reason for the transaction's result, so that cause stays unverified.
-            sure: kind == CauseKind::NotUndone,
+            support: Support::Trace.provided(kind == CauseKind::NotUndone),
             lesson: "transactions",
             operation: Some(transaction),
             message,
@@ -91,7 +91,7 @@ fn find_dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Opt
             .chain(op_messages.reply.map(|(id, _)| id))
     };
     Some(Cause {
-        sure: true,
+        support: Support::Trace,
         operation: Some(writer),
         message: stored
             .map(|stored| stored.request_id)
@@ -177,13 +177,28 @@ pub(super) fn explain_missed_write(
 type PartialCause = (CauseKind, String, Option<u64>, Vec<u64>);
 
 /// Explains an anomaly that involves a failed transaction: the node did not roll it back, so others saw its writes.
-/// Checks only that it failed with a reply, so the caller must pass a transaction that the anomaly involves.
+/// Each value is written to a key only once, so a read of it proves that.
 fn explain_not_undone(timeline: &Timeline<'_>, transaction: usize) -> Option<PartialCause> {
     let op = &timeline.run.history[transaction];
     let (reply, _) = timeline.operations[transaction].reply?;
     let (Outcome::Fail(_), Action::Transact(operations)) = (&op.outcome, &op.action) else {
         return None;
     };
+
+    let shows_write = |read: &MicroOperation| {
+        let shown = read
+            .value
+            .as_list()
+            .unwrap_or(std::slice::from_ref(&read.value));
+        let mut writes = operations.iter().filter(|it| it.kind != MicroKind::Read);
+        read.kind == MicroKind::Read
+            && writes.any(|it| it.key == read.key && shown.contains(&it.value))
+    };
+    let results = timeline.run.history.iter().filter_map(transaction_results);
+    if !results.flatten().any(shows_write) {
+        return None;
+    }
+
     let sentence = format!(
         "n{} refused a transaction ({}) at {:.3} ms, but did not undo it: others saw its writes",
         op.node,

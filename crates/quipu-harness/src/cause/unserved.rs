@@ -4,7 +4,7 @@ use quipu_sim::{Endpoint, TraceKind};
 
 use super::timeline::Timeline;
 use super::wait::Wait;
-use super::{Cause, culprit};
+use super::{Cause, Support, culprit};
 use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Validity};
 use crate::history::{Answer, MistakeKind, Operation, Options};
@@ -54,7 +54,7 @@ pub(super) fn explain_unanswered_request(timeline: &Timeline<'_>) -> Option<Caus
         (0..history.len()).filter(|it| history[*it].answer == Answer::Missing),
     )?;
     Some(Cause {
-        sure: false,
+        support: Support::Seen,
         ..cause
     })
 }

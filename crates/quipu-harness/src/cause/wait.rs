@@ -67,12 +67,16 @@ impl<'t, 'a> Wait<'t, 'a> {
             .copied()
             .collect();
 
-        let refused = attempts(self.timeline).swap_remove(self.operation).refused;
+        let attempts = attempts(self.timeline).swap_remove(self.operation);
+        let last_refusal = attempts
+            .refused
+            .last()
+            .filter(|_| attempts.success.is_none());
         let mut cause = (self.held_lock(&rpcs))
             .or_else(|| self.same_swap(&rpcs))
             .or_else(|| self.unread_answer(&rpcs))
-            .or_else(|| self.endless_reads(&rpcs, refused.last()))
-            .or_else(|| self.after_refusals(&refused))
+            .or_else(|| self.endless_reads(&rpcs, last_refusal))
+            .or_else(|| self.after_refusals(&attempts))
             .or_else(|| self.lost_message(&rpcs))
             .or_else(|| self.waits_for_peer())
             .unwrap_or_else(|| self.fallback_cause(&rpcs));
@@ -106,8 +110,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// Builds a cause that only states what the node sent, for a wait that no known mistake fits. It is marked as
-    /// `sure`, so it is not reported as a possible cause.
+    /// Builds a cause that only states what the node sent, for a wait that no known mistake fits.
     fn fallback_cause(&self, rpcs: &[ServedRpc<'a>]) -> Cause {
         let what = match (rpcs.last(), self.sent_messages().count()) {
             (_, 0) => "it sent no message to another node or a service meanwhile".to_owned(),
@@ -123,7 +126,6 @@ impl<'t, 'a> Wait<'t, 'a> {
 
         let messages = self.timeline.operations[self.operation];
         Cause {
-            sure: true,
             message: Some(messages.reply.map_or(messages.request, |(id, _)| id)),
             evidence: rpcs
                 .last()
@@ -134,15 +136,14 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// Builds a verified cause whose decisive message is the answer to `decisive`.
-    fn verified_cause(
+    /// Builds an unverified cause whose decisive message is the answer to `decisive`.
+    fn cause_at(
         kind: CauseKind,
         lesson: &'static str,
         sentence: String,
         decisive: &ServedRpc<'_>,
     ) -> Cause {
         Cause {
-            sure: true,
             message: decisive.answer,
             evidence: decisive.messages().collect(),
             ..Cause::possible(kind, lesson, sentence)

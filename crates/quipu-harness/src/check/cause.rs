@@ -1,6 +1,6 @@
 //! The reason for a failed run, as far as it is known.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// The reason for a failed run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -9,9 +9,9 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The cause in one sentence, without a full stop.
     pub sentence: String,
-    /// True if the cause is verified: the wrong read becomes right when the mistake is undone, or the messages prove
-    /// the mistake. Otherwise it is reported as a possible cause.
-    pub sure: bool,
+    /// The grounds for the cause. The results show only whether they make it certain.
+    #[serde(rename = "sure", serialize_with = "serialize_certainty")]
+    pub support: Support,
     /// The lesson of `quipu learn` that explains the mistake; empty if there is none.
     pub lesson: &'static str,
     /// Index in the history of the operation that it explains.
@@ -27,12 +27,17 @@ pub struct Cause {
 }
 
 impl Cause {
+    /// True if the cause is verified. Otherwise it is reported as a possible cause.
+    pub const fn is_sure(&self) -> bool {
+        self.support.is_proof()
+    }
+
     /// A cause that is not verified and has no messages yet.
     pub(crate) const fn possible(kind: CauseKind, lesson: &'static str, sentence: String) -> Self {
         Self {
             kind,
             sentence,
-            sure: false,
+            support: Support::Seen,
             lesson,
             operation: None,
             message: None,
@@ -40,6 +45,52 @@ impl Cause {
             requests: Vec::new(),
         }
     }
+}
+
+/// The grounds for a cause. Only a proof makes it certain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Support {
+    /// An observation. A program with another bug could have sent the same messages.
+    Seen,
+    /// The trace fits a fault, but only a rerun without it can show that the failure depends on it.
+    Suspected(Suspect),
+    /// Proof: undoing the mistakes in the trace turns the wrong sum into the right one.
+    Sum,
+    /// Proof: the trace shows the mistake, and its path to the failed operation.
+    Trace,
+    /// Proof: the run passes when it is repeated without the cause.
+    Rerun,
+}
+
+impl Support {
+    /// Returns these grounds if their premise holds, and otherwise a mere observation.
+    #[must_use]
+    pub const fn provided(self, premise: bool) -> Self {
+        if premise { self } else { Self::Seen }
+    }
+
+    const fn is_proof(self) -> bool {
+        matches!(self, Self::Sum | Self::Trace | Self::Rerun)
+    }
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn serialize_certainty<S: Serializer>(support: &Support, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bool(support.is_proof())
+}
+
+/// A kind of fault that a cause blames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suspect {
+    /// Nodes were killed.
+    Kills,
+    /// Messages between nodes were lost.
+    PeerLoss,
+    /// Messages between nodes and services were lost.
+    StoreLoss,
 }
 
 /// The kinds of mistakes that are recognized.
@@ -69,7 +120,7 @@ pub enum CauseKind {
     OverlappingSwaps,
     /// Nodes merged whole totals, which drops concurrent adds, or lost decrements in a merge.
     TotalsMerged,
-    /// A sum was computed with floating-point numbers.
+    /// A sum or an identifier was rounded to a floating-point number.
     Rounding,
     /// A node did not read, or did not act on, the answer that it waited for.
     Blocked,

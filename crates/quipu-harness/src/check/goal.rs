@@ -15,6 +15,8 @@ pub struct Goal {
     pub measured: String,
     /// The measurement, if it is a single number.
     pub value: Option<f64>,
+    /// The number below which `value` must stay, if there is one.
+    pub limit: Option<f64>,
     /// Valid if the goal is met. `None` if the challenge sets no limit, so that the value is only reported.
     pub validity: Option<Validity>,
     /// True if Maelstrom does not check it.
@@ -34,6 +36,7 @@ impl Goal {
             demand: demand.into(),
             measured,
             value: None,
+            limit: None,
             validity,
             is_beyond_maelstrom: true,
         }

@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde_json::{Map, Value as Json, json};
 
 pub use acceptable::AcceptableSums;
-pub use cause::{Cause, CauseKind};
+pub use cause::{Cause, CauseKind, Support, Suspect};
 pub use finals::FINAL_READ_PREFIX;
 pub use goal::Goal;
 pub(crate) use proof::describe_operation;

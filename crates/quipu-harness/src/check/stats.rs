@@ -151,7 +151,7 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
 }
 
 /// The maximum latency at which a request counts as served. Clients wait for five seconds, but a person rarely would.
-const SERVED_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const SERVED_WITHIN: Duration = Duration::from_secs(1);
 
 /// The number of served requests and of all requests, and then the indices of the unserved operations.
 type Served = ((u64, u64), Vec<usize>);

@@ -74,6 +74,14 @@ impl Bodies {
         Some(payload.any(|(key, value)| *key == digits || contains(value, element, &digits)))
     }
 
+    /// True if a message between nodes asks for an answer: it has a `msg_id`, and is not an answer itself.
+    pub(crate) fn is_request(&self, message: u64) -> bool {
+        let body = self
+            .evidence(message)
+            .and_then(|body| serde_json::from_str::<Json>(body).ok());
+        body.is_some_and(|body| !body["msg_id"].is_null() && body["in_reply_to"].is_null())
+    }
+
     /// True if two messages have the same text, including their ids: the message was sent again. False if either body
     /// is not available as evidence.
     pub(crate) fn are_equal(&self, one: u64, other: u64) -> bool {

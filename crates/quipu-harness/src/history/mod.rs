@@ -3,6 +3,7 @@
 mod action;
 mod bodies;
 mod challenge;
+mod cpu;
 mod error;
 pub mod fault_window;
 mod mistake;
@@ -17,6 +18,7 @@ mod workload;
 pub use action::Action;
 pub use bodies::Bodies;
 pub use challenge::{Challenge, ExtraRun};
+pub use cpu::{CpuSample, CpuUse};
 pub use error::{ReplyError, SetupError, SetupErrorKind};
 pub use mistake::{Mistake, MistakeKind, StderrTail};
 pub use operation::{

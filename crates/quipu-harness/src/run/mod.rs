@@ -1,5 +1,6 @@
 //! Runs of workloads in worlds: one run, many seeds, a failing run made shorter, a saved run repeated.
 
+mod confirm;
 pub mod explore;
 mod fault_nodes;
 mod nemesis;
@@ -13,5 +14,6 @@ pub mod search;
 pub mod shrink;
 mod simulate;
 
+pub use confirm::confirm;
 pub use runner::run;
 pub use simulate::{simulate, simulate_watched, world_seed};

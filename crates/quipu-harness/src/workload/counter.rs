@@ -93,7 +93,10 @@ impl Rules for Counter {
                     are(wrong.len())
                 )
             };
-            let text = format!("{of} wrong: {}; acceptable: {acceptable}", list.join(", "));
+            let text = format!(
+                "{of} wrong: {}, but the sum should be {acceptable}",
+                list.join(", ")
+            );
             (Validity::Invalid, Some(text))
         } else if finals.is_empty() {
             (

@@ -324,6 +324,7 @@ impl Meter<'_> {
         let validity = limit.map(|limit| Validity::of(value < limit));
         Goal {
             value: Some(value),
+            limit,
             ..Goal::new(NAME, &demand, format!("{value:.2}"), validity)
         }
     }
@@ -350,6 +351,7 @@ impl Meter<'_> {
         let validity = Validity::of(ms < limit_ms);
         Goal {
             value: Some(ms as f64),
+            limit: Some(limit_ms as f64),
             ..Goal::new(name, &demand, format!("{ms} ms"), Some(validity))
         }
     }

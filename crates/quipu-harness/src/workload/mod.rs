@@ -49,6 +49,7 @@ pub(crate) use lock::RELEASED;
 pub(crate) use rules::Rules;
 use rules::probe_keys;
 pub(crate) use transactions::results as transaction_results;
+pub(crate) use verdict::failure_kinds;
 pub use verdict::{check, same_kind};
 
 use crate::history::Workload;

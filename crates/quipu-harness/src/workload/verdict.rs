@@ -44,7 +44,7 @@ pub fn check(options: &Options, history: &[Operation], faults: &[(Time, Fault)])
         by_default
     };
 
-    let kinds = kinds(options, &findings, &reads);
+    let kinds = failure_kinds(options, &findings, &reads);
     Checked {
         findings,
         reads,
@@ -58,7 +58,11 @@ pub fn check(options: &Options, history: &[Operation], faults: &[(Time, Fault)])
 }
 
 /// Names the failures, so that they can be counted by kind, and so that shrinking keeps the kind.
-fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'static str> {
+pub(crate) fn failure_kinds(
+    options: &Options,
+    findings: &[Finding],
+    reads: &[ReadCheck],
+) -> Vec<&'static str> {
     let mut kinds = Vec::new();
     for finding in findings
         .iter()

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+mod lookalikes;
+
 use std::cmp::max_by_key;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -14,7 +16,7 @@ use quipu_harness::history::{
     Action, Challenge, NemesisKind, Options, Plan, Script, ScriptedOperation, SeqKv, TimedFault,
     Workload,
 };
-use quipu_harness::run::{simulate, world_seed};
+use quipu_harness::run::{confirm, simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 use quipu_node::{
@@ -46,9 +48,12 @@ fn causes_of_failed_runs(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> 
             seed,
             ..options.clone()
         };
-        simulate(&options, &Plan::Random, world_seed(seed), make, true)
-            .unwrap()
-            .1
+        let seed = world_seed(seed);
+        let (run, mut checked) = simulate(&options, &Plan::Random, seed, make, true).unwrap();
+        let attempt =
+            |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
+        confirm(&options, &Plan::Random, seed, &run, &mut checked, &attempt);
+        checked
     });
 
     let failed: Vec<_> = runs
@@ -71,7 +76,7 @@ fn assert_first_causes(
 
     for cause in &found {
         assert!(
-            cause.sure && cause.kind == kind && cause.lesson == lesson,
+            cause.is_sure() && cause.kind == kind && cause.lesson == lesson,
             "{cause:?}"
         );
     }
@@ -141,7 +146,7 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
         CauseKind::LostUpdate,
         "lost-update",
     );
-    assert!(found[0].sentence.contains(" is lost: "), "{found:?}");
+    assert!(found[0].sentence.starts_with("Lost update: "), "{found:?}");
 
     // A write that repeats the stored value looks like an add of 0.
     let small = Options {
@@ -210,9 +215,12 @@ fn a_decrement_that_a_maximum_discards_is_named() {
         max_operations: Some(1),
         ..counter_options()
     };
-    let found = assert_first_causes(&make, &options, CauseKind::TotalsMerged, "pn-counter");
+    // A node that ignores all messages would look the same.
+    let found = causes_of_failed_runs(&make, &options).concat();
     assert!(
-        found[0].sentence.starts_with("Decrement lost in a merge: "),
+        found
+            .iter()
+            .all(|cause| cause.sentence.starts_with("Decrement lost: ") && !cause.is_sure()),
         "{found:?}"
     );
 }
@@ -277,7 +285,7 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
         "{found:?}"
     );
     assert!(
-        found.iter().filter(|cause| cause.sure).count() >= 3,
+        found.iter().filter(|cause| cause.is_sure()).count() >= 3,
         "{found:?}"
     );
 
@@ -382,7 +390,7 @@ fn a_cause_does_not_deny_that_a_peer_received_an_update_before_the_crash() {
     let (_, checked) = simulate(&counter_options(), &plan, world_seed(0), &make, true).unwrap();
     let cause = &checked.causes[0];
     assert!(
-        cause.sentence.starts_with("n0 lost 1 add") && !cause.sentence.contains("no node"),
+        cause.sentence.starts_with("n0 was killed ") && !cause.sentence.contains("no node"),
         "{cause:?}"
     );
 }
@@ -434,7 +442,10 @@ fn a_node_that_only_computes_wrongly_gets_an_unexplained_cause() {
         let [cause] = &causes[..] else {
             panic!("{causes:?}")
         };
-        assert_eq!((cause.kind, cause.sure), (CauseKind::Unexplained, false));
+        assert_eq!(
+            (cause.kind, cause.is_sure()),
+            (CauseKind::Unexplained, false)
+        );
         assert!(cause.sentence.ends_with("from its own memory"), "{cause:?}");
     }
 }

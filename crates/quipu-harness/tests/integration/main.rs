@@ -3,6 +3,7 @@
 mod causes;
 mod exploring;
 mod golden;
+mod overload;
 mod processes;
 mod recorded;
 mod runner;

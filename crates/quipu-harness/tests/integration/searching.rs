@@ -357,7 +357,7 @@ fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
 fn an_identity_swap_may_succeed_on_an_old_state() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         let found = counterexample(NodeKind::Cas, &fenced(Fence::Identity), rule, BOUNDS);
-        let swap = "cas counter 0 -> 0; the answer is cas_ok from an old state (0 of 1)";
+        let swap = "cas counter 0 -> 0; seq-kv answers: cas_ok, from an old state";
         assert!(
             found.story.iter().any(|sentence| sentence.contains(swap)),
             "{found:#?}"

@@ -2,7 +2,7 @@
 //!
 //! The *quiet time* lies between the end of the load and the final reads. It is the task's deadline for convergence.
 
-use quipu_harness::check::{Cause, CauseKind, Checked, Validity};
+use quipu_harness::check::{Cause, CauseKind, Checked, Support, Validity};
 use quipu_harness::history::{Options, Run};
 use serde::Serialize;
 
@@ -71,7 +71,7 @@ impl Lateness {
                 "the result is correct, but too slow: {}",
                 describe(self.needed, self.deadline)
             ),
-            sure: true,
+            support: Support::Rerun,
             lesson: "gossip",
             operation: None,
             message: None,

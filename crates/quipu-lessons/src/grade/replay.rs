@@ -2,7 +2,7 @@
 
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Action, Options, Outcome, Plan, Run, Script, Workload};
-use quipu_harness::run::world_seed;
+use quipu_harness::run::{confirm, world_seed};
 use quipu_maelstrom::ReplyShape;
 use quipu_sim::{Endpoint, Probes};
 use serde::{Deserialize, Serialize};
@@ -46,6 +46,22 @@ impl Replay {
 
     pub(super) fn plan(&self) -> Plan {
         self.script.clone().map_or(Plan::Random, Plan::Script)
+    }
+
+    /// Tests a fault that the first cause of this run suspects, by reruns without it.
+    pub(super) fn confirm(&self, subject: &Subject, run: &Run, checked: &mut Checked) {
+        let attempt = |options: &Options, plan: &Plan, seed| {
+            let rerun = subject.run(options, plan, seed, false);
+            rerun.inspect_err(|_| subject.forget_error()).ok()
+        };
+        confirm(
+            &self.options,
+            &self.plan(),
+            self.world_seed,
+            run,
+            checked,
+            &attempt,
+        );
     }
 
     /// Runs a node, and then again with probes. The steps have no values if the node uses a store, or if the probes

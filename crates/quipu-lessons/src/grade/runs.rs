@@ -95,6 +95,7 @@ pub fn test(
     let late = (!valid && is_late(subject, &Replay::of_seed(options), &run, &checked))
         .then(|| Lateness::measure(subject, options));
     blame_deadline(&mut checked, late.as_ref());
+    Replay::of_seed(options).confirm(subject, &run, &mut checked);
 
     let sentences = narrate(&run, &checked);
     let shown = if sentences.len() <= MAX_SENTENCES {
@@ -325,6 +326,7 @@ fn describe_failure(
     } = traced;
     let culprit_at = mark_culprit(options, &run, &steps, &mut checked);
     blame_deadline(&mut checked, late.as_ref());
+    replay.confirm(subject, &run, &mut checked);
     let summary = summary::lines(options, &run, &checked);
 
     shorten(&mut run, &checked, &steps);

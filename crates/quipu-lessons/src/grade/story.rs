@@ -105,7 +105,7 @@ pub(super) fn lines(
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
 
     if let Some(cause) = cause {
-        let label = if cause.sure {
+        let label = if cause.is_sure() {
             "Cause"
         } else {
             "Possible cause"

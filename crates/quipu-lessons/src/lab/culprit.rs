@@ -10,7 +10,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Finding, Validity};
+use quipu_harness::check::{
+    Cause, CauseKind, Checked, FINAL_READ_PREFIX, Finding, Support, Validity,
+};
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::text::printable;
 use quipu_harness::workload::check;
@@ -46,7 +48,7 @@ pub(crate) fn mark_culprit(
         .causes
         .first()
         .filter(|cause| is_explained(cause) && cause.message.is_some());
-    if marked.is_some_and(|cause| cause.sure) {
+    if marked.is_some_and(Cause::is_sure) {
         return None;
     }
 
@@ -56,7 +58,7 @@ pub(crate) fn mark_culprit(
         steps,
     };
     if let Some((cause, at)) = search.wrong_step(wrong_answer(run, checked))
-        && (cause.sure || marked.is_none())
+        && (cause.is_sure() || marked.is_none())
     {
         checked.causes.insert(0, cause);
         return Some(at);
@@ -129,7 +131,13 @@ impl Search<'_> {
         let (sentence, sure) = self.explain(index)?;
         let event = &all[index].event;
         let cause = self.cause(CauseKind::LostUpdate, "laws", event.id, sentence);
-        Some((Cause { sure, ..cause }, event.at))
+        Some((
+            Cause {
+                support: Support::Trace.provided(sure),
+                ..cause
+            },
+            event.at,
+        ))
     }
 
     /// Follows the wrong value after a step back to the step at which it arose. `None` if the value is right.
@@ -366,7 +374,7 @@ impl Search<'_> {
         Cause {
             kind,
             sentence,
-            sure: true,
+            support: Support::Trace,
             lesson,
             operation: None,
             message: Some(message),

@@ -33,7 +33,7 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
     let again = dir.quipu("replay run --story");
     assert_eq!(again.code, Some(1), "{again:?}");
     assert!(
-        again.stdout.contains("from an old state"),
+        again.stdout.contains(" has already set it to "),
         "the story is built from the saved run: {again:?}"
     );
     assert!(
@@ -68,7 +68,12 @@ fn cause_of(dir: &TempDir, mistake: &str, options: &str) -> String {
         "test {load} {checks} {options} --out run --bin python3 -- {program} {mistake}"
     ));
     assert_eq!(outcome.code, Some(1), "{mistake}: {outcome:?}");
-    let cause = outcome.line("cause").to_owned();
+
+    // Other bugs leave the same trace as these.
+    let is_ambiguous = ["blocks", "drops-answers", "no-reply", "floats"].contains(&mistake);
+    let cause = outcome
+        .line(if is_ambiguous { "possible" } else { "cause" })
+        .to_owned();
 
     // The log belongs to a node that the cause names, and the page shows it too.
     let node = outcome

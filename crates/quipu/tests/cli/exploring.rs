@@ -20,11 +20,11 @@ fn the_failure_of_cas_is_found_and_shrunk_to_one_add_and_one_read() {
         "{outcome:?}"
     );
     assert!(
-        outcome.stdout.contains("asks n1: add 1"),
+        outcome.stdout.contains(" to add 1"),
         "the story begins with the add: {outcome:?}"
     );
     assert!(
-        outcome.stdout.contains("n0 read 0; acceptable: 1"),
+        outcome.stdout.contains(" read 0, but the sum should be 1"),
         "{outcome:?}"
     );
 
@@ -36,7 +36,7 @@ fn the_failure_of_cas_is_found_and_shrunk_to_one_add_and_one_read() {
         dir.read("shrunk/history.jsonl")
     );
     assert!(
-        replayed.stdout.contains("n0 read 0; acceptable: 1"),
+        replayed.stdout.contains(" read 0, but the sum should be 1"),
         "the replay prints the same story"
     );
 }

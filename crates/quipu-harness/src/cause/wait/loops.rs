@@ -8,10 +8,11 @@ use quipu_node::{KvRequest, Value};
 use quipu_sim::Endpoint;
 
 use super::Wait;
-use crate::cause::reading::number;
+use crate::cause::reading::{is_lock_name, number};
 use crate::cause::stale::{key_of, last_change};
+use crate::cause::swaps::Attempts;
 use crate::cause::timeline::{ServedRpc, quoted};
-use crate::cause::{Cause, CauseKind};
+use crate::cause::{Cause, CauseKind, Support};
 use crate::history::Answer;
 use crate::text::counted;
 
@@ -58,9 +59,18 @@ impl<'a> Wait<'_, 'a> {
             self.op.node,
             self.describe_outcome()
         );
-        let mut cause = Self::verified_cause(CauseKind::LockHeld, "", sentence, last);
+        let mut cause = Self::cause_at(CauseKind::LockHeld, "", sentence, last);
         cause.evidence.extend(acquisition.messages());
+
+        // A number may be data, and a lost request may have been the release.
+        let is_lock = is_lock_name(key) || number(acquisition.written_value()).is_none();
+        let has_losses = self.timeline.sent_by(acquisition.node).any(|(_, it)| {
+            it.sent > acquisition.served_at && it.lost.is_some() && !it.is_between_nodes()
+        });
         Some(Cause {
+            support: self
+                .loop_support(last, count)
+                .provided(is_lock && !has_losses),
             message: Some(acquisition.request_id),
             ..cause
         })
@@ -68,10 +78,6 @@ impl<'a> Wait<'_, 'a> {
 
     /// True if the key of a request is a lock rather than data, according to its name or its values.
     fn is_lock_key(&self, rpc: &ServedRpc<'_>) -> bool {
-        let name = key_of(rpc)
-            .map(ToString::to_string)
-            .unwrap_or_default()
-            .to_lowercase();
         let is_node = |value: &Value| matches!(value.to_string().parse(), Ok(Endpoint::Node(_)));
         let has_lock_values = match &rpc.observation.request {
             KvRequest::CompareAndSwap { from, to, .. } => {
@@ -84,12 +90,38 @@ impl<'a> Wait<'_, 'a> {
             }
             _ => rpc.observation.held.as_ref().is_some_and(is_node),
         };
-        let is_named = |word: &str| {
-            ["lock", "mutex", "lease"]
-                .iter()
-                .any(|lock| word.starts_with(lock))
-        };
-        has_lock_values || name.split(|c: char| !c.is_alphabetic()).any(is_named)
+        has_lock_values || key_of(rpc).is_some_and(is_lock_name)
+    }
+
+    /// The support for blaming a loop of `count` RPCs that ends with `last`. A short loop that ends early leaves most of
+    /// the wait unexplained.
+    fn loop_support(&self, last: &ServedRpc<'_>, count: usize) -> Support {
+        let fills_wait = 2.0 * self.seconds_left(last.served_at) <= self.seconds_left(self.start);
+        self.rpc_support(last)
+            .provided(fills_wait || count >= MIN_READS)
+    }
+
+    /// The support for blaming an RPC. If the node also sends such RPCs while no client waits, they may be background work.
+    fn rpc_support(&self, rpc: &ServedRpc<'_>) -> Support {
+        let timeline = self.timeline;
+        let requests = timeline.run.history.iter().zip(&timeline.operations);
+        let busy: Vec<_> = requests
+            .filter(|(op, _)| op.node == rpc.node)
+            .filter_map(|(_, it)| Some(it.received?..it.reply.map_or(usize::MAX, |(_, at)| at)))
+            .collect();
+
+        let earlier = timeline
+            .rpcs
+            .iter()
+            .take_while(|it| it.served_at < self.start);
+        let mut unprompted = earlier
+            .filter(|it| {
+                (it.node, key_of(it), it.is_read()) == (rpc.node, key_of(rpc), rpc.is_read())
+            })
+            .map(|it| timeline.request_sent_at(it))
+            .filter(|sent| !busy.iter().any(|span| span.contains(sent)));
+        // One such RPC may initialize the key.
+        Support::Trace.provided(unprompted.nth(1).is_none())
     }
 
     /// Detects that the node repeats a refused swap, although the key is missing or without rereading it.
@@ -129,12 +161,15 @@ impl<'a> Wait<'_, 'a> {
                 quoted(latest)
             ),
         };
-        Some(Self::verified_cause(
-            CauseKind::EndlessRetries,
-            "compare-and-swap",
-            sentence,
-            last,
-        ))
+        Some(Cause {
+            support: self.loop_support(last, count),
+            ..Self::cause_at(
+                CauseKind::EndlessRetries,
+                "compare-and-swap",
+                sentence,
+                last,
+            )
+        })
     }
 
     /// Detects that the node reads one key again and again. `last_refusal` is the last refused swap for this request;
@@ -171,29 +206,41 @@ impl<'a> Wait<'_, 'a> {
             self.describe_outcome()
         );
 
-        let mut cause = Self::verified_cause(
+        let mut cause = Self::cause_at(
             CauseKind::EndlessRetries,
-            "compare-and-swap",
+            last_refusal.map_or("", |_| "compare-and-swap"),
             sentence,
             last_refusal.unwrap_or(last),
         );
         cause.evidence.extend(last.messages());
         Some(Cause {
-            sure: last_refusal.is_some(),
+            support: self.rpc_support(last).provided(last_refusal.is_some()),
             ..cause
         })
     }
 
     /// Detects that the service refused the swaps for this request, and that the node stalled, gave up, or kept trying.
     /// Returns `None` for a stall that a lost message may explain.
-    pub(super) fn after_refusals(&self, refused: &[ServedRpc<'a>]) -> Option<Cause> {
+    pub(super) fn after_refusals(&self, attempts: &Attempts<'a>) -> Option<Cause> {
+        let Attempts { refused, success } = attempts;
+        // Refusals do not explain what goes wrong after a swap has succeeded.
+        if success.is_some_and(|it| {
+            self.contains(it.served_at)
+                && (!self.op.is_ok() || self.seconds_left(it.served_at) >= STALL_SECONDS)
+        }) {
+            return None;
+        }
+
         let answered_at =
             |it: &ServedRpc<'_>| self.timeline.answer_received_at(it).unwrap_or(it.served_at);
         // The seconds from a refusal until the next swap, or until the end of the operation.
         let pause = |(index, it): (usize, &ServedRpc<'a>)| {
-            let next = refused.get(index + 1).map_or(0.0, |next| {
-                self.seconds_left(self.timeline.request_sent_at(next))
-            });
+            let next = refused
+                .get(index + 1)
+                .or(success.as_ref())
+                .map_or(0.0, |next| {
+                    self.seconds_left(self.timeline.request_sent_at(next))
+                });
             (self.seconds_left(answered_at(it)) - next, *it)
         };
         let (seconds, before_pause) = refused
@@ -209,23 +256,30 @@ impl<'a> Wait<'_, 'a> {
 
         if seconds >= STALL_SECONDS {
             // A lost message explains the pause better.
-            if self
-                .sent_messages()
-                .any(|(_, it)| it.lost.is_some() && it.sent > before_pause.served_at)
-            {
+            let me = Endpoint::Node(node);
+            let mut lost = self.timeline.transmissions.values().filter(|it| {
+                it.lost.is_some() && (it.from == me || it.to == me && !it.is_between_nodes())
+            });
+            if lost.any(|it| (before_pause.served_at..self.end).contains(&it.sent)) {
                 return None;
             }
+
             let sentence = format!(
                 "Stalled after a failed compare-and-swap: {service} refused n{node}'s {}; n{node} sent no retry for \
                  {seconds:.1} s, and {ending}",
                 quoted(&before_pause.observation.request)
             );
-            return Some(Self::verified_cause(
-                CauseKind::Stalled,
-                "compare-and-swap",
-                sentence,
-                &before_pause,
-            ));
+            return Some(Cause {
+                support: self
+                    .rpc_support(&before_pause)
+                    .provided(!self.changes_key_after(&before_pause, seconds)),
+                ..Self::cause_at(
+                    CauseKind::Stalled,
+                    "compare-and-swap",
+                    sentence,
+                    &before_pause,
+                )
+            });
         }
 
         let has_given_up = self.op.answer != Answer::Missing && !self.op.is_ok();
@@ -239,12 +293,24 @@ impl<'a> Wait<'_, 'a> {
             "{name}: {service} refused {swaps} of key {}, and n{node} {ending}",
             key_of(last)?
         );
-        Some(Self::verified_cause(
-            kind,
-            "compare-and-swap",
-            sentence,
-            last,
-        ))
+        Some(Cause {
+            support: self.rpc_support(last),
+            ..Self::cause_at(kind, "compare-and-swap", sentence, last)
+        })
+    }
+
+    /// True if the node changed the key within `seconds` after a refusal. That may have been a retry, in a batch of adds.
+    fn changes_key_after(&self, refusal: &ServedRpc<'_>, seconds: f64) -> bool {
+        let later = self
+            .timeline
+            .rpcs
+            .iter()
+            .filter(|it| it.served_at > refusal.served_at);
+        later
+            .take_while(|it| self.timeline.seconds(refusal.served_at, it.served_at) < seconds)
+            .any(|it| {
+                it.node == refusal.node && key_of(it) == key_of(refusal) && it.observation.changed
+            })
     }
 }
 

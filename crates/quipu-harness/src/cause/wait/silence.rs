@@ -3,12 +3,14 @@
 //! Times of the type `usize` are *positions*: indices into the run's trace. `rpcs` are the RPCs that the node sent
 //! during the wait.
 
+use std::collections::BTreeSet;
+
 use quipu_sim::Endpoint;
 
 use super::Wait;
 use crate::cause::flow::loss_reason;
 use crate::cause::timeline::{ServedRpc, Transmission, quoted};
-use crate::cause::{Cause, CauseKind};
+use crate::cause::{Cause, CauseKind, Support};
 use crate::text::counted;
 
 /// The time within which a node that reads its input reacts to a message, in seconds.
@@ -18,7 +20,8 @@ const REACTION_SECONDS: f64 = 0.2;
 const IN_READ_LOOP: &str = "its handler probably waits on the thread or task that reads stdin";
 
 impl<'a> Wait<'_, 'a> {
-    /// Detects that a service answered the node's first RPC, and that the node has never acted on any answer.
+    /// Detects that a service answered the node's first RPC, and that the node has never acted on any answer. A
+    /// deadlock or a forgotten reply looks the same, so the cause is unverified.
     pub(super) fn unread_answer(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
         let first = rpcs.first()?;
         let answered_at = self.timeline.answer_received_at(first)?;
@@ -49,12 +52,7 @@ impl<'a> Wait<'_, 'a> {
                 self.timeline.label(first.answer)
             ),
         };
-        Some(Self::verified_cause(
-            CauseKind::Blocked,
-            "",
-            sentence,
-            first,
-        ))
+        Some(Self::cause_at(CauseKind::Blocked, "", sentence, first))
     }
 
     /// True if the node reacts to the service's answers: more of its RPCs directly follow an answer than other clients'
@@ -135,7 +133,8 @@ impl<'a> Wait<'_, 'a> {
         arrival < sent && self.timeline.seconds(arrival, sent) <= REACTION_SECONDS
     }
 
-    /// Detects that a message of the node, or a service's answer to it, was lost.
+    /// Detects that a request of the node, or a service's answer to it, was lost. The node may hang for another reason,
+    /// so the loss is only suspected.
     pub(super) fn lost_message(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
         let transmissions = &self.timeline.transmissions;
         let answers = rpcs
@@ -147,31 +146,55 @@ impl<'a> Wait<'_, 'a> {
             .chain(answers)
             .filter(is_lost)
             .collect();
-        let (id, first) = *lost.iter().min_by_key(|(id, _)| *id)?;
+        let awaits_peers = self.may_await_peers();
+        let is_awaited = |(id, it): &&(u64, &Transmission)| {
+            !it.is_between_nodes() || awaits_peers && self.timeline.run.bodies.is_request(*id)
+        };
+        let Some(&(id, first)) = lost.iter().filter(is_awaited).min_by_key(|(id, _)| *id) else {
+            // Nodes can match answers without a `msg_id`. Only a rerun can show that this one waits.
+            let (_, first) = lost.first().filter(|_| awaits_peers)?;
+            return Some(Cause {
+                support: Support::Suspected(first.suspect()),
+                ..self.fallback_cause(rpcs)
+            });
+        };
 
         let sentence = format!(
-            "Waiting for a lost message: {} from {} to {} was lost ({}){}, and n{} {}",
+            "n{} {}; meanwhile, {} from {} to {} was lost ({})",
+            self.op.node,
+            self.describe_outcome(),
             self.timeline.label(Some(id)),
             first.from,
             first.to,
             loss_reason(first.lost?),
-            if lost.len() > 1 {
-                format!(", like {} more", lost.len() - 1)
-            } else {
-                String::new()
-            },
-            self.op.node,
-            self.describe_outcome()
         );
-
-        // A lost message between nodes may be unrelated background gossip, unless it was sent in reaction to the
-        // request.
-        let sure = !first.is_between_nodes() || self.is_reaction(self.start, first.sent);
         Some(Cause {
-            sure,
+            support: Support::Suspected(first.suspect()),
             message: Some(id),
             ..Cause::possible(CauseKind::MessageLost, "retries", sentence)
         })
+    }
+
+    /// False if the node has served such a request at once, with a message to a peer but without an answer to it.
+    fn may_await_peers(&self) -> bool {
+        let timeline = self.timeline;
+        let node = self.op.node;
+        let to_peers = timeline
+            .sent_by(node)
+            .filter(|(_, it)| it.is_between_nodes());
+        let sent: BTreeSet<usize> = to_peers.map(|(_, it)| it.sent).collect();
+
+        let requests = timeline.run.history.iter().zip(&timeline.operations);
+        !requests
+            .filter(|(op, _)| {
+                op.node == node && op.is_ok() && op.action.name() == self.op.action.name()
+            })
+            .filter_map(|(_, it)| it.received.zip(it.reply))
+            .any(|(received, (_, replied))| {
+                self.is_reaction(received, replied)
+                    && sent.range(received..replied).next().is_some()
+                    && !timeline.hears_from_peer(node, received, replied)
+            })
     }
 
     /// Detects that the node's first message of the wait went at once to another node, and that the node then ignored

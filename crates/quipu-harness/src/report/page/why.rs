@@ -37,7 +37,7 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
 
     let shown = PageCause {
         sentence: cause.sentence.clone(),
-        sure: cause.sure,
+        sure: cause.is_sure(),
         lesson: cause.lesson.to_owned(),
         message: cause.message,
         story: story.iter().map(|sentence| sentence.text.clone()).collect(),

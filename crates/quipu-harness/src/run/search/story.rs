@@ -11,7 +11,6 @@ use super::interner::{KvResult, ValueId};
 use super::store::RpcId;
 use super::world::{Global, Step, World};
 use super::{Counterexample, Rule, Unsearchable};
-use crate::cause::story::describe_state;
 
 /// Describes an execution that violates the property.
 pub(super) fn counterexample(
@@ -137,14 +136,14 @@ impl Narrator<'_, '_, '_> {
         let (service, request) = self.request_of(id);
         let answer = match self.world.actors.interner.answer(result) {
             Ok(answer) => answer.to_string(),
-            Err(error) => format!("error: {error}"),
+            Err(error) => error.to_string(),
         };
         let node = id.0;
         if is_awaited {
-            format!("n{node} asks {service}: {request}; the answer is {answer}{source}")
+            format!("n{node} asks {service}: {request}; {service} answers: {answer}{source}")
         } else {
             format!(
-                "an earlier request of n{node} reaches {service} late: {request}; the answer is {answer}{source}"
+                "an earlier request of n{node} reaches {service} late: {request}; {service} answers: {answer}{source}"
             )
         }
     }
@@ -191,7 +190,7 @@ impl Narrator<'_, '_, '_> {
         let missed = self
             .to_store_changes(changes)
             .split_off(usize::from(state.min(newest)));
-        describe_state(state.into(), newest.max(state).into(), &missed)
+        describe_missed(&missed)
     }
 
     /// Names the store's state that an answer comes from, under [`Rule::Definition`]. The answer misses the changes
@@ -205,7 +204,6 @@ impl Narrator<'_, '_, '_> {
         let mut map = self.world.initial;
         let mut changes = Vec::new();
         let mut is_missed = Vec::new();
-        let mut state_number = 0;
         for (index, operation) in self.order.iter().enumerate() {
             let local = self.world.actors.local(self.end.locals[operation.0]);
             let Some(call) = local.rpcs[operation.1].call else {
@@ -225,7 +223,6 @@ impl Narrator<'_, '_, '_> {
                 || described
                     .iter()
                     .any(|described| is_same_rpc(*operation, *described));
-            state_number += u64::from(is_described && index <= here);
             is_missed.push(is_described && index > here);
             changes.push((operation.0, call.key, to));
         }
@@ -238,8 +235,7 @@ impl Narrator<'_, '_, '_> {
             .filter(|(_, is_missed)| *is_missed)
             .map(|(change, _)| change)
             .collect();
-        let newest = state_number + missed.len() as u64;
-        describe_state(state_number, newest, &missed)
+        describe_missed(&missed)
     }
 
     /// Converts changes, given as node, key and new value, to the simulator's type, which also has the previous value.
@@ -287,4 +283,14 @@ impl Narrator<'_, '_, '_> {
 
 fn is_same_rpc(operation: Operation, id: RpcId) -> bool {
     operation == (usize::from(id.0), usize::from(id.1))
+}
+
+/// A remark on the changes that an answer of the store does not reflect. Empty if there are none.
+fn describe_missed(missed: &[StoreChange]) -> String {
+    let describe = |it: &StoreChange| format!("{} set key {} to {}", it.by, it.key, it.to);
+    let changes: Vec<_> = missed.iter().map(describe).collect();
+    if changes.is_empty() {
+        return String::new();
+    }
+    format!(", from an old state, before {}", changes.join(" and "))
 }

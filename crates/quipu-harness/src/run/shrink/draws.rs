@@ -1,4 +1,4 @@
-//! Replaces a long failing run by a short one: its own beginning, or a newly drawn run.
+//! Replaces a long failing run by a short one: its own beginning or end, or a newly drawn run.
 
 use super::Search;
 use crate::history::{NemesisKind, Options, Plan};
@@ -6,6 +6,12 @@ use crate::run::world_seed;
 
 /// The number of operations in the shortest runs that are drawn. Each further length is 2.5 times the previous one.
 const FIRST_LENGTH: u32 = 6;
+
+/// The rate of a burst, relative to that of the test.
+const BURST_FACTOR: f64 = 4.0;
+
+/// The highest rate that valid options can have.
+const MAX_RATE: f64 = 1e6;
 
 impl Search<'_> {
     /// Replaces the run by the first one of at most half its length that fails in the same way. `original` has the
@@ -17,6 +23,7 @@ impl Search<'_> {
             let draws = variants.len() * self.tries as usize;
             let mut draws = variants.iter().cycle().take(draws);
             if self.try_beginning(length as usize)
+                || self.try_end(length as usize)
                 || draws.any(|options| self.try_random_run(options))
             {
                 return;
@@ -31,6 +38,18 @@ impl Search<'_> {
             let end = script.operations[length].at;
             script.operations.truncate(length);
             script.faults.retain(|timed| timed.at <= end);
+        })
+    }
+
+    /// Tries the last `length` operations, because later ones often repair a failure. Earlier faults happen at once.
+    fn try_end(&mut self, length: usize) -> bool {
+        self.try_script_change(|script| {
+            script.operations.drain(..script.operations.len() - length);
+            let start = script.operations[0].at;
+            let times = script.operations.iter_mut().map(|op| &mut op.at);
+            for at in times.chain(script.faults.iter_mut().map(|timed| &mut timed.at)) {
+                *at = at.saturating_sub(start);
+            }
         })
     }
 
@@ -53,13 +72,14 @@ impl Search<'_> {
     }
 }
 
-/// Options for runs of about `length` operations, the cheapest first. A burst at the full rate keeps operations
+/// Options for runs of about `length` operations, the cheapest first. A burst makes operations
 /// concurrent. A low rate leaves time for replication if there are no faults, and otherwise for the faults.
 fn short_variants(options: &Options, length: u32) -> [Options; 3] {
     let rate = f64::from(length) / options.time_limit.max(1) as f64;
     let small = with_two_nodes(options);
 
     let burst = Options {
+        rate: (BURST_FACTOR * options.rate).min(MAX_RATE),
         max_operations: Some(length.into()),
         ..small.clone()
     };

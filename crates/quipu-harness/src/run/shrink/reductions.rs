@@ -1,7 +1,7 @@
 //! Removes operations, faults and waiting time from a failing run.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Search;
@@ -116,6 +116,14 @@ impl Search<'_> {
     /// Drops final reads. Sets and broadcasts keep one, because their last read decides the verdict, and a read during
     /// the load may come too early to show everything.
     fn drop_final_reads(&mut self) {
+        let options = self.best.options.clone();
+        let mut nodes = BTreeSet::new();
+        self.try_script_change(|script| {
+            script
+                .final_reads
+                .retain(|reader| nodes.insert(options.node_of(*reader)))
+        });
+
         if matches!(
             self.best.options.workload,
             Workload::GSet | Workload::Broadcast

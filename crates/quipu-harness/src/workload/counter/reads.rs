@@ -86,7 +86,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             index,
             outside.then(|| {
                 format!(
-                    "n{} read {value}; with the adds sent by then it must be {}",
+                    "n{} read {value}, but after the adds sent so far, the sum should be {}",
                     read.node,
                     describe_range(min, max)
                 )
@@ -103,7 +103,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             index,
             missing.then(|| {
                 format!(
-                    "n{} read {value}; with its own acknowledged adds it must be {}",
+                    "n{} read {value}, but after the adds that it had confirmed, the sum should be {}",
                     read.node,
                     describe_range(low, high)
                 )

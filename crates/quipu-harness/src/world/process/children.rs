@@ -210,7 +210,9 @@ fn read_stdout(mut pipe: impl Read, sender: &EventSender) {
         } else if partial_line.len() < MAX_LINE_BYTES {
             partial_line.extend_from_slice(fresh);
         }
-        if !partial_line.is_empty() && !is_partial_line_reported {
+        // A full block ends at an arbitrary byte, and the rest of its line is probably in the pipe.
+        let is_cut = fresh.len() == BLOCK_BYTES && partial_line.len() < BLOCK_BYTES;
+        if !partial_line.is_empty() && !is_partial_line_reported && !is_cut {
             sender.send(ChildEventKind::PartialLine(partial_line.clone()));
             is_partial_line_reported = true;
         }
@@ -265,6 +267,25 @@ mod tests {
     use std::sync::mpsc::sync_channel;
 
     use super::*;
+
+    #[test]
+    fn a_line_that_a_full_block_cuts_is_not_reported_as_partial() {
+        let (events, received) = sync_channel(8);
+        let output = "{}\n".repeat(BLOCK_BYTES / 2);
+        read_stdout(
+            output.as_bytes(),
+            &EventSender {
+                node: 0,
+                incarnation: 0,
+                events,
+            },
+        );
+        let whole: Vec<_> = received
+            .iter()
+            .map(|it| matches!(it.kind, ChildEventKind::Lines(_)))
+            .collect();
+        assert_eq!(whole, [true, true]);
+    }
 
     #[test]
     fn a_line_without_end_takes_a_limited_amount_of_memory() {

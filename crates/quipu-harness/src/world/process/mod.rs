@@ -17,6 +17,7 @@ pub(crate) mod group;
 pub(super) mod language;
 mod launch;
 pub(crate) mod mistakes;
+mod monitor;
 mod names;
 
 mod probing;

@@ -15,8 +15,10 @@ use quipu_node::Time;
 use super::children::{ChildEvent, ChildProcess};
 use super::clock::Clock;
 use super::launch::{Launch, LaunchError};
+use super::monitor::{Monitor, TICK};
 use super::slot::NodeSlot;
 use super::tail::Tail;
+use crate::history::CpuSample;
 
 /// Maximum number of queued events from children. When the queue is full, the reading threads wait, and finally the
 /// children. It is small, so that a node that floods its stdout does not delay the others.
@@ -30,8 +32,13 @@ pub(crate) trait Scheduler: Debug {
     /// Starts a node's process and puts it into `slot`, which holds the node's state across its restarts.
     fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError>;
 
-    /// Lets the processes run until one has an event, but not beyond `until`.
+    /// Lets the processes run until one has an event, but not beyond `until`. May return earlier without one.
     fn next_event(&mut self, until: Time) -> Option<ChildEvent>;
+
+    /// The measurements of the machine so far. Virtual time needs none.
+    fn cpu_samples(&self) -> &[CpuSample] {
+        &[]
+    }
 }
 
 /// The parameters of one start of a node.
@@ -77,6 +84,7 @@ pub(crate) trait Process: Debug + Send {
 pub(super) struct RealTime {
     launch: Launch,
     clock: Clock,
+    monitor: Monitor,
     events: Receiver<ChildEvent>,
     sender: SyncSender<ChildEvent>,
 }
@@ -87,6 +95,7 @@ impl RealTime {
         Self {
             launch,
             clock: Clock::start(),
+            monitor: Monitor::new(),
             events,
             sender,
         }
@@ -107,6 +116,7 @@ impl Scheduler for RealTime {
             echo,
         } = start;
         let child = self.launch.start(&directory, &[])?;
+        self.monitor.watch(node, child.id());
         slot.begin(
             ChildProcess::new(child, node, incarnation, log, echo, &self.sender),
             self.now(),
@@ -115,7 +125,19 @@ impl Scheduler for RealTime {
     }
 
     fn next_event(&mut self, until: Time) -> Option<ChildEvent> {
+        let queued = self.events.try_recv().ok();
+        let is_idle = queued.is_none();
         // This value holds a sender itself, so the only possible error is a timeout.
-        self.events.recv_timeout(until.since(self.now())).ok()
+        let event = queued.or_else(|| {
+            self.events
+                .recv_timeout(until.since(self.now()).min(TICK))
+                .ok()
+        });
+        self.monitor.record_turn(self.clock.now(), is_idle);
+        event
+    }
+
+    fn cpu_samples(&self) -> &[CpuSample] {
+        self.monitor.samples()
     }
 }

@@ -102,11 +102,19 @@ pub(crate) struct Incarnation {
 /// A node that prints nothing for this long after a request probably does not flush its output.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
+/// The wait for a CPU that explains a missing answer to `init`.
+const MIN_STARVATION: Duration = Duration::from_secs(5);
+
 impl Incarnation {
-    /// The probable reason why `init` had no answer in time.
-    pub(super) fn init_timeout_reason(&self, within: Duration) -> String {
+    /// The probable reason why `init` had no answer in time. The node has waited for a CPU for the time `starved`.
+    pub(super) fn init_timeout_reason(&self, within: Duration, starved: Duration) -> String {
         let within = within.as_secs_f64();
         match &self.partial_line {
+            _ if starved >= MIN_STARVATION => format!(
+                "the machine is overloaded, and kept it waiting for a CPU for {:.1} of its {within} s; close other programs, or \
+                 add --virtual",
+                starved.as_secs_f64().min(within)
+            ),
             _ if self.lines > 0 => format!("no answer to init within {within} s"),
             Some((text, _)) => {
                 let text = quoted(&String::from_utf8_lossy(text));

@@ -22,7 +22,7 @@ use super::routing::Payload;
 use super::scheduler::{MAX_QUEUED_EVENTS, NodeStart, RealTime, Scheduler};
 use super::slot::{Exit, NodeSlot};
 use super::start::{ProcessConfig, StartError};
-use crate::history::{Bodies, Mistake, MistakeKind, StderrTail};
+use crate::history::{Bodies, CpuSample, Mistake, MistakeKind, StderrTail};
 use crate::world::{Arrival, World};
 
 /// Time for which the nodes' output is still read after a failed start, because it may explain the failure.
@@ -108,6 +108,11 @@ impl ProcessWorld {
             .iter()
             .map(|node| node.process.as_ref().map(|process| process.id()))
             .collect()
+    }
+
+    /// The measurements of the machine during the run.
+    pub fn cpu_samples(&self) -> &[CpuSample] {
+        self.scheduler.cpu_samples()
     }
 
     /// Runs until all nodes have answered `init`. If one fails to, kills all nodes and returns their mistakes.
@@ -228,7 +233,10 @@ impl ProcessWorld {
         {
             let reason = self.nodes[usize::from(node)].incarnations.last();
             let reason = reason.map_or_else(String::new, |incarnation| {
-                incarnation.init_timeout_reason(self.config.init_within)
+                let starved = CpuSample::total(self.cpu_samples(), incarnation.began, now, |it| {
+                    it.stalled.max(it.node(node).waiting)
+                });
+                incarnation.init_timeout_reason(self.config.init_within, starved)
             });
             self.mistakes.record(node, MistakeKind::NoInitOk, || reason);
             self.give_up_init(node);
@@ -351,8 +359,10 @@ impl ProcessWorld {
     /// Kills all nodes, records the mistakes that are known only at the end, and removes empty node directories.
     fn stop_all(&mut self) {
         // The number of events is limited, because a node that floods its stdout always has another one.
+        let mut has_read_all = false;
         for _ in 0..MAX_QUEUED_EVENTS {
             let Some(event) = self.scheduler.next_event(self.scheduler.now()) else {
+                has_read_all = true;
                 break;
             };
             self.on_event(event);
@@ -370,7 +380,8 @@ impl ProcessWorld {
                 continue;
             }
 
-            if let Some(silence) = silence {
+            // With a backlog, the missing output may be waiting in the pipe.
+            if let Some(silence) = silence.filter(|_| has_read_all) {
                 self.mistakes.record(node, MistakeKind::Silent, || silence);
             }
             let lines = tail.map(|tail| tail.lines()).unwrap_or_default();

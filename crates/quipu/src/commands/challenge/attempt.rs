@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quipu_harness::cause::OVERLOAD;
 use quipu_harness::check::{Checked, Goal, Validity};
 use quipu_harness::history::{Challenge, ExtraRun, Options, Run};
 use quipu_harness::report::results;
@@ -247,6 +248,16 @@ impl Outcome {
         let (validity, result) = match self.code {
             0 => (Validity::Valid, "passed"),
             1 => (Validity::Invalid, "failed"),
+            2 if self
+                .results
+                .iter()
+                .any(|run| run[OVERLOAD]["valid?"] == "unknown") =>
+            {
+                (
+                    Validity::Unknown,
+                    "has no verdict: this machine was overloaded. Close other programs, or add --virtual",
+                )
+            }
             2 => (Validity::Unknown, "has no verdict: a run was inconclusive"),
             INTERRUPTED => (Validity::Unknown, "was interrupted"),
             _ => (Validity::Invalid, "failed: a node crashed"),
@@ -324,6 +335,9 @@ impl Outcome {
             "failure-kinds",
         ] {
             result[name] = all[name].clone();
+        }
+        if let Some(overload) = all.get(OVERLOAD) {
+            result[OVERLOAD] = overload.clone();
         }
         self.results.push(result);
     }

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_harness::cause::check_run;
+use quipu_harness::cause::{account_for_overload, check_run};
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run, Workload};
 use quipu_harness::report::store::RunDirectory;
@@ -201,8 +201,10 @@ impl ProgramFlags {
             }
         })?;
 
-        let run = run_in_real_time(options, &mut world)?;
-        let checked = self.check_run(options, &run);
+        let mut run = run_in_real_time(options, &mut world)?;
+        let mut checked = check_run(options, &run);
+        account_for_overload(options, world.cpu_samples(), &mut run, &mut checked);
+        let checked = self.with_mistakes(&run, checked);
         Ok((run, checked))
     }
 
@@ -236,9 +238,13 @@ impl ProgramFlags {
         })
     }
 
-    /// Checks a run. Without `--like-maelstrom`, the nodes' protocol violations count against it too.
+    /// Checks a run in virtual time.
     pub(super) fn check_run(&self, options: &Options, run: &Run) -> Checked {
-        let mut checked = check_run(options, run);
+        self.with_mistakes(run, check_run(options, run))
+    }
+
+    /// Counts the nodes' protocol violations against a run, except with `--like-maelstrom`.
+    fn with_mistakes(&self, run: &Run, mut checked: Checked) -> Checked {
         if !self.like_maelstrom {
             checked.apply_mistakes(&run.mistakes);
         }

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Options, Run, Script, Workload};
+use quipu_harness::history::{Options, Plan, Run, Script, Workload};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::saved::{SavedRun, VERSION};
-use quipu_harness::run::{simulate_watched, world_seed};
+use quipu_harness::run::{confirm, simulate_watched, world_seed};
 
 use super::{ProgramFlags, Repeat, Stop, with_progress};
 use crate::commands::report::{Labels, RunReport, create_run_dir};
@@ -107,7 +107,7 @@ impl NodeUnderTest<'_> {
         stop: Stop,
     ) -> Result<CompletedTest, Exit> {
         let options = &saved.options;
-        let (run, checked) = if self.program.bin.is_some() {
+        let (run, mut checked) = if self.program.bin.is_some() {
             let result = self.program.run_virtual(&saved, repeat, &dir, stop);
             result.map_err(|exit| add_rerun_command(exit, &command))?
         } else {
@@ -118,6 +118,25 @@ impl NodeUnderTest<'_> {
             })
             .map_err(Exit::crash)?
         };
+
+        let attempt = |options: &Options, plan: &Plan, seed| {
+            if self.program.bin.is_some() {
+                self.program
+                    .run_unsaved(options, plan, seed, Repeat::Once)
+                    .ok()
+            } else {
+                let make = self.node.constructor(options.workload);
+                simulate_watched(options, plan, seed, &make, false, &mut |_| stop()).ok()
+            }
+        };
+        confirm(
+            options,
+            &saved.plan(),
+            saved.world_seed,
+            &run,
+            &mut checked,
+            &attempt,
+        );
 
         Ok(CompletedTest {
             labels: self.labels(options, command)?,

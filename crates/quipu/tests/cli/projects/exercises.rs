@@ -84,13 +84,13 @@ impl Reason {
     }
 }
 
-/// Parses the reads and the correct sum from `final reads are wrong: n0 read 3, n1 read 3; acceptable: 6.`
+/// Parses the reads and the correct sum from `final reads are wrong: n0 read 3, n1 read 3, but the sum should be 6.`
 fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
     let line = verdict.lines().find(|line| line.contains(" final read"))?;
     let (reads, sum) = line
         .split_once(" wrong: ")?
         .1
-        .split_once("; acceptable: ")?;
+        .split_once(", but the sum should be ")?;
     let reads: Option<_> = reads
         .split(", ")
         .map(|read| read.rsplit(' ').next()?.parse().ok())
