@@ -20,8 +20,8 @@ pub(super) fn instructions(challenge: Challenge, language: Language, directory: 
 
     format!(
         "The same program runs under the original Maelstrom, which checks fewer goals. These commands work in\n\
-         any directory; change their paths if you move the project. Without Maelstrom, write `{} test`\n\
-         for the first two words of a test.\n\n```sh\n{}\n```",
+         any directory; change their paths if you move the project. Without Maelstrom, `{} test` takes\n\
+         the same arguments.\n\n```sh\n{}\n```",
         program_name(),
         commands.join("\n")
     )
