@@ -306,6 +306,7 @@ fn build_cause(
             .chain(messages(later))
             .collect(),
         requests: Vec::new(),
+        delivered_at: None,
     }
 }
 

@@ -245,6 +245,7 @@ pub(super) fn explain(
         message,
         evidence,
         requests: Vec::new(),
+        delivered_at: None,
     })
 }
 

@@ -191,6 +191,7 @@ fn build_cause(
         message: timeline.operations[*second].reply.map(|(id, _)| id),
         evidence: messages(*first).chain(messages(*second)).collect(),
         requests: Vec::new(),
+        delivered_at: None,
     }
 }
 

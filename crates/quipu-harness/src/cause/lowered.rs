@@ -1,4 +1,5 @@
-//! Writes that lower a stored count, although clients only add. This needs no knowledge of how nodes compute a read.
+//! Writes that lower a stored count although clients only add, or that raise it by the wrong amount.
+//! Finding them needs no knowledge of how nodes compute a read.
 
 use std::collections::BTreeSet;
 
@@ -68,6 +69,53 @@ pub(super) fn explain(
             .collect(),
         ..Cause::possible(kind, lesson, sentence)
     })
+}
+
+/// Names the first add whose only change of a count is off by the error of the read, which `fits` recognizes. The
+/// change may belong to another add, so the cause is unverified.
+pub(super) fn explain_wrong_amount(
+    timeline: &Timeline<'_>,
+    fits: impl Fn(i128) -> bool,
+) -> Option<Cause> {
+    let keys = count_keys(&timeline.rpcs);
+    let is_count =
+        |it: &ServedRpc<'_>| key_of(it).is_some_and(|key| keys.contains(&(it.service, key)));
+
+    timeline
+        .run
+        .history
+        .iter()
+        .enumerate()
+        .find_map(|(operation, op)| {
+            let delta = i128::from(op.delta()?);
+            let mut changes = timeline.answers_during(operation);
+            changes.retain(|it| it.observation.changed && is_count(it));
+            let [write] = changes[..] else {
+                return None;
+            };
+            let from = number(write.observation.latest.as_ref())?;
+            let to = number(write.written_value())?;
+            let right = from.checked_add(delta)?;
+            if !fits(right.checked_sub(to)?) {
+                return None;
+            }
+
+            let sentence = format!(
+                "for `{}`, n{} changed key {} from {from} to {to}, and not to {right}",
+                op.action,
+                op.node,
+                key_of(&write)?
+            );
+            Some(Cause {
+                operation: Some(operation),
+                message: Some(write.request_id),
+                evidence: write
+                    .messages()
+                    .chain([timeline.operations[operation].request])
+                    .collect(),
+                ..Cause::possible(CauseKind::WrongAmount, "", sentence)
+            })
+        })
 }
 
 /// The keys that can hold counts. Nobody reads a fence, and a lock has a telling name or alternates between 0 and 1.

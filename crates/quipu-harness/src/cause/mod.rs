@@ -300,6 +300,9 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
         if is_too_low && causes.iter().all(|it| it.kind != CauseKind::LostUpdate) {
             causes.splice(0..0, lowered::explain(timeline, first, fits));
         }
+        if causes.is_empty() {
+            causes.extend(lowered::explain_wrong_amount(timeline, fits));
+        }
         causes.sort_by_key(|cause| !cause.is_sure());
     }
 

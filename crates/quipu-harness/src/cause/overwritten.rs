@@ -96,6 +96,7 @@ fn find_overwriting_write(timeline: &Timeline<'_>, operation: usize) -> Option<C
             .chain(op_messages.reply.map(|(id, _)| id))
             .collect(),
         requests: Vec::new(),
+        delivered_at: None,
     })
 }
 

@@ -390,7 +390,11 @@ impl ReceivedNumbers {
             one.from,
             first_of_suffix(count)
         );
-        Some(self.build_cause(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
+        let delivery = other.received.get(usize::from(first == second));
+        Some(Cause {
+            delivered_at: delivery.map(|at| timeline.run.trace[*at].at),
+            ..self.build_cause(timeline, CauseKind::DoneTwice, sentence, &[first, second])
+        })
     }
 
     /// Builds the cause for a delta that arrived more than `expected` times, if its duplicates cannot be told from
@@ -444,6 +448,7 @@ impl ReceivedNumbers {
                 .chain(reply)
                 .collect(),
             requests: Vec::new(),
+            delivered_at: None,
         }
     }
 }

@@ -124,6 +124,7 @@ fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option
             .chain(timeline.operations[read].reply.map(|(id, _)| id))
             .collect(),
         requests: Vec::new(),
+        delivered_at: None,
     };
 
     let last = before.iter().rev().find(|it| it.node == node)?;
@@ -280,6 +281,7 @@ fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Opt
         message: Some(message),
         evidence,
         requests: Vec::new(),
+        delivered_at: None,
     })
 }
 

@@ -167,9 +167,17 @@ impl<'a> ReadBasis<'a> {
     ) -> Option<Cause> {
         let read = &timeline.run.history[operation];
         let value = read.counter().filter(|value| *value != self.newest)?;
-        let (answer, kind, sentence) =
+        let (answer, kind, mut sentence) =
             self.misleading_answer(timeline, read.node, value, operation)?;
+
+        let idle_fence = idle_write_before(timeline, operation, answer);
+        if let Some(key) = idle_fence.as_ref().and_then(key_of) {
+            sentence = format!(
+                "{sentence}. The write to key {key} before it changed nothing, so it was no fence"
+            );
+        }
         let lesson = match &answer.observation.request {
+            _ if idle_fence.is_some() => "fences",
             KvRequest::CompareAndSwap { .. } if !self.from_memory => "fences",
             _ if self.answers.len() > 1 => "key-per-node",
             _ => "stale-reads",
@@ -191,6 +199,7 @@ impl<'a> ReadBasis<'a> {
             .flatten()
             .collect();
         evidence.push(op_messages.request);
+        evidence.extend(idle_fence.iter().flat_map(ServedRpc::messages));
         evidence.extend(self.answers.iter().flat_map(ServedRpc::messages));
         evidence.extend(op_messages.reply.map(|(id, _)| id));
 
@@ -208,6 +217,7 @@ impl<'a> ReadBasis<'a> {
             message,
             evidence,
             requests: Vec::new(),
+            delivered_at: None,
         })
     }
 
@@ -239,6 +249,20 @@ impl<'a> ReadBasis<'a> {
             .find(|rpc| rpc.observation.held != rpc.observation.latest)?;
         Some((old, CauseKind::StaleAnswer, describe_stale_read(old)?))
     }
+}
+
+/// The node's last write before the `stale` answer during an operation, if it left the store unchanged.
+fn idle_write_before<'a>(
+    timeline: &Timeline<'a>,
+    operation: usize,
+    stale: &ServedRpc<'a>,
+) -> Option<ServedRpc<'a>> {
+    timeline
+        .answers_during(operation)
+        .into_iter()
+        .filter(|it| it.served_at < stale.served_at && it.service == stale.service)
+        .rfind(|it| matches!(it.observation.request, KvRequest::Write { .. }))
+        .filter(|write| !write.observation.changed)
 }
 
 /// Explains the first of the wrong, non-final `reads` that is based on a stale answer. The acceptable values of such a

@@ -233,6 +233,7 @@ fn lost_update_cause(lost: &OverwritingWrite<'_>, read: usize, count: usize) -> 
             .chain(write.messages())
             .collect(),
         requests: Vec::new(),
+        delivered_at: None,
     })
 }
 
@@ -294,5 +295,6 @@ fn done_twice_cause(
         message: first.answer,
         evidence: evidence.collect(),
         requests: Vec::new(),
+        delivered_at: None,
     })
 }

@@ -225,6 +225,9 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
     };
     let mut lines: Vec<String> = findings
         .iter()
+        .filter(|finding| {
+            finding.validity != Validity::Unknown || checked.verdict != Validity::Invalid
+        })
         .filter_map(|finding| finding.sentence.clone())
         .map(|text| format!("Result: {text}."))
         .collect();

@@ -6,6 +6,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_node::Time;
 use quipu_sim::{Endpoint, TraceKind};
 
 use super::timeline::Timeline;
@@ -41,6 +42,7 @@ struct Replica {
 #[derive(Clone, Debug)]
 struct Loss {
     message: u64,
+    at: Time,
     /// A description of the merge.
     description: String,
     /// The requests of the last adds at the receiver and at the sender.
@@ -105,6 +107,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         support: Support::Trace.provided(is_convincing),
         operation: Some(read),
         message: Some(loss.message),
+        delivered_at: Some(loss.at),
         evidence: evidence
             .chain([loss.message, op_messages.request])
             .collect(),
@@ -182,6 +185,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                     let adds = [mine.last_add, theirs.last_add];
                     first_loss = Some(Loss {
                         message: event.id,
+                        at: event.at,
                         description,
                         adds,
                     });

@@ -37,6 +37,7 @@ pub(super) fn explain_anomaly(
             message,
             evidence: evidence.collect(),
             requests: Vec::new(),
+            delivered_at: None,
         })
     })
 }

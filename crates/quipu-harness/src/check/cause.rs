@@ -1,5 +1,6 @@
 //! The reason for a failed run, as far as it is known.
 
+use quipu_node::Time;
 use serde::{Serialize, Serializer};
 
 /// The reason for a failed run.
@@ -18,6 +19,9 @@ pub struct Cause {
     pub operation: Option<usize>,
     /// The id of the *decisive* message, in which the mistake shows. Reports highlight it.
     pub message: Option<u64>,
+    /// The time of the decisive delivery, if it is known. A message can arrive twice.
+    #[serde(skip)]
+    pub delivered_at: Option<Time>,
     /// The ids of all messages that show the cause, in order.
     #[serde(skip)]
     pub evidence: Vec<u64>,
@@ -43,6 +47,7 @@ impl Cause {
             message: None,
             evidence: Vec::new(),
             requests: Vec::new(),
+            delivered_at: None,
         }
     }
 }
@@ -101,6 +106,8 @@ pub enum CauseKind {
     StaleAnswer,
     /// A write replaced a change that its node had not seen.
     LostUpdate,
+    /// An add changed a stored count by another amount.
+    WrongAmount,
     /// One operation was carried out twice.
     DoneTwice,
     /// A message was lost and its content never sent again.

@@ -1,10 +1,10 @@
 //! Tests a cause that suspects a fault, by repeating the run's operations without that fault.
 
-use quipu_sim::Fault;
+use quipu_sim::{Fault, PlacedKind};
 
 use super::shrink::Attempt;
 use crate::check::{Checked, Support, Suspect, Validity};
-use crate::history::{Options, Plan, Run, Script, TimedFault};
+use crate::history::{ExtraRun, Options, Plan, Run, Script, TimedFault};
 
 /// The number of world seeds under which the rerun must pass. Without a fault, the timing changes too, so an unrelated
 /// race can disappear by chance.
@@ -29,31 +29,29 @@ pub fn confirm(
         return;
     };
 
-    let script = script_of(options, plan, run);
-    let (calm_options, calm_script) = without(suspect, options, &script);
-    if (&calm_options, &calm_script) == (options, &script) {
+    let Some(repeated) = Comparison::of(suspect, options, plan, run) else {
         return;
-    }
+    };
 
-    let verdict = |options: &Options, script: &Script, offset| {
-        let rerun = attempt(
-            options,
-            &Plan::Script(script.clone()),
-            world_seed.wrapping_add(offset),
-        );
+    let verdict = |options: &Options, plan: &Plan, offset| {
+        let rerun = attempt(options, plan, world_seed.wrapping_add(offset));
         rerun.map_or(Validity::Unknown, |(_, checked)| checked.verdict)
     };
-    let fails_as_script =
-        || matches!(plan, Plan::Script(_)) || verdict(options, &script, 0) != Validity::Valid;
+    let fails_with_fault = || {
+        repeated
+            .control
+            .as_ref()
+            .is_none_or(|plan| verdict(options, plan, 0) == checked.verdict)
+    };
     let condition = match suspect {
         Suspect::Kills => "no node is killed",
         Suspect::PeerLoss => "the network loses nothing between nodes",
         Suspect::StoreLoss => "the network loses nothing between the nodes and the store",
     };
 
-    let mut verdicts = (0..RERUNS).map(|offset| verdict(&calm_options, &calm_script, offset));
+    let mut verdicts = (0..RERUNS).map(|offset| verdict(&repeated.options, &repeated.plan, offset));
     match verdicts.find(|verdict| *verdict != Validity::Valid) {
-        None if fails_as_script() => {
+        None if fails_with_fault() => {
             cause.support = Support::Rerun;
             cause.sentence = format!("{}. The same run passes if {condition}", cause.sentence);
         }
@@ -63,6 +61,47 @@ pub fn confirm(
             cause.sentence = format!("{}. But the run also fails if {condition}", cause.sentence);
         }
         _ => {}
+    }
+}
+
+/// A run without a suspected fault.
+struct Comparison {
+    options: Options,
+    plan: Plan,
+    /// The same script with the fault, unless that is the failed run itself.
+    control: Option<Plan>,
+}
+
+impl Comparison {
+    /// Returns `None` if the run has no such fault to remove.
+    fn of(suspect: Suspect, options: &Options, plan: &Plan, run: &Run) -> Option<Self> {
+        if let Some(ExtraRun::Short(mut short)) = options.extra_run {
+            let is_suspect = match short.fault.take()?.kind {
+                PlacedKind::Kill | PlacedKind::KillAll => suspect == Suspect::Kills,
+                PlacedKind::Drop => suspect != Suspect::Kills,
+                PlacedKind::Duplicate | PlacedKind::Delay => false,
+            };
+            return is_suspect.then(|| Self {
+                options: Options {
+                    extra_run: Some(ExtraRun::Short(short)),
+                    ..options.clone()
+                },
+                plan: plan.clone(),
+                control: None,
+            });
+        }
+
+        let script = script_of(options, plan, run);
+        let (calm_options, calm_script) = without(suspect, options, &script);
+        if (&calm_options, &calm_script) == (options, &script) {
+            return None;
+        }
+        let is_scripted = matches!(plan, Plan::Script(_));
+        Some(Self {
+            options: calm_options,
+            plan: Plan::Script(calm_script),
+            control: (!is_scripted).then_some(Plan::Script(script)),
+        })
     }
 }
 

@@ -3,6 +3,8 @@
 
 pub(super) mod reads;
 
+use std::collections::BTreeSet;
+
 use quipu_maelstrom::ReplyShape;
 use quipu_node::Request;
 use serde_json::json;
@@ -79,8 +81,10 @@ impl Rules for Counter {
             .collect();
 
         let (validity, sentence) = if !wrong.is_empty() {
+            let mut listed = BTreeSet::new();
             let list: Vec<_> = wrong
                 .iter()
+                .filter(|(op, value)| listed.insert((op.node, *value)))
                 .map(|(op, value)| format!("n{} read {value}", op.node))
                 .collect();
             let of = if finals.len() == 1 {
@@ -93,8 +97,12 @@ impl Rules for Counter {
                     are(wrong.len())
                 )
             };
+            let choice = match acceptable.intervals() {
+                [(from, to)] if from == to => "",
+                _ => "one of ",
+            };
             let text = format!(
-                "{of} wrong: {}, but the sum should be {acceptable}",
+                "{of} wrong: {}, but the sum should be {choice}{acceptable}",
                 list.join(", ")
             );
             (Validity::Invalid, Some(text))

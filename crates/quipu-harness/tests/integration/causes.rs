@@ -110,6 +110,13 @@ fn a_stale_read_is_named_with_the_change_that_it_missed() {
         "fences",
     );
 
+    let constant = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Constant);
+    let short = Options {
+        time_limit: 1,
+        ..counter_options()
+    };
+    assert_first_causes(&constant, &short, CauseKind::StaleAnswer, "fences");
+
     let keys = built_in(NodeKind::Keys, |_| {});
     let found = assert_first_causes(
         &keys,

@@ -77,6 +77,7 @@ impl Lateness {
             message: None,
             evidence: Vec::new(),
             requests: Vec::new(),
+            delivered_at: None,
         }
     }
 }

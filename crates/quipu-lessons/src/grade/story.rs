@@ -75,6 +75,7 @@ pub(super) fn lines(
         Answer::Missing => (operation.invoked, SentenceKind::Request),
         _ => (operation.completed, SentenceKind::Reply),
     });
+    let culprit_at = culprit_at.or_else(|| cause?.delivered_at);
     let is_guilty = |sentence: &Sentence, at| match cause.and_then(|cause| cause.message) {
         Some(message) => {
             sentence.messages.contains(&message) && culprit_at.is_none_or(|culprit| culprit == at)

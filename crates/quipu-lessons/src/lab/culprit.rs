@@ -375,6 +375,7 @@ impl Search<'_> {
             kind,
             sentence,
             support: Support::Trace,
+            delivered_at: None,
             lesson,
             operation: None,
             message: Some(message),

@@ -10,6 +10,9 @@ use crate::history::{Action, LatencyDistribution, Operation, Outcome, Script, Wo
 /// The interval between operations that need not overlap.
 const INTERVAL: Duration = Duration::from_millis(20);
 
+/// The interval between operations that must overlap.
+const RACE_INTERVAL: Duration = Duration::from_millis(1);
+
 /// A pause that is long enough for a round of typical gossip.
 const GOSSIP_PAUSE: Duration = Duration::from_millis(300);
 
@@ -91,18 +94,7 @@ impl Search<'_> {
     /// Shortens the pauses between operations and faults, and keeps their order.
     fn shorten_pauses(&mut self) {
         for longest in [INTERVAL, GOSSIP_PAUSE] {
-            self.try_script_change(|script| {
-                let mut times: Vec<_> = script.operations.iter_mut().map(|op| &mut op.at).collect();
-                times.extend(script.faults.iter_mut().map(|timed| &mut timed.at));
-                times.sort();
-
-                let mut old = Duration::ZERO;
-                let mut new = Duration::ZERO;
-                for at in times {
-                    new += at.saturating_sub(old).min(longest);
-                    old = std::mem::replace(at, new);
-                }
-            });
+            self.try_script_change(|script| limit_pauses(script, longest));
         }
     }
 
@@ -145,6 +137,17 @@ impl Search<'_> {
             |script| script.operations.len(),
             |script, from, to| drop(script.operations.drain(from..to)),
         );
+
+        // An operation may be needed only for its effect on the timing of a narrow race. Widen the race instead.
+        if self.tries > 1 {
+            self.drop_from(
+                |script| script.operations.len(),
+                |script, from, to| {
+                    script.operations.drain(from..to);
+                    limit_pauses(script, RACE_INTERVAL);
+                },
+            );
+        }
     }
 
     /// Delta debugging: drops ever smaller pieces of a list, from its end, while the rest still fails.
@@ -222,6 +225,20 @@ impl Search<'_> {
         if seconds < self.best.options.time_limit {
             self.try_options_change(|options| options.time_limit = seconds);
         }
+    }
+}
+
+/// Shortens each pause between operations and faults to at most `longest`.
+fn limit_pauses(script: &mut Script, longest: Duration) {
+    let mut times: Vec<_> = script.operations.iter_mut().map(|op| &mut op.at).collect();
+    times.extend(script.faults.iter_mut().map(|timed| &mut timed.at));
+    times.sort();
+
+    let mut old = Duration::ZERO;
+    let mut new = Duration::ZERO;
+    for at in times {
+        new += at.saturating_sub(old).min(longest);
+        old = std::mem::replace(at, new);
     }
 }
 

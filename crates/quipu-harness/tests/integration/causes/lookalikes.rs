@@ -2,9 +2,13 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_harness::check::{Cause, CauseKind, Support};
-use quipu_harness::history::{NemesisKind, Options, Workload};
+use quipu_harness::history::{
+    Action, NemesisKind, Options, Plan, Script, ScriptedOperation, Workload,
+};
+use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_node::{Cx, Event, KvRequest, Node, PeerMessage, Reply, ReplyTo, Request, Value};
 
@@ -234,16 +238,43 @@ fn only_ids_that_a_float_prints_look_rounded() {
 
 #[test]
 fn a_write_of_2_over_1_is_not_taken_for_a_second_add_of_1() {
+    let add = |worker: u32, delta| ScriptedOperation {
+        at: Duration::from_millis(5) * worker,
+        worker,
+        action: Action::Add(delta),
+    };
+    let plan = Plan::Script(Script {
+        operations: vec![add(0, 1), add(1, 2)],
+        faults: Vec::new(),
+        final_reads: vec![0],
+    });
     let options = Options {
         node_count: 1,
-        max_delta: 3,
-        latency: 5,
-        rate: 1000.0,
-        concurrency: 3,
-        max_operations: Some(12),
+        latency: 10,
         ..short()
     };
-    assert_first(&scripted(read_add_write), &options, |it| {
-        it.kind == CauseKind::LostUpdate && it.is_sure()
+
+    let (_, checked) = simulate(&options, &plan, 0, &scripted(read_add_write), true).unwrap();
+    let causes: Vec<_> = checked
+        .causes
+        .iter()
+        .map(|it| (it.kind, it.support))
+        .collect();
+    assert_eq!(causes, [(CauseKind::LostUpdate, Support::Sum)]);
+}
+
+#[test]
+fn a_write_of_the_wrong_amount_is_named() {
+    let starts_at_100 = scripted(|me, request, values| match (request, values) {
+        (Request::Add(_), [Value::Null]) => read_add_write(me, request, &[Value::Int(100)]),
+        _ => read_add_write(me, request, values),
+    });
+    let options = Options {
+        node_count: 1,
+        concurrency: 1,
+        ..short()
+    };
+    assert_first(&starts_at_100, &options, |it| {
+        it.kind == CauseKind::WrongAmount
     });
 }

@@ -41,8 +41,8 @@ fn expected_reason(exercise: Exercise) -> Reason {
         ]),
         // The maximum undoes decrements.
         "pn-counter" => WrongReads(|reads, sum| reads.iter().all(|read| *read > sum)),
-        // An update stops at the next of six nodes, which have two readers each.
-        "gossip" => WrongReads(|reads, _| reads.len() < 12 || !all_equal(reads)),
+        // An update stops at the next of six nodes.
+        "gossip" => WrongReads(|reads, _| reads.len() < 6 || !all_equal(reads)),
         "or-set" => Phrases(&["although removes had seen every add"]),
         "mv-register" => Phrases(&["no later writer had read it"]),
         "text" => Phrases(&["Result: the final read"]),
