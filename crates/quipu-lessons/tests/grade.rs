@@ -36,9 +36,13 @@ const TASK: &str = r#"{"requires": ["count-per-node", "skewed-clocks"], "options
 
 /// Grades `COUNTER` after replacing `from` by `to` in its source, and returns the grade as text.
 fn grade_with_replacement(from: &str, to: &str) -> String {
+    grade_source(&COUNTER.replace(from, to), TASK)
+}
+
+fn grade_source(source: &str, task: &str) -> String {
     let scratch = Scratch::create().unwrap();
     let file = scratch.path().join("node.cjs");
-    std::fs::write(&file, COUNTER.replace(from, to)).unwrap();
+    std::fs::write(&file, source).unwrap();
 
     let runtime = Runtime::prepare(
         Path::new("node"),
@@ -63,7 +67,7 @@ fn grade_with_replacement(from: &str, to: &str) -> String {
 
     let grade = grade(
         &subject,
-        &Rules::parse(TASK).unwrap(),
+        &Rules::parse(task).unwrap(),
         2,
         &mut watch,
         &announce,
@@ -103,4 +107,51 @@ fn each_kind_of_program_gets_its_verdict() {
         println!("{text}\n");
         assert!(text.contains(verdict), "{text}");
     }
+}
+
+#[test]
+#[ignore = "needs node"]
+fn a_confirmation_of_an_older_count_is_found_by_losing_the_newer_one() {
+    const CONFIRMING: &str = r#"
+const counts = {};
+const unconfirmed = new Set();
+let me, peers;
+const send = (dest, body) => console.log(JSON.stringify({ src: me, dest, body }));
+const push = () => unconfirmed.forEach((peer) => send(peer, { type: "count", count: counts[me] }));
+require("node:readline").createInterface({ input: process.stdin }).on("line", (line) => {
+  const { src, body } = JSON.parse(line);
+  const reply = (more) => send(src, { type: `${body.type}_ok`, in_reply_to: body.msg_id, ...more });
+  if (body.type === "init") {
+    me = body.node_id;
+    counts[me] = 0;
+    peers = body.node_ids.filter((node) => node !== me);
+    setInterval(push, 500);
+    reply();
+  }
+  if (body.type === "count") {
+    counts[src] = Math.max(counts[src] ?? 0, body.count);
+    send(src, { type: "got", count: body.count });
+  }
+  if (body.type === "got" && body.count === counts[me]) unconfirmed.delete(src);
+  if (body.type === "add") {
+    counts[me] += body.delta;
+    peers.forEach((peer) => unconfirmed.add(peer));
+    push();
+    reply();
+  }
+  if (body.type === "read") reply({ value: Object.values(counts).reduce((a, b) => a + b) });
+});
+"#;
+    let task = r#"{"requires": ["loss-recovery"], "options": {"rate": 20, "timeLimit": 1, "quietTime": 1}}"#;
+
+    let text = grade_source(CONFIRMING, task);
+    assert!(text.contains("Solved"), "{text}");
+    let text = grade_source(
+        &CONFIRMING.replace(" && body.count === counts[me]", ""),
+        task,
+    );
+    assert!(
+        text.contains("to n1 is lost. The same run passes"),
+        "{text}"
+    );
 }

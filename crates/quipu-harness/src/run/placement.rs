@@ -63,7 +63,8 @@ pub struct FaultSearch {
     pub options: Options,
     /// The faults to place.
     pub promises: Vec<Promise>,
-    /// The preferred number of nodes. A program that fails with so few, even without a fault, gets those of `options`.
+    /// The preferred number of nodes. A program that crashes with so few, or fails without a fault, gets those of
+    /// `options`.
     pub node_count: u16,
     /// The limit on the number of runs times their nodes. Beyond it, the seed selects a sample of the faults.
     pub max_starts: usize,
@@ -94,6 +95,11 @@ pub struct Trial {
 }
 
 impl Trial {
+    /// True if the failure may come from the size of the cluster, as when a program names a peer that does not exist.
+    fn may_need_more_nodes(&self) -> bool {
+        self.options.placed_fault().is_none() || !self.run.mistakes.is_empty()
+    }
+
     /// True if the run ends the search. A fault may hit the only operation of its kind, so `stats` does not count.
     fn has_failed(&self) -> bool {
         let Self {
@@ -131,7 +137,8 @@ impl FaultSearch {
                 ..official.clone()
             },
             promises,
-            node_count: official.node_count.min(3),
+            // Solutions may be tuned to the size of the cluster.
+            node_count: official.node_count,
             max_starts: if is_real_time { 60 } else { 225 },
             is_repeatable: !is_real_time,
         })
@@ -139,20 +146,31 @@ impl FaultSearch {
 
     /// Tries the faults until a run fails.
     pub fn run<E>(&self, execute: Execute<'_, E>) -> Result<Searched, E> {
-        let mut searched = Searched::default();
         if self.promises.is_empty() || short_run::rounds(self.options.workload).is_empty() {
-            return Ok(searched);
+            return Ok(Searched::default());
         }
 
-        let mut node_count = self.node_count.min(self.options.node_count);
+        if self.node_count < self.options.node_count
+            && let Ok(small) = self.run_on(self.node_count, execute)
+            && !small
+                .failure
+                .as_ref()
+                .is_some_and(Trial::may_need_more_nodes)
+        {
+            return Ok(small);
+        }
+        self.run_on(self.options.node_count, execute)
+    }
+
+    fn run_on<E>(&self, node_count: u16, execute: Execute<'_, E>) -> Result<Searched, E> {
+        let mut searched = Searched::default();
         for is_minimal in [true, false] {
             let plan = ShortRun {
                 is_minimal,
                 ends_early: true,
                 fault: None,
             };
-            let baseline = self.baseline(node_count, plan, execute)?;
-            node_count = baseline.options.node_count;
+            let baseline = self.trial(node_count, plan, execute)?;
             if baseline.has_failed() {
                 searched.failure = Some(self.simplify(baseline, plan, execute)?);
                 break;
@@ -181,22 +199,6 @@ impl FaultSearch {
             }
         }
         Ok(searched)
-    }
-
-    /// Executes the run without a fault: on `node_count` nodes if it passes there, and otherwise on the full cluster.
-    fn baseline<E>(
-        &self,
-        node_count: u16,
-        plan: ShortRun,
-        execute: Execute<'_, E>,
-    ) -> Result<Trial, E> {
-        if node_count < self.options.node_count
-            && let Ok(small) = self.trial(node_count, plan, execute)
-            && !small.has_failed()
-        {
-            return Ok(small);
-        }
-        self.trial(self.options.node_count, plan, execute)
     }
 
     /// Selects up to `limit` faults at the messages of a run, and counts the others. The kills after acknowledgements

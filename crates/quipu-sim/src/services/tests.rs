@@ -60,6 +60,26 @@ fn reads_until_newest(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
 }
 
 #[test]
+fn a_lazy_store_advances_a_caller_only_for_a_change() {
+    let mut services = after_writes(SeqKvModel::Lazy, 1, 100);
+    let swap = |from: i64| KvRequest::CompareAndSwap {
+        key: "x".into(),
+        from: from.into(),
+        to: Value::Int(0),
+        create_if_not_exists: false,
+    };
+
+    for _ in 0..100 {
+        assert!(ask_seq_kv(&mut services, N1, &swap(-1)).is_err());
+        assert_eq!(read_int(&mut services, Service::SeqKv, N1, "x"), None);
+    }
+    assert_eq!(
+        ask_seq_kv(&mut services, N1, &swap(100)),
+        Ok(Answer::Swapped)
+    );
+}
+
+#[test]
 fn every_model_is_found_by_its_name() {
     for model in [
         SeqKvModel::Maelstrom,

@@ -11,11 +11,11 @@ use quipu_harness::run::reliance::Reliance;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
-use quipu_node::{Event, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
+use quipu_node::{Event, Node, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
 
 use crate::verdicts::challenges::built_in;
 use crate::verdicts::log;
-use crate::verdicts::node::{map_replies, map_requests, node};
+use crate::verdicts::node::{map_replies, node};
 use crate::verdicts::swap_counter::{Ack, Reads, swap_counter};
 
 fn execute(make: &MakeNode, options: &Options) -> Result<(Run, Checked), SetupError> {
@@ -95,13 +95,20 @@ fn a_failure_has_one_update_and_one_read_per_node_and_repeats() {
 
 #[test]
 fn a_restarted_node_must_accept_adds() {
-    let make = map_requests(NodeKind::Slots, |first: &mut Option<Time>, cx, request| {
-        let has_restarted = *first.get_or_insert(cx.now()) > Time::from_millis(200);
-        match request {
-            Request::Add(_) if has_restarted => Request::Checkout,
-            other => other,
+    let make = node(|state: &mut Option<(Time, Box<dyn Node>)>, cx, event| {
+        let (started, counter) = state.get_or_insert_with(|| (cx.now(), named("slots")()));
+        let is_add = matches!(
+            event,
+            Event::Request {
+                request: Request::Add(_),
+                ..
+            }
+        );
+        if *started == Time::ZERO || !is_add {
+            counter.step(cx, event);
         }
     });
+
     let trial = failure(&challenge_4(1), &make).expect("a failure");
     let recovery = trial
         .checked
