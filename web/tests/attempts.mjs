@@ -497,7 +497,7 @@ function node(event, cx) {
   if (event.type === "start") setInterval(() => cx.peers.forEach((peer) => cx.send(peer, { type: "merge", adds, gone })), 200);
   if (event.type === "merge") {
     for (const element in event.adds) adds[element] = { ...adds[element], ...event.adds[element] };
-    for (const name in event.gone) gone[name] ??= cx.now;
+    Object.assign(gone, event.gone);
   }
   if (event.type === "add") {
     const name = cx.me + "-" + ++made;
