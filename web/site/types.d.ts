@@ -166,6 +166,7 @@ export interface Arrow {
   from: string;
   to: string;
   label: string;
+  reply: string | null;
   sent: number;
   ended: number;
   lost: boolean;

@@ -51,7 +51,7 @@ function solutionDiffers(marked, mutant, solution) {
   const turn = mutant.messages.filter((other) => isSame(other) && other.ended < marked.ended).length;
   const twin = solution.messages.filter(isSame)[turn];
   const reaction = (/** @type {Replayed} */ { messages }, /** @type {Arrow} */ { to, ended }) =>
-    messages.filter(({ from, sent }) => from === to && sent === ended).map(({ label }) => label).sort().join();
+    messages.filter(({ from, sent }) => from === to && sent === ended).map(({ label, reply }) => reply ?? label).sort().join();
   return !twin || twin.value !== marked.value || reaction(solution, twin) !== reaction(mutant, marked);
 }
 

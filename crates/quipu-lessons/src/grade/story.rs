@@ -41,6 +41,8 @@ pub struct Arrow {
     pub to: String,
     /// The content in a few words.
     pub label: String,
+    /// The whole content as JSON, if it is a reply to a client.
+    pub reply: Option<String>,
     /// The time of sending, in milliseconds since the start.
     pub sent: f64,
     /// The time of its arrival or loss.
@@ -173,6 +175,11 @@ fn arrow(run: &Run, steps: &Steps, message: u64, at: Time) -> Option<Arrow> {
         from: sent.from.to_string(),
         to: sent.to.to_string(),
         label: sent.label.clone(),
+        reply: run
+            .bodies
+            .get(message)
+            .filter(|_| sent.to.is_client())
+            .map(str::to_owned),
         sent: millis(sent.at),
         ended: millis(end.at),
         lost: matches!(end.kind, TraceKind::Lost(_)),

@@ -110,8 +110,16 @@ struct Search<'a> {
 /// The reason why a node's value does not fit its causal past.
 struct Mismatch {
     sentence: String,
-    /// True if it contradicts other replies, whichever changes the node has received.
-    is_contradiction: bool,
+    kind: MismatchKind,
+}
+
+enum MismatchKind {
+    /// The value lacks a change, or has one too many.
+    Value,
+    /// The node's replies contradict each other, whichever changes it has received.
+    Contradiction,
+    /// Another text has the same characters in another order. Either may be the wrong one.
+    Disagreement,
 }
 
 impl Search<'_> {
@@ -178,10 +186,7 @@ impl Search<'_> {
             ));
         }
 
-        let Mismatch {
-            sentence,
-            is_contradiction,
-        } = self.mismatch_after(index)?;
+        let Mismatch { sentence, kind } = self.mismatch_after(index)?;
         let after = quoted(&step.after)?;
         let effect = match quoted(&step.before) {
             Some(before) if before != after => {
@@ -189,20 +194,29 @@ impl Search<'_> {
             }
             _ => format!("leaves n{node}'s value at {after}"),
         };
-        let seen = format!("the marked step {effect}. Now {sentence}");
+        let seen = format!("the marked step {effect}");
 
-        if is_contradiction || self.is_inexcusable(step) {
-            return Some((seen, true));
-        }
         let sender = step.event.from;
-        let advice = if sender.is_client() {
-            String::new()
-        } else {
-            format!(
-                ". Check that {sender} sends all changes that it has, and that n{node} merges them"
-            )
-        };
-        Some((seen + &advice, false))
+        Some(match kind {
+            MismatchKind::Contradiction => {
+                (format!("{seen}, which fails a check ({sentence})"), true)
+            }
+            MismatchKind::Disagreement => (
+                format!("{seen}, but {sentence}. One of the two orders is wrong"),
+                false,
+            ),
+            MismatchKind::Value => {
+                let is_sure = self.is_inexcusable(step);
+                let advice = if is_sure || sender.is_client() {
+                    String::new()
+                } else {
+                    format!(
+                        ". Check that {sender} sends all changes that it has, and that n{node} merges and shows them"
+                    )
+                };
+                (format!("{seen}. Now {sentence}{advice}"), is_sure)
+            }
+        })
     }
 
     /// True if the values around a step are wrong whatever the messages have carried: no set of changes that explains
@@ -276,7 +290,11 @@ impl Search<'_> {
         };
         Some(Mismatch {
             sentence,
-            is_contradiction: finding.wrong_finals.is_empty(),
+            kind: if finding.wrong_finals.is_empty() {
+                MismatchKind::Contradiction
+            } else {
+                MismatchKind::Value
+            },
         })
     }
 
@@ -314,11 +332,8 @@ impl Search<'_> {
 
         let theirs = printable(&first.after.text()?, MAX_VALUE_CHARS);
         (first.after.value != step.after.value).then(|| Mismatch {
-            sentence: format!(
-                "the order differs from {theirs}, which n{} has shown",
-                first.node
-            ),
-            is_contradiction: true,
+            sentence: format!("n{} has shown {theirs}", first.node),
+            kind: MismatchKind::Disagreement,
         })
     }
 

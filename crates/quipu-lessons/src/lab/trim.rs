@@ -26,6 +26,7 @@ pub(crate) fn shorten(run: &mut Run, checked: &Checked, steps: &Steps) {
     let keep = checked.causes.first().and_then(|cause| cause.message);
     if steps.has_values() {
         let mut kept = informative_messages(steps);
+        kept.extend(keep.and_then(|marked| message_before_request(steps, marked)));
         // Faults and crashes have the id 0.
         kept.extend(keep.into_iter().chain([0]));
         run.trace
@@ -38,6 +39,18 @@ pub(crate) fn shorten(run: &mut Run, checked: &Checked, steps: &Steps) {
     if run.trace.len() > 2 * MAX_MESSAGES {
         remove(run, true, keep);
     }
+}
+
+/// The last message from a peer that a node received before a request, unless nothing had happened yet. It may have
+/// damaged state that no read shows, such as the counter for new names.
+fn message_before_request(steps: &Steps, request: u64) -> Option<u64> {
+    let all = &steps.all;
+    let step = all
+        .iter()
+        .find(|step| step.event.id == request && step.event.from.is_client());
+    let mut earlier = std::iter::successors(step, |step| all.get(step.previous?));
+    let last = earlier.find(|step| is_between_nodes(&step.event))?;
+    (!last.after.past.is_empty()).then_some(last.event.id)
 }
 
 fn informative_messages(steps: &Steps) -> BTreeSet<u64> {
