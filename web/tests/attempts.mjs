@@ -338,6 +338,8 @@ function node(event, cx) {
   const body = event.delta === undefined ? { type: "read_ok", value: s.sum } : { type: "add_ok" };
   cx.reply(event, event.from ? { type: "done", id: event.id, body } : body);
 }`],
+  ["stale-reads", "reads ten times, and takes the largest sum", changed("stale-reads/start",
+    ['value: await cx.read("sum", 0) }', 'value: Math.max(...await Promise.all(Array.from({ length: 10 }, () => cx.read("sum", 0)))) }'])],
   ["stale-reads", "gossips instead", changed("tick-only/solution")],
   ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
   ["one-per-node", "stops sending after ten seconds", changed("one-per-node/solution", ['case "timer":', 'case "timer":\n      if (cx.now > 10_000) break;'])],
@@ -448,8 +450,6 @@ async function node(event, cx) {
   }
   if (event.type === "read") cx.reply(event, { type: "read_ok", value: [...new Set(shown.map((name) => s.adds[name]))] });
 }`],
-  ["stale-reads", "reads ten times, and takes the largest sum", changed("stale-reads/start",
-    ['value: await cx.read("sum", 0) }', 'value: Math.max(...await Promise.all(Array.from({ length: 10 }, () => cx.read("sum", 0)))) }'])],
   ["locks", "takes a ticket, and waits for its turn", changed("locks/solution", ["await lock(store, cx);", `let ticket;
   do ticket = await store.read("next", 0); while (await store.cas("next", ticket, ticket + 1, { create: true }).then(() => false, () => true));
   while ((await store.read("serving", 0)) !== ticket) await new Promise((resolve) => setTimeout(resolve, 2));`],

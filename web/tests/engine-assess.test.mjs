@@ -32,6 +32,7 @@ for (const { name, solution, techniques = [] } of tasks) {
 /** @type {[task: string, attempt: string, reason: RegExp][]} */
 const REASONS = [
   ["compare-and-swap", "lets a leader count in memory", /never refused an outdated sum/],
+  ["stale-reads", "reads ten times, and takes the largest sum", /reading again does not help/],
   ["stale-reads", "gossips instead", /must also include the adds of other nodes/],
   ["one-per-node", "repeats each add until it is confirmed, and counts it once", /one number per node/],
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],
@@ -69,7 +70,6 @@ test("gossip: a node that sends only its own counts to a random peer is told to 
 const PRAISE = [
   ["lost-update", "swaps until it succeeds", ["compare-and-swap", "fence"]],
   ["lost-update", "lets one add wait for the other", []],
-  ["stale-reads", "reads ten times, and takes the largest sum", ["compare-and-swap"]],
   ["stale-reads", "keeps one key per node, and writes its own before it reads all", ["fence", "key-per-node"]],
   ["heavy-load", "repeats each add until it is confirmed, and counts it once", ["fixed-point"]],
   ["heavy-load", "numbers its states, and keeps the newest of each node", ["fixed-point", "anti-entropy"]],
@@ -138,7 +138,7 @@ test("a text must survive a long uptime, and refuse edits beyond its end", async
 const causeOf = async (name, source) => (await calls.shrink({ language: "javascript", source }, task(name).options)).story.at(-1).text;
 
 test("an RGA without a Lamport clock is told which character is misplaced", async () => {
-  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Cause.* '.' is misplaced/u);
+  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Cause.*'.' is misplaced/u);
 });
 
 test("a merge is not blamed for what a timer did, nor with certainty for what a message lacked", async () => {

@@ -20,7 +20,7 @@ fn prepare(built_in: Option<String>, given: &str) -> Result<(Subject, Options), 
     let options = parse_options(given)?;
     let subject = match built_in {
         Some(name) => subject::built_in(&name)?,
-        None => learner::subject(Some(options.workload)),
+        None => learner::subject(options.workload),
     };
     Ok((subject, options))
 }
@@ -73,20 +73,18 @@ pub fn replay(given: &str, replay: &str) -> Result<String, JsError> {
 /// Checks the requirements of a task on the learner's node.
 #[wasm_bindgen]
 pub fn assess(task: &str) -> Result<String, JsError> {
-    to_json(&grade::assess(
-        &learner::subject(None),
-        &Rules::parse(task)?,
-    ))
+    let rules = Rules::parse(task)?;
+    let subject = learner::subject(rules.options.workload);
+    to_json(&grade::assess(&subject, &rules))
 }
 
 /// Checks only the merge laws and the *trials* of a task: loads on the node's counters, each with goals such as a low
 /// latency.
 #[wasm_bindgen]
 pub fn examine(task: &str) -> Result<String, JsError> {
-    to_json(&grade::assess_laws_and_trials(
-        &learner::subject(None),
-        &Rules::parse(task)?,
-    ))
+    let rules = Rules::parse(task)?;
+    let subject = learner::subject(rules.options.workload);
+    to_json(&grade::assess_laws_and_trials(&subject, &rules))
 }
 
 /// Runs a *script* on a cluster: the timed requests and faults of one of the course's animated figures. An error of the

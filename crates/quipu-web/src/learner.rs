@@ -80,9 +80,10 @@ const MAX_SAFE_INTEGER: i128 = 1 << 53;
 /// The name of the learner's node in reports.
 pub(crate) const LABEL: &str = "your node";
 
-/// The learner's node in a test of `workload`. With `None`, the shapes of its replies are not checked.
-pub(crate) fn subject(workload: Option<Workload>) -> Subject {
-    Subject::interpreted(LABEL, make(workload), first_error, forget_error)
+/// The learner's node in a test of `workload`. In scenes, the shapes of its replies are not checked.
+pub(crate) fn subject(workload: Workload) -> Subject {
+    let form = |workload| Subject::interpreted(LABEL, make(workload), first_error, forget_error);
+    form(Some(workload)).with_scenes_by(form(None))
 }
 
 /// The constructor of the learner's node.

@@ -116,7 +116,7 @@ pub fn test(
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, sentences, &Steps::default(), None),
+        story: lines(&run, &checked, sentences, &Steps::default()),
     })
 }
 
@@ -324,7 +324,7 @@ fn describe_failure(
         mut checked,
         steps,
     } = traced;
-    let culprit_at = mark_culprit(options, &run, &steps, &mut checked);
+    mark_culprit(options, &run, &steps, &mut checked);
     blame_deadline(&mut checked, late.as_ref());
     replay.confirm(subject, &run, &mut checked);
     let summary = summary::lines(options, &run, &checked);
@@ -344,7 +344,7 @@ fn describe_failure(
         seed,
         late,
         summary,
-        story: lines(&run, &checked, sentences, &steps, culprit_at),
+        story: lines(&run, &checked, sentences, &steps),
         page,
         replay: json!(replay).to_string(),
     }

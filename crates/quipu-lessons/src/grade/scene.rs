@@ -186,7 +186,7 @@ pub fn play<T>(
     cluster: Cluster,
     script_fn: impl FnOnce(&mut Player<'_>) -> T,
 ) -> Result<(T, Recording), SubjectError> {
-    subject.with_world(cluster, |world| {
+    subject.for_scenes().with_world(cluster, |world| {
         // Discard the `init` messages that a program has exchanged by now.
         world.take_trace();
         let began = world.now();

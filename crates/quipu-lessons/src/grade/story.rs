@@ -53,14 +53,13 @@ pub struct Arrow {
     pub value: Option<String>,
 }
 
-/// The lines of a story, followed by the cause of the failure if one is known. `culprit_at` is the time of the delivery
-/// to mark. A long story without values is reduced to the messages that show its cause.
+/// The lines of a story, followed by the cause of the failure if one is known. A long story without values is
+/// reduced to the messages that show its cause.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
     mut sentences: Vec<Sentence>,
     steps: &Steps,
-    culprit_at: Option<Time>,
 ) -> Vec<Line> {
     let cause = checked.causes.first();
     if sentences.len() > MAX_SENTENCES
@@ -77,7 +76,7 @@ pub(super) fn lines(
         Answer::Missing => (operation.invoked, SentenceKind::Request),
         _ => (operation.completed, SentenceKind::Reply),
     });
-    let culprit_at = culprit_at.or_else(|| cause?.delivered_at);
+    let culprit_at = cause.and_then(|cause| cause.delivered_at);
     let is_guilty = |sentence: &Sentence, at| match cause.and_then(|cause| cause.message) {
         Some(message) => {
             sentence.messages.contains(&message) && culprit_at.is_none_or(|culprit| culprit == at)

@@ -21,6 +21,8 @@ pub struct Subject {
     /// The name in reports.
     pub label: String,
     nodes: Nodes,
+    /// The form of the node that plays scenes, if it differs.
+    in_scenes: Option<Box<Self>>,
 }
 
 #[derive(Clone)]
@@ -73,6 +75,7 @@ impl Subject {
     ) -> Self {
         Self {
             label: label.into(),
+            in_scenes: None,
             nodes: Nodes::Simulated {
                 make,
                 error,
@@ -86,8 +89,24 @@ impl Subject {
     pub fn program(program: Program) -> Self {
         Self {
             label: "your node".into(),
+            in_scenes: None,
             nodes: Nodes::Program(program),
         }
+    }
+
+    /// Lets another form of the node play the scenes. The checkers of a run need parsed replies, while a scene needs
+    /// them as they were sent.
+    #[must_use]
+    pub fn with_scenes_by(self, other: Self) -> Self {
+        Self {
+            in_scenes: Some(Box::new(other)),
+            ..self
+        }
+    }
+
+    /// The form of the node that plays scenes.
+    pub(super) fn for_scenes(&self) -> &Self {
+        self.in_scenes.as_deref().unwrap_or(self)
     }
 
     /// The constructor of a node in the simulator. `None` for a program.

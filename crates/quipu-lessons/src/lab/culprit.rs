@@ -16,7 +16,7 @@ use quipu_harness::check::{
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::text::printable;
 use quipu_harness::workload::check;
-use quipu_node::{Reply, Time};
+use quipu_node::Reply;
 use quipu_sim::TraceKind;
 
 use super::steps::{Past, State, Step, Steps, value_text};
@@ -27,19 +27,13 @@ const MAX_UNCERTAIN_CHANGES: usize = 7;
 /// The maximum length of a value in a sentence.
 const MAX_VALUE_CHARS: usize = 60;
 
-/// Makes the first cause in `checked` point to the message at which a run goes wrong. Returns the time of its delivery
-/// if it is a step that was found here, because a message can arrive twice.
+/// Makes the first cause in `checked` point to the message at which a run goes wrong.
 ///
 /// A cause of the harness that marks a message gives way only to a more certain one.
-pub(crate) fn mark_culprit(
-    options: &Options,
-    run: &Run,
-    steps: &Steps,
-    checked: &mut Checked,
-) -> Option<Time> {
+pub(crate) fn mark_culprit(options: &Options, run: &Run, steps: &Steps, checked: &mut Checked) {
     let ends_wrong = checked.workload().validity == Validity::Invalid;
     if !ends_wrong && checked.reads.iter().all(|check| check.violations == 0) {
-        return None;
+        return;
     }
 
     // An unexplained cause marks only the wrong reply.
@@ -49,7 +43,7 @@ pub(crate) fn mark_culprit(
         .first()
         .filter(|cause| is_explained(cause) && cause.message.is_some());
     if marked.is_some_and(Cause::is_sure) {
-        return None;
+        return;
     }
 
     let search = Search {
@@ -57,11 +51,11 @@ pub(crate) fn mark_culprit(
         run,
         steps,
     };
-    if let Some((cause, at)) = search.wrong_step(wrong_answer(run, checked))
+    if let Some(cause) = search.wrong_step(wrong_answer(run, checked))
         && (cause.is_sure() || marked.is_none())
     {
         checked.causes.insert(0, cause);
-        return Some(at);
+        return;
     }
 
     if let Some(cause) = checked
@@ -75,7 +69,6 @@ pub(crate) fn mark_culprit(
     } else if ends_wrong {
         checked.causes.splice(0..0, search.missed_change());
     }
-    None
 }
 
 /// The index of the operation to blame in an invalid run: a wrong final read, or else the first one that a check
@@ -124,7 +117,7 @@ enum MismatchKind {
 
 impl Search<'_> {
     /// The step that led to the wrong reply to `operation`, or else the earliest one after which a node stays wrong.
-    fn wrong_step(&self, operation: Option<usize>) -> Option<(Cause, Time)> {
+    fn wrong_step(&self, operation: Option<usize>) -> Option<Cause> {
         let Steps {
             all,
             requests,
@@ -139,13 +132,11 @@ impl Search<'_> {
         let (sentence, sure) = self.explain(index)?;
         let event = &all[index].event;
         let cause = self.cause(CauseKind::LostUpdate, "laws", event.id, sentence);
-        Some((
-            Cause {
-                support: Support::Trace.provided(sure),
-                ..cause
-            },
-            event.at,
-        ))
+        Some(Cause {
+            support: Support::Trace.provided(sure),
+            delivered_at: Some(event.at),
+            ..cause
+        })
     }
 
     /// Follows the wrong value after a step back to the step at which it arose. `None` if the value is right.
