@@ -33,6 +33,8 @@ pub(super) fn skewed_clocks(stage: &Stage<'_>) -> Reason {
             session
                 .player
                 .schedule(session.player.now(), Action::AdvanceClock(0, skew));
+            // The leap itself expires the node's timeouts.
+            session.wait(500.0);
             take_turns(session, stage.nodes(), &updates)
         })
     };

@@ -4,13 +4,13 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{Action, Options, Outcome, Plan, Run, Script, Workload};
 use quipu_harness::run::{confirm, world_seed};
 use quipu_maelstrom::ReplyShape;
-use quipu_sim::{Endpoint, Probes};
+use quipu_sim::Probes;
 use serde::{Deserialize, Serialize};
 
 use super::SubjectError;
 use super::story::{Arrow, arrows};
 use super::subject::Subject;
-use crate::lab::steps::{Steps, value_text};
+use crate::lab::steps::{Steps, uses_store, value_text};
 
 /// Everything that determines a run, except its node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -70,12 +70,8 @@ impl Replay {
         let plan = self.plan();
         let (run, checked) = subject.run(&self.options, &plan, self.world_seed, true)?;
 
-        let uses_store = run
-            .trace
-            .iter()
-            .any(|event| matches!(event.to, Endpoint::Service(_)));
-        let shape =
-            read_shape(self.options.workload).filter(|_| !uses_store && Steps::can_analyze(&run));
+        let shape = read_shape(self.options.workload)
+            .filter(|_| !uses_store(&run) && Steps::can_analyze(&run));
         let probed = shape.and_then(|shape| {
             let probed =
                 subject.run_probed(&self.options, &plan, self.world_seed, true, Some(shape));

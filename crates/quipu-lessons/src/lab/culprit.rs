@@ -19,7 +19,7 @@ use quipu_harness::workload::check;
 use quipu_node::Reply;
 use quipu_sim::TraceKind;
 
-use super::steps::{Past, State, Step, Steps, value_text};
+use super::steps::{Past, State, Step, Steps, uses_store, value_text};
 
 /// The maximum number of changes whose subsets are tried as explanations of a value.
 const MAX_UNCERTAIN_CHANGES: usize = 7;
@@ -63,9 +63,12 @@ pub(crate) fn mark_culprit(options: &Options, run: &Run, steps: &Steps, checked:
         .first_mut()
         .filter(|cause| is_explained(cause))
     {
-        // A cause without a message is a change that never left its node.
+        // A cause without a message is a change that never left its node. If it went to a store, the reader may be at
+        // fault instead, and the story marks the wrong reply.
         let request = cause.requests.first().map(|(_, request)| *request);
-        cause.message = cause.message.or(request);
+        cause.message = cause
+            .message
+            .or_else(|| request.filter(|_| !uses_store(run)));
     } else if ends_wrong {
         checked.causes.splice(0..0, search.missed_change());
     }

@@ -178,3 +178,10 @@ pub(crate) fn value_text(reply: &Reply) -> String {
     items.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
     format!("[{}]", items.join(", "))
 }
+
+/// True if a node of a traced run calls a key-value store.
+pub(crate) fn uses_store(run: &Run) -> bool {
+    run.trace
+        .iter()
+        .any(|event| matches!(event.to, Endpoint::Service(_)))
+}
