@@ -98,7 +98,18 @@ const REMOVED_KEY = "removed:Text";
 const NEW_KEYS = ["new:counter", "new:Cart"];
 const LOCAL_KEY = "local:Text";
 
-/** Replaces `fetch` until `close`, and creates clients that use it. */
+/** A WebSocket that never opens, so that a client sends everything through `fetch`. */
+class RefusedSocket {
+  onerror = () => {};
+
+  constructor() {
+    queueMicrotask(() => this.onerror());
+  }
+
+  close() {}
+}
+
+/** Replaces `fetch` and `WebSocket` until `close`, and creates clients that use them. */
 class Network {
   /** @type {"online" | "offline" | "losing replies"} */
   mode = "online";
@@ -107,14 +118,17 @@ class Network {
   /** @type {string[]} */
   errors = [];
   #fetch = globalThis.fetch;
+  #webSocket = globalThis.WebSocket;
   #token;
 
   /** @param {Target} target */
   constructor({ url, token }) {
     this.#token = token;
+    Object.assign(globalThis, { WebSocket: RefusedSocket });
     globalThis.fetch = async (address, options) => {
-      const { mode } = this;
       const post = { path: String(address).slice(ADDRESS.length), body: String(options?.body) };
+      // A client falls back to HTTP only after the site has answered its health check.
+      const mode = this.mode === "losing replies" && post.path === "/health" ? "online" : this.mode;
       const isChange = /"(commands|delta)":/.test(post.body);
       if (mode === "offline" || (mode === "losing replies" && !isChange)) throw new TypeError("offline");
       const signal = mode === "online" ? options?.signal : null;
@@ -165,6 +179,7 @@ class Network {
 
   close() {
     globalThis.fetch = this.#fetch;
+    globalThis.WebSocket = this.#webSocket;
   }
 }
 

@@ -44,6 +44,7 @@ if (mode === undefined) {
         check(kind, JSON.parse(readFileSync(join(RELEASED, release, `${kind}.json`), "utf8"))));
     }
   }
+  test("the current client can be recorded", async () => check("directory", await newFixture("directory")));
 } else if (mode === "record" && /^[\da-f]{7,40}$/.test(commit ?? "") && rest.length === 0) {
   await record(join(RELEASED, commit));
 } else {
@@ -61,20 +62,30 @@ async function record(directory) {
   assert.deepEqual(app.classes, classes, "released-app.js must use every class");
   const files = new Map();
   for (const kind of Object.keys(DEVICES)) {
-    const fixture = await withDevice(kind, "recorded", async (device, target) => {
-      const { errors, ...recording } = await device.run("write", target);
-      assert.deepEqual(errors, []);
-      return { recording, storage: await device.dump() };
-    });
-    for (const [key, { value }] of Object.entries(fixture.recording.site)) {
-      if (key.startsWith("saved:")) continue;
-      assert.notDeepEqual(fixture.recording.device[key].value, value, `${key} needs a waiting edit`);
-    }
+    const fixture = await newFixture(kind);
     await check(kind, fixture);
     files.set(join(directory, `${kind}.json`), `${JSON.stringify(fixture)}\n`);
   }
   mkdirSync(directory, { recursive: true });
   for (const [file, text] of files) writeFileSync(file, text, { flag: "wx" });
+}
+
+/**
+ * Returns a storage that the current client has filled, and what it must show later.
+ *
+ * @param {string} kind
+ */
+async function newFixture(kind) {
+  const fixture = await withDevice(kind, "recorded", async (device, target) => {
+    const { errors, ...recording } = await device.run("write", target);
+    assert.deepEqual(errors, []);
+    return { recording, storage: await device.dump() };
+  });
+  for (const [key, { value }] of Object.entries(fixture.recording.site)) {
+    if (key.startsWith("saved:")) continue;
+    assert.notDeepEqual(fixture.recording.device[key].value, value, `${key} needs a waiting edit`);
+  }
+  return fixture;
 }
 
 /**
