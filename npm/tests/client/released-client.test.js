@@ -1,4 +1,4 @@
-// The client of release 1318f107 works with today's server, beside today's client. Its code comes from Git.
+// The released clients work with today's server, beside today's client. Their code comes from Git.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
@@ -10,22 +10,23 @@ import { Site } from "../../../examples/launcher/site.js";
 import { device, eventually, newStorage, tokenFor } from "./support.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const RELEASES = ["1318f107", "27baa1b8"];
 
-/** Returns the entry of the released client. It gets today's data types, whose encodings have tests of their own. */
-function releasedClient() {
+/** Returns the entry of a released client. It gets today's data types, whose encodings have tests of their own. */
+function releasedClient(commit) {
   const directory = newStorage();
-  const archive = execFileSync("git", ["archive", "1318f107", "npm/client"], { cwd: ROOT });
+  const archive = execFileSync("git", ["archive", commit, "npm/client"], { cwd: ROOT });
   execFileSync("tar", ["-x"], { cwd: directory, input: archive });
   symlinkSync(join(ROOT, "npm/lib"), join(directory, "npm/lib"));
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
   return import(pathToFileURL(join(directory, "npm/client/node.js")));
 }
 
-test("a released client and a new one share a text, a counter and presence", async (t) => {
+async function shareWithRelease(t, commit) {
   const [paris] = await Site.startCluster(["paris"]);
   const errors = [];
   const token = () => tokenFor({ user: "ada", write: ["*"], seconds: 2 });
-  const old = (await releasedClient()).connect(paris.url, { token, storage: null, onError: (error) => errors.push(error) });
+  const old = (await releasedClient(commit)).connect(paris.url, { token, storage: null, onError: (error) => errors.push(error) });
   t.after(() => Promise.all([old.close(), paris.kill()]));
 
   const open = (client) => Promise.all([client.open("note", Text), client.counter("likes"), client.presence("note")]);
@@ -41,4 +42,8 @@ test("a released client and a new one share a text, a counter and presence", asy
   await eventually(shown, [["ab", 2, [1]], ["ab", 2, [0]]]);
   await old.sync();
   assert.deepEqual(errors, []);
-});
+}
+
+for (const commit of RELEASES) {
+  test(`the client of ${commit} and a new one share a text, a counter and presence`, (t) => shareWithRelease(t, commit));
+}

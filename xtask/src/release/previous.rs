@@ -17,7 +17,7 @@ use crate::tools::{self, GIT, Tool};
 const OLDEST: &str = "a41cb8c";
 
 /// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
-const PREVIOUS: [&str; 2] = ["b6876d5", "1318f10"];
+const PREVIOUS: [&str; 2] = ["1318f10", "27baa1b"];
 
 pub(crate) const TOOLS: &[Tool] = &[
     GIT,
