@@ -18,10 +18,12 @@
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `dir_writer.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records, and `snapshot_end.rs` detects a truncated snapshot. `identity.rs`
 //! recognizes a restored directory. `backup.rs` copies one, and `repair.rs` salvages a corrupt one.
+//! `intact_keys.rs` finds the keys that a damaged snapshot still has in full.
 
 mod backup;
 mod dir_writer;
 mod identity;
+mod intact_keys;
 mod manifest;
 mod open;
 mod record;

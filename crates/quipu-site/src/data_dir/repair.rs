@@ -1,14 +1,14 @@
 //! `quipu repair`: copies the valid records of a corrupt data directory into a new one, and reports what is lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::num::NonZeroU64;
 
-use quipu_crdt::ReplicaId;
-use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
+use quipu_crdt::{Lattice, ReplicaId, VersionVector};
+use quipu_store::{Cursor, FORMAT, Frame, RESERVED, Receipt, Store, keys_of};
 
+use super::intact_keys::IntactKeys;
 use super::manifest::{Manifest, file_name};
-
 use super::record::{HEAD, first_record, records};
 use super::snapshot_end::Progress;
 use super::{
@@ -24,8 +24,10 @@ pub struct Repaired {
     pub records: u64,
     /// The parts that are lost.
     pub lost: Vec<Lost>,
-    /// True if the snapshot is missing or corrupt, so the data before the WAL is lost.
+    /// True if the snapshot is missing or corrupt, so data before the WAL may be lost.
     pub lacks_snapshot: bool,
+    /// True if the WAL is known to have every change of the corrupt snapshot. Only for a site that continues alone.
+    pub is_snapshot_rebuilt: bool,
     /// True if the manifest is missing or corrupt, so a truncated WAL cannot be detected.
     pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that continues alone.
@@ -117,7 +119,11 @@ impl<F: Files> Repair<'_, F> {
             progress(&file_name("copy", position));
             dir_writer.begin_snapshot();
             let is_whole = self
-                .read_snapshot(position, |part| dir_writer.add_part(&part.into()))
+                .read_snapshot(position, |part| {
+                    if let Part::Head(bytes) | Part::Chunk(bytes) = part {
+                        dir_writer.add_part(&bytes.into());
+                    }
+                })
                 .unwrap_or(false);
             if is_whole {
                 snapshot = Some(position);
@@ -161,42 +167,21 @@ impl<F: Files> Repair<'_, F> {
 
     /// Applies all valid records to a store, skips what is lost, and saves the result as the snapshot of a new cluster.
     fn recover_alone(&mut self, me: ReplicaId, progress: &mut impl FnMut(&str)) -> io::Result<()> {
-        let Self { to, found, .. } = *self;
         let seed = me.incarnation;
-        let mut store = None;
-        if let Some(snapshot) = found.snapshot {
-            progress(&file_name("copy", snapshot));
-            let is_whole = self.read_snapshot(snapshot, |part| match &mut store {
-                None => store = Store::restore(me, seed, part).ok(),
-                Some(store) => _ = store.add_chunk(part),
-            })?;
-            self.report.lacks_snapshot |= !is_whole;
-        }
+        let restored = self.load_snapshot(me, None, progress)?;
+        let snapshot_version = restored.as_ref().map(Store::version);
+        let store = restored.unwrap_or_else(|| Store::new(me, seed));
+        let mut replayed = self.replay_wal(store, progress)?;
 
-        let mut store = store.unwrap_or_else(|| Store::new(me, seed));
-        let mut lacks_flush = false;
-        for (index, base) in found.segments.iter().enumerate() {
-            progress(&file_name("log", *base));
-            let segment = self.read_wal(index)?;
-            self.report.keys.extend(segment.lost_keys);
-            lacks_flush |= segment.lacks_flush;
-            for (_, frame) in segment.records {
-                match store.receive(&frame) {
-                    Ok(Receipt::Early) => {
-                        self.report.keys.extend(keys_of(&frame).0);
-                        // The frame was valid when it was written.
-                        let _ = store.receive_after_loss(&frame);
-                    }
-                    // The store no longer has the frames that say which keys this FLUSHALL had to keep.
-                    Ok(Receipt::Forgotten) => lacks_flush = true,
-                    _ => {}
-                }
+        if self.report.lacks_snapshot {
+            match snapshot_version {
+                Some(version) => replayed = self.rebuild_lost_keys(replayed, &version, progress)?,
+                None if replayed.has_gap => self.report.keys.append(&mut replayed.changed_keys),
+                None => {}
             }
         }
 
-        if lacks_flush {
-            self.report.keys.extend(store.names());
-        }
+        let store = replayed.store;
         self.report.keys.remove(RESERVED);
 
         let settings = Settings {
@@ -206,11 +191,134 @@ impl<F: Files> Repair<'_, F> {
         };
         let mut site = Site::open(store.into(), settings, seed);
         site.leave(seed.max(1));
-        save(to, &mut site.store)
+        save(self.to, &mut site.store)
     }
 
-    /// Reads the valid parts of a snapshot. Returns false if some are missing.
-    fn read_snapshot(&mut self, position: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+    /// Rebuilds the keys that a damaged snapshot has lost, as far as the WAL has their changes. `replayed` has skipped
+    /// the frames up to `snapshot_version`.
+    fn rebuild_lost_keys(
+        &mut self,
+        mut replayed: Replayed,
+        snapshot_version: &VersionVector,
+        progress: &mut impl FnMut(&str),
+    ) -> io::Result<Replayed> {
+        let me = replayed.store.id();
+        // The files are read again, but their records and losses count only once.
+        let mut again = Self {
+            report: Repaired::default(),
+            ..*self
+        };
+
+        if replayed.first_changes.values().all(|first| *first == 1) {
+            let from_wal = again.replay_wal(Store::new(me, me.incarnation), progress)?;
+            if !from_wal.has_gap && from_wal.store.version().includes(snapshot_version) {
+                self.report.is_snapshot_rebuilt = true;
+                return Ok(from_wal);
+            }
+        }
+
+        let mut intact = IntactKeys::default();
+        let mut rewound = again
+            .load_snapshot(me, Some(&mut intact), progress)?
+            .ok_or_else(|| io::Error::other("the snapshot has changed during the repair"))?;
+        let intact = intact.into_names();
+        rewound.rewind(&replayed.first_changes);
+
+        // An incomplete WAL could set an intact key back to an older value, so only the other keys are adopted.
+        let rebuilt = again.replay_wal(rewound, progress)?.store;
+        let store = &mut replayed.store;
+        store
+            .adopt_keys(rebuilt, &intact)
+            .map_err(io::Error::other)?;
+
+        let mut keys = std::mem::take(&mut replayed.changed_keys);
+        keys.extend(store.names());
+        self.report.keys.extend(keys.difference(&intact).cloned());
+        Ok(replayed)
+    }
+
+    /// Restores a store from the valid parts of the snapshot, and collects its `intact` keys on request. Returns `None`
+    /// if there is no snapshot, or its head is lost.
+    fn load_snapshot(
+        &mut self,
+        me: ReplicaId,
+        mut intact: Option<&mut IntactKeys>,
+        progress: &mut impl FnMut(&str),
+    ) -> io::Result<Option<Store>> {
+        let Some(position) = self.found.snapshot else {
+            return Ok(None);
+        };
+        progress(&file_name("copy", position));
+
+        let mut store = None;
+        let is_whole = self.read_snapshot(position, |part| {
+            match (part, &mut store) {
+                (Part::Head(head), _) => store = Store::restore(me, me.incarnation, head).ok(),
+                (Part::Chunk(chunk), Some(store)) => _ = store.add_chunk(chunk),
+                _ => {}
+            }
+            match (part, &mut intact) {
+                (Part::Chunk(chunk), Some(intact)) => intact.add_chunk(chunk),
+                (Part::Gap, Some(intact)) => intact.add_gap(),
+                _ => {}
+            }
+        })?;
+        self.report.lacks_snapshot |= !is_whole || store.is_none();
+        Ok(store)
+    }
+
+    /// Applies the valid frames of the WAL that a store lacks, and reports the keys that lost frames may affect.
+    fn replay_wal(
+        &mut self,
+        mut store: Store,
+        progress: &mut impl FnMut(&str),
+    ) -> io::Result<Replayed> {
+        let mut first_changes = BTreeMap::new();
+        let mut changed_keys = BTreeSet::new();
+        let mut has_gap = false;
+        let mut lacks_flush = false;
+
+        for (index, base) in self.found.segments.iter().enumerate() {
+            progress(&file_name("log", *base));
+            let segment = self.read_wal(index)?;
+            self.report.keys.extend(segment.lost_keys);
+            lacks_flush |= segment.lacks_flush;
+
+            let records = segment.records.into_iter();
+            let frames = records.filter_map(|(_, record)| Frame::from_bytes(record).ok());
+            // The records of Raft are frames without changes.
+            for frame in frames.filter(|frame| frame.first <= frame.last) {
+                first_changes
+                    .entry(frame.incarnation)
+                    .or_insert(frame.first);
+                if self.report.lacks_snapshot {
+                    changed_keys.extend(keys_of(&frame.bytes).0);
+                }
+
+                let mut receipt = store.receive(&frame.bytes);
+                if receipt == Ok(Receipt::Early) {
+                    has_gap = true;
+                    self.report.keys.extend(keys_of(&frame.bytes).0);
+                    receipt = store.receive_after_loss(&frame.bytes);
+                }
+                // The store no longer has the frames that say which keys this FLUSHALL had to keep.
+                lacks_flush |= receipt == Ok(Receipt::Forgotten);
+            }
+        }
+
+        if lacks_flush {
+            self.report.keys.extend(store.names());
+        }
+        Ok(Replayed {
+            store,
+            first_changes,
+            changed_keys,
+            has_gap: has_gap || lacks_flush,
+        })
+    }
+
+    /// Reads the parts of a snapshot. Returns false if some are missing.
+    fn read_snapshot(&mut self, position: u64, mut take: impl FnMut(Part<'_>)) -> io::Result<bool> {
         let name = file_name("copy", position);
         let file = self.from.open(&name)?;
         let mut at = 0;
@@ -223,11 +331,20 @@ impl<F: Files> Repair<'_, F> {
                 [part] => {
                     if progress.advance(part) {
                         self.report.records += 1;
-                        take(part);
+                        take(if at == 0 {
+                            Part::Head(part)
+                        } else {
+                            Part::Chunk(part)
+                        });
                     }
                 }
-                _ if bytes.is_empty() => return Ok(is_whole && progress.can_end()),
+                _ if bytes.is_empty() && progress.can_end() => return Ok(is_whole),
+                _ if bytes.is_empty() => {
+                    take(Part::Gap);
+                    return Ok(false);
+                }
                 _ => {
+                    take(Part::Gap);
                     is_whole = false;
                     self.report.lost.push(Lost {
                         file: name.clone(),
@@ -306,6 +423,26 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
         .end_snapshot(0)
         .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
     dir_writer.write_manifest(&[], 0)
+}
+
+/// A part of a snapshot file.
+#[derive(Clone, Copy)]
+enum Part<'a> {
+    Head(&'a [u8]),
+    Chunk(&'a [u8]),
+    /// A corrupt record, or the missing end of the file.
+    Gap,
+}
+
+/// The result of applying the WAL to a store.
+struct Replayed {
+    store: Store,
+    /// The number of each incarnation's first change in the WAL.
+    first_changes: BTreeMap<ReplicaId, u64>,
+    /// The keys of all frames. They are collected only if the snapshot is missing or corrupt.
+    changed_keys: BTreeSet<Vec<u8>>,
+    /// True if a frame depends on lost changes, or a `FLUSHALL` could not be applied.
+    has_gap: bool,
 }
 
 /// The content of a corrupt file of the WAL.

@@ -6,6 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+mod damaged_snapshot;
 #[expect(dead_code, reason = "the search for faults of sites needs the rest")]
 mod simulated;
 

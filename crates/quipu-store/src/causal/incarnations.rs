@@ -282,6 +282,15 @@ impl History {
         self.known[usize::from(incarnation)] = number;
     }
 
+    /// Forgets that the changes of an incarnation after `number` are known, and that any author has seen them.
+    pub(crate) fn rewind(&mut self, incarnation: Incarnation, number: u64) {
+        for row in self.seen.iter_mut().chain([&mut self.known]) {
+            if let Some(latest) = row.get_mut(usize::from(incarnation)) {
+                *latest = number.min(*latest);
+            }
+        }
+    }
+
     /// Returns the number of each incarnation's latest known change, by index.
     pub(crate) fn all_known(&self) -> &[u64] {
         &self.known

@@ -9,7 +9,7 @@
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
-//! - `raft_group.rs`: the Raft group of an elected home.
+//! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //!
 //! The components:
@@ -46,6 +46,7 @@ mod outbox;
 mod peers;
 pub(crate) mod races;
 pub(crate) mod raft_group;
+mod repair;
 mod replication;
 mod save;
 mod site_names;
@@ -88,7 +89,7 @@ use races::Races;
 pub use replication::Receipt;
 use save::Save;
 pub use site_names::SiteNames;
-pub use snapshot::{Cursor, LoadedSnapshot};
+pub use snapshot::{ChunkKeys, Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
 pub use tracking::{ReadTracker, Stale, StaleKey};

@@ -73,6 +73,25 @@ struct SnapshotChunk<'a> {
     keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
 }
 
+/// The keys of a [chunk](Store::snapshot_chunk).
+pub struct ChunkKeys<'a> {
+    /// The stored names, in order. The last key may continue in the next chunk.
+    pub names: Vec<&'a [u8]>,
+    /// True if the first key continues the last key of the previous chunk.
+    pub continues: bool,
+}
+
+impl<'a> ChunkKeys<'a> {
+    /// Decodes the keys of a chunk. Returns `None` if it is corrupt.
+    pub fn of(chunk: &'a [u8]) -> Option<Self> {
+        let (chunk, _) = postcard::take_from_bytes::<SnapshotChunk<'a>>(chunk).ok()?;
+        Some(Self {
+            names: chunk.keys.into_iter().map(|(key, _)| &key[..]).collect(),
+            continues: chunk.continues,
+        })
+    }
+}
+
 /// The content unknown to format 4, with its key's index in the chunk. If any, it follows the chunk.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
@@ -81,7 +100,7 @@ type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 type ChunkEdits<'a> = Vec<(usize, [Option<Cow<'a, EditLog>>; 2])>;
 
 /// The approximate size of a chunk, in bytes.
-const CHUNK_BYTES: usize = 1 << 20;
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
 
 /// The encoded content of a store at one moment.
 pub struct LoadedSnapshot {

@@ -75,7 +75,9 @@ impl RepairCommand {
             };
             print_line(format!("lost: {part} of {}", lost.file));
         }
-        if repaired.lacks_snapshot {
+        if repaired.is_snapshot_rebuilt {
+            print_line("recovered: all data of the damaged snapshot, from the write-ahead log");
+        } else if repaired.lacks_snapshot {
             print_line(
                 "lost: data older than the write-ahead log, because the snapshot is missing or damaged",
             );
@@ -127,6 +129,7 @@ fn json(repaired: &Repaired, target: &str) -> String {
         "records": repaired.records,
         "lost": lost,
         "lacks_copy": repaired.lacks_snapshot,
+        "snapshot_rebuilt": repaired.is_snapshot_rebuilt,
         "lacks_manifest": repaired.lacks_manifest,
         "keys": keys,
     })
