@@ -365,7 +365,8 @@ pub(crate) struct Tunables {
     pub(crate) http_max_key_size: u64,
     /// `proto-max-bulk-len`, in bytes.
     pub(crate) max_bulk: usize,
-    /// `busy-reply-threshold`: the time for which commands wait for a script, in milliseconds.
+    /// `busy-reply-threshold`: the time for which commands wait for a script, in milliseconds. With 0, they wait
+    /// until it ends.
     pub(crate) script_timeout: u64,
     /// `sentinel-master-name`: the name under which clients of Redis Sentinel ask for this cluster.
     pub(crate) master_name: String,

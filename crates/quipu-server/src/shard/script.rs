@@ -116,9 +116,11 @@ impl PausedScript {
     }
 
     /// Returns the `BUSY` error for other commands, once `timeout` milliseconds have passed since the first pause.
+    /// A timeout of 0 never passes, as in Redis.
     pub(crate) fn busy_error(&self, timeout: u64) -> Option<Busy> {
         let running = self.0.as_ref()?;
-        (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy_error())
+        let has_passed = timeout > 0 && running.since.elapsed() >= Duration::from_millis(timeout);
+        has_passed.then(|| running.busy_error())
     }
 
     pub(crate) fn is_killed(&self) -> bool {

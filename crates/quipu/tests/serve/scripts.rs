@@ -31,6 +31,22 @@ fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
 }
 
 #[test]
+fn commands_wait_for_a_script_if_the_busy_threshold_is_zero() {
+    let site = Site::start("paris", "--busy-reply-threshold 0");
+    let [mut admin, mut worker, mut reader] = [(); 3].map(|()| site.client());
+    admin.expect(&[("SETRANGE bits 8000000 x", ":8000001")]);
+
+    let script = eval("while true do redis.call('bitcount', 'bits') end");
+    worker.send(format!("{script}\r\n").as_bytes());
+    // This cannot kill a script, but its error shows that one is running.
+    admin.until("FUNCTION KILL", |reply| reply.starts_with("-BUSY"));
+
+    reader.send(b"GET k\r\n");
+    admin.expect(&[("PING", "+PONG"), ("SCRIPT KILL", "+OK")]);
+    assert_eq!(reader.reply(), "$-1");
+}
+
+#[test]
 fn a_pipeline_of_scripts_lets_others_run() {
     let site = Site::start("paris", "");
     let mut other = site.client();
