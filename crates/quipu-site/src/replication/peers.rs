@@ -84,6 +84,12 @@ impl Peers {
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
+        // This precedes the check of names, because a backup that has left the cluster keeps the name of its site.
+        if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
+            return refused(
+                "the sites belong to different clusters: to join the other one without its present data, start a site with a new data directory and --peer",
+            );
+        }
         if name == me
             || self
                 .get_linked(name)
@@ -92,11 +98,6 @@ impl Peers {
             return refused(&format!(
                 "two sites have the name {name}: give each its own with --site"
             ));
-        }
-        if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
-            return refused(
-                "the sites belong to different clusters: to join the other one without its present data, start a site with a new data directory and --peer",
-            );
         }
         let (oldest, newest) = theirs.formats;
         let format = store.format();

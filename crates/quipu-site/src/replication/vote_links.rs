@@ -29,6 +29,12 @@ impl VoteLinks {
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
+        // This precedes the check of names, because a backup that has left the cluster keeps the name of its site.
+        if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
+            return refused(
+                "the sites belong to different clusters: to move the witness to the other one, start it with an empty data directory",
+            );
+        }
         let is_member = !replica.is_witness() && members::names(store).contains(&name);
         let is_taken = self
             .get(name)
@@ -53,11 +59,6 @@ impl VoteLinks {
         };
         if site_cluster == 0 {
             return refused("a witness links to a site only after that has joined a cluster");
-        }
-        if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
-            return refused(
-                "the witness belongs to another cluster: start it with an empty data directory",
-            );
         }
         if self.0.contains_key(&name) {
             return Ok(false);

@@ -180,6 +180,31 @@ fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
 }
 
 #[test]
+fn a_backup_that_is_opened_alone_with_a_peer_is_told_that_the_clusters_differ() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.stop();
+    let mut backup = start_copy(&tokyo, "tokyo", "--alone");
+    tokyo.restart();
+    tokyo.until_reported("link to paris: in sync");
+    let witness = Site::start(
+        "rome",
+        &format!("--witness --peer 127.0.0.1:{}", tokyo.port),
+    );
+    witness.until_reported("link to tokyo: in sync");
+
+    // One peer has the backup's name, and the others are linked to a site with that name.
+    for peer in [&tokyo, &paris, &witness] {
+        backup.stop();
+        backup.options = format!("--alone --peer 127.0.0.1:{}", peer.port);
+        backup.restart();
+        for site in [&backup, peer] {
+            site.until_reported("the sites belong to different clusters");
+        }
+    }
+}
+
+#[test]
 fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() {
     let mut paris = Site::start("paris", "");
     let _tokyo = Site::join("tokyo", &paris);
