@@ -39,9 +39,13 @@ pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Formats a size in decimal megabytes, for progress lines and totals.
-fn format_megabytes(bytes: u64) -> String {
-    format!("{:.1} MB", bytes as f64 / 1e6)
+/// Formats a size with a decimal unit, for progress lines and totals.
+fn format_size(bytes: u64) -> String {
+    match bytes {
+        ..1000 => format!("{bytes} B"),
+        1000..1_000_000 => format!("{} kB", bytes / 1000),
+        _ => format!("{:.1} MB", bytes as f64 / 1e6),
+    }
 }
 
 #[cfg(test)]
@@ -50,6 +54,12 @@ mod tests {
 
     #[test]
     fn a_megabyte_is_a_million_bytes() {
-        assert_eq!(format_megabytes(100 << 20), "104.9 MB");
+        assert_eq!(format_size(100 << 20), "104.9 MB");
+    }
+
+    #[test]
+    fn a_small_size_is_not_rounded_to_zero() {
+        let sizes = [1, 999, 1000, 49_999, 1_000_000].map(format_size);
+        assert_eq!(sizes, ["1 B", "999 B", "1 kB", "49 kB", "1.0 MB"]);
     }
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use quipu_server::backup;
 
-use super::format_megabytes;
+use super::format_size;
 use crate::exit::Exit;
 use crate::terminal::{ProgressLine, print_line};
 
@@ -43,7 +43,7 @@ impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut line = ProgressLine::new();
         let size = backup(&self.data, &self.directory, |size| {
-            line.update(|| format_megabytes(size));
+            line.update(|| format_size(size));
         });
         line.finish();
 
@@ -51,7 +51,7 @@ impl BackupCommand {
         print_line(format!(
             "{} has {}",
             self.directory.display(),
-            format_megabytes(size)
+            format_size(size)
         ));
         Ok(ExitCode::SUCCESS)
     }

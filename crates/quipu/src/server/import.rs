@@ -14,7 +14,7 @@ use quipu_server::migration::{Import, ImportError, Summary, import_files, parse_
 use quipu_server::{Remote, RemoteErrorKind};
 
 use super::connection::{Access, reject_url};
-use super::format_megabytes;
+use super::format_size;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{ProgressLine, eprint_line, now, print_line};
@@ -144,8 +144,8 @@ impl ImportCommand {
                 format!(
                     "{}, {} of {}",
                     describe_contents(summary),
-                    format_megabytes(read.min(size)),
-                    format_megabytes(size)
+                    format_size(read.min(size)),
+                    format_size(size)
                 )
             });
             interrupt::break_if_requested()

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::survey::{SiteStatus, Survey};
+use crate::server::format_size;
 use crate::server::sites::election::Election;
 use crate::terminal::{Paint, text_width};
 
@@ -233,15 +234,6 @@ impl<'a> Report<'a> {
 /// Returns a number with a noun in the singular or the plural.
 pub(super) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// Returns a size with a decimal unit.
-pub(super) fn format_size(bytes: u64) -> String {
-    match bytes {
-        ..10_000 => format!("{bytes} B"),
-        10_000..10_000_000 => format!("{} kB", bytes / 1000),
-        _ => format!("{} MB", bytes / 1_000_000),
-    }
 }
 
 /// Quotes a text as one argument of a POSIX shell.
