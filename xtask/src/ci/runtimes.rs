@@ -14,6 +14,8 @@ use crate::tools;
 
 /// A test program that logs the clock and random numbers, and then exits with status 3.
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
+/// The directory of a copy that asks for a native build.
+const NATIVE_GO_PROGRAM: &str = "target/xtask/native-go";
 const OUTPUT: &str = "target/xtask/runtimes";
 
 /// The arguments that make the Go program leave virtual time or exceed a limit, each with the expected error.
@@ -25,7 +27,16 @@ const ESCAPES: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
-    check_go(root)?;
+    check_go(root, GO_PROGRAM, "wasip1")?;
+    if cfg!(target_os = "linux") {
+        let source = fs::read_to_string(root.join(GO_PROGRAM))?;
+        fs::create_dir_all(root.join(NATIVE_GO_PROGRAM))?;
+        fs::write(
+            root.join(NATIVE_GO_PROGRAM).join("main.go"),
+            source + "\n//quipu:native\n",
+        )?;
+        check_go(root, NATIVE_GO_PROGRAM, "linux")?;
+    }
     check_rust(root)?;
 
     let mut tests = rust_tests::runner(root)?;
@@ -36,8 +47,9 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 }
 
 /// Checks that a Go program's log depends only on the seed, and that each of the [`ESCAPES`] is reported.
-fn check_go(root: &Path) -> Result<()> {
-    let options = format!("-w echo --node-count 1 --bin {GO_PROGRAM}");
+/// `system` is the expected `GOOS`.
+fn check_go(root: &Path, program: &str, system: &str) -> Result<()> {
+    let options = format!("-w echo --node-count 1 --bin {program}");
     let log_of = |seed: u64| {
         run_virtual_test(
             root,
@@ -52,14 +64,14 @@ fn check_go(root: &Path) -> Result<()> {
     let again = log_of(1)?;
     let other = log_of(2)?;
 
-    let is_complete = ["2023-11-14 22:13:20\n", "\ngot {", "\n5s\n"]
+    let is_complete = [system, "2023-11-14 22:13:20\n", "\ngot {", "\n5s\n"]
         .iter()
         .all(|text| first.contains(text));
     let ignores_seed = first
         .lines()
         .any(|line| line.starts_with("random") && other.contains(line));
     if first != again || !is_complete || ignores_seed {
-        bail!("unexpected logs of {GO_PROGRAM} for seeds 1, 1 and 2:\n{first}\n{again}\n{other}");
+        bail!("unexpected logs of {program} for seeds 1, 1 and 2:\n{first}\n{again}\n{other}");
     }
 
     for (escape, cause) in ESCAPES {

@@ -2,6 +2,9 @@
 //
 // It speaks Maelstrom's protocol, one JSON message per line on stdin and stdout. Write logs with log.Println.
 
+// The next line selects the faster of Quipu's two ways to run Go in virtual time.
+//quipu:native
+
 package main
 
 import (
@@ -94,11 +97,13 @@ func (cx *Context) Reply(body Body) {
 
 // Send sends a message to another node. It may be lost, late or duplicated.
 func (cx *Context) Send(to string, body Body) {
-	line, err := json.Marshal(Body{"src": cx.Me, "dest": to, "body": body})
+	line, err := json.Marshal(runtimeMessage{cx.Me, to, body})
 	if err != nil {
 		log.Panicf("Cannot encode the message to %s: %v", to, err)
 	}
-	fmt.Println(string(line))
+	if _, err := os.Stdout.Write(append(line, '\n')); err != nil {
+		log.Fatalf("Cannot write to stdout: %v", err)
+	}
 }
 
 // Call sends a request to a node or a service, and waits a second for its reply.
@@ -158,6 +163,13 @@ func (body Body) with(name string, value any) Body {
 	}
 	extended[name] = value
 	return extended
+}
+
+// runtimeMessage is a message on stdout.
+type runtimeMessage struct {
+	Src  string `json:"src"`
+	Dest string `json:"dest"`
+	Body Body   `json:"body"`
 }
 
 // received holds a message's body, and its fields that belong to the protocol.

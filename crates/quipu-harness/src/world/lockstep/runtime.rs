@@ -3,13 +3,15 @@
 //! | program | host |
 //! |---|---|
 //! | Go: source, or a binary whose source still exists | built for WASI, then as below |
+//! | Go with the line `//quipu:native`, on Linux | the program, with `go/runtime.go` built into Go's runtime |
 //! | a WebAssembly module for WASI preview 1 | `js/wasi.cjs` in the user's Node |
 //! | JavaScript | Node, with `js/shim.cjs` preloaded |
 //! | Python | Python, with `python/sitecustomize.py` preloaded |
 //! | a binary that speaks the protocol, such as one built on `quipu-maelstrom` | the program itself |
 //! | any other binary, on Linux | the program, with the C shim in `native` preloaded |
 //!
-//! The files in `js`, `python` and `native` are embedded, and are written to the user's cache directory on first use.
+//! The files in `go`, `js`, `python` and `native` are embedded, and are written to the user's cache directory on first
+//! use.
 
 /// Embeds the files of a host as pairs of name and text.
 macro_rules! embed {
@@ -59,6 +61,8 @@ pub struct Runtime {
     executable: PathBuf,
     arguments: Vec<OsString>,
     variables: Vec<(&'static str, OsString)>,
+    /// The variables that the host inherits. `None` for all of them.
+    inherited: Option<Vec<(OsString, OsString)>>,
     description: String,
     fingerprint: u64,
     has_hash_seed: bool,
@@ -86,15 +90,7 @@ impl Runtime {
         report: &mut dyn FnMut(&str),
     ) -> Result<Self, RuntimeError> {
         match detect::detect(program, arguments, report)? {
-            Kind::Go { source, arguments } => {
-                let (module, version) = go::build(cache, &source, report)?;
-                Self::wasi(
-                    cache,
-                    &module,
-                    arguments,
-                    &format!("Go {version}, built for WASI"),
-                )
-            }
+            Kind::Go { source, arguments } => Self::go(cache, &source, arguments, report),
             Kind::Wasi(module) => Self::wasi(cache, &module, arguments.to_vec(), "WASI"),
             Kind::Script {
                 language,
@@ -131,6 +127,7 @@ impl Runtime {
             executable,
             arguments: arguments.into_iter().map(OsString::from).collect(),
             variables: Vec::new(),
+            inherited: None,
             description: description.to_owned(),
             fingerprint,
             has_hash_seed: false,
@@ -145,6 +142,33 @@ impl Runtime {
             fingerprint: fingerprint_of(&runtime.executable)?,
             is_native: true,
             ..runtime
+        })
+    }
+
+    fn go(
+        cache: &Cache,
+        source: &go::Source,
+        arguments: Vec<String>,
+        report: &mut dyn FnMut(&str),
+    ) -> Result<Self, RuntimeError> {
+        let go::Built {
+            path,
+            platform,
+            version,
+        } = go::build(cache, source, report)?;
+        if platform == go::Platform::Wasi {
+            return Self::wasi(
+                cache,
+                &path,
+                arguments,
+                &format!("Go {version}, built for WASI"),
+            );
+        }
+
+        Ok(Self {
+            variables: vec![("GOMAXPROCS", "1".into()), ("TZ", "UTC".into())],
+            inherited: Some(source.environment()),
+            ..Self::native(Launch::new(&path, arguments)?, &format!("Go {version}"))?
         })
     }
 
@@ -209,6 +233,9 @@ impl Runtime {
     pub(super) fn command(&self, hash_seed: Option<u64>) -> Command {
         let mut command = Command::new(&self.executable);
         command.args(&self.arguments);
+        if let Some(inherited) = &self.inherited {
+            command.env_clear().envs(inherited.iter().cloned());
+        }
         for (name, value) in &self.variables {
             command.env(name, value);
         }

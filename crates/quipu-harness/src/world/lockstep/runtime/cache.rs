@@ -1,4 +1,4 @@
-//! The directory for the unpacked code of hosts, and for built WebAssembly modules. It can be deleted between runs.
+//! The directory for the unpacked code of hosts, and for built programs. It can be deleted between runs.
 //!
 //! Several `quipu` processes may use it at once. Names therefore contain a hash of the content, and files appear
 //! by renaming.
@@ -82,7 +82,7 @@ pub(super) fn publish(temporary: &Path, path: &Path) -> Result<(), RuntimeError>
     fs::rename(temporary, path).map_err(|error| unwritable(path, error))
 }
 
-fn unwritable(path: &Path, error: io::Error) -> RuntimeError {
+pub(super) fn unwritable(path: &Path, error: io::Error) -> RuntimeError {
     RuntimeError::CacheUnwritable {
         path: path.to_path_buf(),
         error,

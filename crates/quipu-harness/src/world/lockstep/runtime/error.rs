@@ -150,3 +150,20 @@ pub enum CommandError {
         stderr: String,
     },
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_about_the_platform_mentions_wasi() {
+        let hint = |stderr: &str| {
+            wasi_hint(&CommandError::Failed {
+                stderr: stderr.to_owned(),
+            })
+        };
+
+        assert_eq!(hint("./main.go:9:2: undefined: totl"), "");
+        assert!(hint("./main.go:9:2: undefined: syscall.Flock").contains("WASI"));
+    }
+}

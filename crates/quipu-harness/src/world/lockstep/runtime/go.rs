@@ -1,18 +1,28 @@
-//! Finds the source of a Go program and builds it for WASI.
+//! Finds the source of a Go program and builds it for virtual time.
+//!
+//! Any program can be built for WASI. A program that asks for it with [`NATIVE_DIRECTIVE`] is built natively where
+//! possible, which runs several times as fast. That is not the default, because the two builds give different runs
+//! for a seed, and saved runs must repeat.
 //!
 //! Go's own build cache makes a repeated build fast, and knows when a dependency has changed.
 
-use std::fs;
+use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
+use std::{env, fs};
 
 use super::cache::{self, Cache};
 use super::detect::find;
-use super::{RuntimeError, find_tool, go_overlay, read, run};
+use super::go_overlay::Overlay;
+use super::{RuntimeError, find_tool, read, run};
 
 /// The marker of the build information in every Go binary.
 const BUILD_INFO: &[u8] = b"\xff Go buildinf:";
+
+/// A line in a file beside `func main` that asks for a native build.
+const NATIVE_DIRECTIVE: &str = "//quipu:native";
 
 /// The first minor version of Go with the target `wasip1`.
 const MIN_MINOR_VERSION: u32 = 21;
@@ -96,6 +106,31 @@ impl Source {
             main: main.to_path_buf(),
             tags: tags.to_owned(),
         }))
+    }
+
+    /// Returns the user's environment variables that the program's package names.
+    ///
+    /// Any other variable would shift the heap, and with it the garbage collections. A seed would then give another
+    /// run in another shell.
+    pub(super) fn environment(&self) -> Vec<(OsString, OsString)> {
+        let text = self.text();
+        env::vars_os()
+            .filter(|(name, _)| text.contains(&format!("\"{}\"", name.display())))
+            .collect()
+    }
+
+    fn asks_for_native_build(&self) -> bool {
+        self.text()
+            .lines()
+            .any(|line| line.trim() == NATIVE_DIRECTIVE)
+    }
+
+    /// The text of all Go files in the program's directory.
+    fn text(&self) -> String {
+        go_files(parent(&self.main))
+            .iter()
+            .map(|file| fs::read_to_string(file).unwrap_or_default() + "\n")
+            .collect()
     }
 
     /// Returns the arguments of `go build` that may name the program, best first.
@@ -188,14 +223,70 @@ fn modified(path: &Path) -> Option<SystemTime> {
         .ok()
 }
 
-/// Builds a program. Returns the module's path and Go's version.
+/// The platform for which a program is built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Platform {
+    /// A module for the WASI host.
+    Wasi,
+    /// A Linux binary that is its own host.
+    Native,
+}
+
+/// A built program.
+pub(super) struct Built {
+    pub(super) path: PathBuf,
+    pub(super) platform: Platform,
+    /// Go's version.
+    pub(super) version: String,
+}
+
+/// Builds a program.
 pub(super) fn build(
     cache: &Cache,
     source: &Source,
     report: &mut dyn FnMut(&str),
-) -> Result<(PathBuf, String), RuntimeError> {
+) -> Result<Built, RuntimeError> {
     let toolchain = Toolchain::find(cache, parent(&source.main))?;
-    let overlay = go_overlay::write(cache, &toolchain.root, &toolchain.version, report)?;
+
+    if cfg!(target_os = "linux")
+        && source.asks_for_native_build()
+        && let Some(overlay) = Overlay::for_native(&toolchain.root)
+    {
+        // The host uses private names of Go's runtime, which a later version may change. This file records such a
+        // failure, which takes seconds and which Go does not cache.
+        let failure = overlay.write(cache)?.with_file_name("failure.txt");
+        if !failure.exists() {
+            match build_for(
+                Platform::Native,
+                &overlay,
+                &toolchain,
+                cache,
+                source,
+                report,
+            ) {
+                Err(RuntimeError::GoBuild { error, .. })
+                    if overlay.is_blamed_by(&error.to_string()) =>
+                {
+                    cache::write(&failure, error.to_string().as_bytes())?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    let overlay = Overlay::for_wasi(&toolchain.root, &toolchain.version, report);
+    build_for(Platform::Wasi, &overlay, &toolchain, cache, source, report)
+}
+
+fn build_for(
+    platform: Platform,
+    overlay: &Overlay,
+    toolchain: &Toolchain,
+    cache: &Cache,
+    source: &Source,
+    report: &mut dyn FnMut(&str),
+) -> Result<Built, RuntimeError> {
+    let overlay = overlay.write(cache)?;
     let directory = cache.directory(
         "go",
         cache::hash(source.main.as_os_str().as_encoded_bytes()),
@@ -207,22 +298,32 @@ pub(super) fn build(
     } else {
         " (the first build can take a minute)"
     };
+    let (purpose, tag) = match platform {
+        // This tag selects portable code in libraries such as logrus, which do not know WASI.
+        Platform::Wasi => ("WASI", "appengine"),
+        Platform::Native => ("virtual time", "faketime"),
+    };
     report(&format!(
-        "Building {} for WASI{remark}",
+        "Building {} for {purpose}{remark}",
         source.main.display()
     ));
 
-    // The tag `appengine` selects portable code in libraries such as logrus, which do not know WASI.
-    let tags = format!("-tags=appengine,{},{}", toolchain.tags, source.tags);
+    let tags = format!("-tags={tag},{},{}", toolchain.tags, source.tags);
     let mut first_error = None;
     for target in source.targets() {
-        let mut command = toolchain.command(parent(&source.main));
+        let mut command = toolchain.build_command(parent(&source.main), platform);
         // Without paths and commit ids, the same source gives the same module everywhere.
         command
-            .args(["build", "-trimpath", "-buildvcs=false", &tags, "-overlay"])
+            .args(["-trimpath", "-buildvcs=false", &tags, "-overlay"])
             .arg(&overlay);
         match run(command.arg("-o").arg(&output).args(target)) {
-            Ok(_) => return Ok((store_module(&output)?, toolchain.version)),
+            Ok(_) => {
+                return Ok(Built {
+                    path: store(&output, platform)?,
+                    platform,
+                    version: toolchain.version.clone(),
+                });
+            }
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
@@ -233,16 +334,24 @@ pub(super) fn build(
     })
 }
 
-/// Copies a built module to a file named after its hash, and returns that path. A run starts hosts until it ends, so a
-/// later build must not overwrite its module.
+/// Copies a build to a file named after its hash, and returns that path. A run starts hosts until it ends, so a later
+/// build must not overwrite its file.
 ///
-/// Also deletes the modules of this program that have not been built for [`UNUSED_BUILD_LIFETIME`].
-fn store_module(output: &Path) -> Result<PathBuf, RuntimeError> {
+/// Also deletes the builds of this program that have not been repeated for [`UNUSED_BUILD_LIFETIME`].
+fn store(output: &Path, platform: Platform) -> Result<PathBuf, RuntimeError> {
     let bytes = read(output)?;
-    let module = output.with_file_name(format!("{:016x}.wasm", cache::hash(&bytes)));
-    cache::write(&module, &bytes)?;
+    let mut stored = output.with_file_name(format!("{:016x}", cache::hash(&bytes)));
+    if platform == Platform::Wasi {
+        stored.set_extension("wasm");
+    }
 
-    let expiry = modified(&module).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
+    let temporary = cache::temporary(&stored);
+    fs::write(&temporary, &bytes)
+        .and_then(|()| fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755)))
+        .map_err(|error| cache::unwritable(&stored, error))?;
+    cache::publish(&temporary, &stored)?;
+
+    let expiry = modified(&stored).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
     for old in entries(parent(output))
         .iter()
         .filter(|file| *file != output && modified(file) < expiry)
@@ -250,7 +359,7 @@ fn store_module(output: &Path) -> Result<PathBuf, RuntimeError> {
         // A file that remains only takes space.
         let _ = fs::remove_file(old);
     }
-    Ok(module)
+    Ok(stored)
 }
 
 /// The Go installation that a module selects.
@@ -268,13 +377,9 @@ struct Toolchain {
 impl Toolchain {
     /// Asks `go env` for the toolchain that applies in `directory`. Fails if it is too old.
     fn find(cache: &Cache, directory: &Path) -> Result<Self, RuntimeError> {
-        let go = find_tool(
-            "go",
-            "Go 1.21 or later, which builds the program for WASI",
-            &[],
-        )?
-        .into_parts()
-        .0;
+        let go = find_tool("go", "Go 1.21 or later, which builds the program", &[])?
+            .into_parts()
+            .0;
 
         let mut command = Command::new(&go);
         command.current_dir(directory).args([
@@ -331,14 +436,21 @@ impl Toolchain {
         Ok(toolchain)
     }
 
-    /// Returns a `go` command, without arguments, that targets WASI and runs in `directory`.
-    fn command(&self, directory: &Path) -> Command {
+    /// Returns a `go build` command that runs in `directory`.
+    fn build_command(&self, directory: &Path, platform: Platform) -> Command {
         let mut command = Command::new(&self.go);
         command
+            .arg("build")
             .current_dir(directory)
-            .env("GOOS", "wasip1")
-            .env("GOARCH", "wasm")
             .env("CGO_ENABLED", "0");
+        match platform {
+            Platform::Wasi => command.env("GOOS", "wasip1").env("GOARCH", "wasm"),
+            // Debug information takes longer to link than the program. Stack traces do not need it.
+            Platform::Native => command
+                .env_remove("GOOS")
+                .env_remove("GOARCH")
+                .arg("-ldflags=-s -w"),
+        };
         if self.is_downloaded {
             command
                 .env("GOROOT", &self.root)

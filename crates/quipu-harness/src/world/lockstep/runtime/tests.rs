@@ -14,10 +14,12 @@ use std::time::Duration;
 
 use quipu_node::Rng;
 
+use super::go_overlay::Overlay;
 use super::*;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod native;
+mod reuse;
 
 /// A temporary directory with a program and a cache.
 struct Project(PathBuf);
@@ -123,6 +125,13 @@ impl Host {
             let input = input_at.take_if(|at| *at == now).map_or("", |_| " hello");
             command = format!("step {now}{input}");
         }
+    }
+
+    /// Stops the running program. Returns true if the host can run another.
+    fn stop(&mut self) -> bool {
+        writeln!(self.child.stdin.as_mut().unwrap(), "stop").unwrap();
+        let mut lines = (&mut self.answers).lines().map(Result::unwrap);
+        lines.any(|line| line.starts_with("exit"))
     }
 }
 
@@ -322,14 +331,29 @@ fn an_unknown_version_of_go_loses_patches_with_a_warning() {
 
     let mut notes = String::new();
     let cache = Cache(Some(project.0.join("cache")));
-    let overlay =
-        go_overlay::write(&cache, &project.0, "1.99", &mut |report| notes += report).unwrap();
+    let overlay = Overlay::for_wasi(&project.0, "1.99", &mut |report| notes += report)
+        .write(&cache)
+        .unwrap();
     assert!(
         notes.contains("Go 1.99, so all seeds run goroutines in the same order"),
         "{notes}"
     );
     assert!(!notes.contains("sockets"), "{notes}");
     assert!(fs::read_to_string(overlay).unwrap().contains("net_fake.go"));
+    assert!(Overlay::for_native(&project.0).is_none());
+}
+
+#[test]
+fn a_failed_build_blames_the_patches_only_for_their_own_packages() {
+    let project = Project::new("blame");
+    project.file(
+        "src/runtime/proc.go",
+        "package runtime\nconst randomizeScheduler = raceenabled\n",
+    );
+    let overlay = Overlay::for_wasi(&project.0, "1.99", &mut |_| {});
+
+    assert!(overlay.is_blamed_by("# runtime\npatched.go:7:2: undefined: gList"));
+    assert!(!overlay.is_blamed_by("# solution\n./runtime.go:7:2: undefined: total"));
 }
 
 /// Assembles a module that copies one read of stdin to stdout and then traps.

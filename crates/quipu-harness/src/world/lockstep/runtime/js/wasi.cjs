@@ -286,7 +286,7 @@ function finishAfter(error, link, memoryBytes) {
 // A Go module has megabytes of code, and most of it never runs. These options validate a function at its first
 // call, and optimize only the hottest ones. Unlike options on the command line, unknown ones are not fatal.
 setFlagsFromString("--wasm-lazy-validation");
-setFlagsFromString("--wasm-tiering-budget=30000000");
+setFlagsFromString("--wasm-tiering-budget=300000000");
 
 const moduleBytes = readFileSync(process.argv[2]);
 const environment = environmentOf(moduleBytes);

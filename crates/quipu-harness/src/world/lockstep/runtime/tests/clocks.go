@@ -4,12 +4,15 @@ package main
 
 import (
 	"bufio"
+	"bytes"
+	secure "crypto/rand"
 	"fmt"
 	"math/rand"
 	"net"
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"time"
 )
 
@@ -24,9 +27,21 @@ func escape(how string) {
 		}
 	case "memory":
 		for blocks := [][]byte{}; ; {
-			blocks = append(blocks, make([]byte, 32<<20))
+			blocks = append(blocks, bytes.Repeat([]byte{1}, 32<<20))
 		}
 	}
+}
+
+// orderOfMap also causes garbage collections, which read the clock.
+func orderOfMap() (keys []int) {
+	blocks := map[int][]byte{}
+	for key := 0; key < 5000; key++ {
+		blocks[key%30] = make([]byte, 10_000)
+	}
+	for key := range blocks {
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 func main() {
@@ -35,6 +50,7 @@ func main() {
 	}
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	started := time.Now()
+	fmt.Fprintln(os.Stderr, "built for", runtime.GOOS)
 	fmt.Fprintln(os.Stderr, started.UTC().Format(time.DateTime))
 
 	letters, order := make(chan rune), ""
@@ -44,7 +60,9 @@ func main() {
 	for len(order) < 16 {
 		order += string(<-letters)
 	}
-	for _, value := range []any{order, rand.Int(), os.Getpid(), started.UnixNano()} {
+	secret := make([]byte, 8)
+	secure.Read(secret)
+	for _, value := range []any{order, orderOfMap(), secret, rand.Int(), os.Getpid(), time.Now().UnixNano()} {
 		fmt.Fprintln(os.Stderr, "random", value)
 	}
 
@@ -52,9 +70,14 @@ func main() {
 	line, _ := stdin.ReadString('\n')
 	// This read must not block the other goroutines.
 	go stdin.ReadString('\n')
-	os.WriteFile("/tmp/new", []byte(line), 0o644)
+	temporary := "new"
+	if runtime.GOOS == "wasip1" {
+		// Only there does each node have its own /tmp.
+		temporary = "/tmp/new"
+	}
+	os.WriteFile(temporary, []byte(line), 0o644)
 	os.MkdirAll("data/node", 0o755)
-	os.Rename("/tmp/new", "data/node/state")
+	os.Rename(temporary, "data/node/state")
 	entries, _ := os.ReadDir("data/node")
 	stored, _ := os.ReadFile("data/node/" + entries[0].Name())
 	fmt.Fprint(os.Stderr, "got ", string(stored))
