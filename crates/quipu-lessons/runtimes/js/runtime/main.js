@@ -6,15 +6,22 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 
+import { CLASSES } from "./member.js";
 import { serve } from "./stdio.js";
+import { Task } from "./task.js";
 
 const filename = fileURLToPath(new URL("../node.js", import.meta.url));
 const source = `${readFileSync(filename, "utf8")}\n;return typeof node === "function" ? node : undefined;`;
+const program = compileFunction(source, ["require"], { filename });
 
-serve(() => {
+function load() {
   /** @type {Function | undefined} */
-  const node = compileFunction(source, ["require"], { filename })(createRequire(filename));
+  const node = program(createRequire(filename));
   if (node) return node;
   console.error("node.js has no function `node(event, cx)`.");
   return process.exit(1);
-});
+}
+
+// In virtual time, the lines above run once for many nodes. Quipu undoes a node's changes to the listed objects.
+Reflect.get(process, "quipuOnNextNode")?.(() => serve(load), [program, Task, ...CLASSES]);
+serve(load);

@@ -2,10 +2,9 @@
 
 import { Console } from "node:console";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { createInterface } from "node:readline";
 
 import { Member, errorName } from "./member.js";
-import { whenJobsWait } from "./task.js";
+import { dropJobs, whenJobsWait } from "./task.js";
 
 const ANSWER_WITHIN = 1000;
 const DISK = "node.json";
@@ -72,18 +71,42 @@ function receive({ src, body }) {
 }
 
 /**
+ * Passes each line of stdin to a function, and exits at the end. This takes a fraction of the time of `node:readline`.
+ * @param {(text: string) => void} handle
+ */
+function readLines(handle) {
+  let rest = "";
+  process.stdin.setEncoding("utf8");
+  process.stdin.on("data", (text) => {
+    const lines = text.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    for (const line of lines) handle(line);
+  });
+  process.stdin.on("end", () => {
+    if (rest) handle(rest);
+    process.stdout.write("", () => process.exit());
+  });
+}
+
+/**
  * Runs a node until stdin ends.
  * @param {() => Function} load returns the learner's function
  */
 export function serve(load) {
+  // In virtual time, one process serves many nodes in turn.
+  member = identity = null;
+  count = early.length = 0;
+  requests.clear();
+  questions.clear();
+  dropJobs();
+
   // Stdout is the network.
   globalThis.console = new Console(process.stderr);
   whenJobsWait(() => queueMicrotask(() => member.resume(now())));
   process.on("unhandledRejection", (error) => member.rejected(now(), error));
 
-  const lines = createInterface({ input: process.stdin });
-  lines.on("close", () => process.stdout.write("", () => process.exit()));
-  lines.on("line", (text) => {
+  readLines((text) => {
     const message = JSON.parse(text);
     if (member) receive(message);
     else if (message.body.type === "init") start(load, message);

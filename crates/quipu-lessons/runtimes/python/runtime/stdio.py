@@ -4,6 +4,15 @@ import json as _json
 
 from member import Member, error_name
 
+_quote = _json.encoder.encode_basestring_ascii
+
+
+def _with_field(text: str, name: str, number: int) -> str:
+    """Sets a field of a JSON object. The usual case needs no parsing."""
+    if text.startswith('{"') and name not in text and isinstance(number, int):
+        return f'{text[:-1]}, "{name}": {number}}}'
+    return _json.dumps({**_json.loads(text), name: number})
+
 
 class _World:
     def __init__(self, load):
@@ -22,12 +31,12 @@ class _World:
         self.send(to, _json.dumps(body))
 
     def send(self, to, text):
-        self.network.write(f'{{"src": {_json.dumps(self.me)}, "dest": {_json.dumps(to)}, "body": {text}}}\n')
+        self.network.write(f'{{"src": {_quote(self.me)}, "dest": {_quote(to)}, "body": {text}}}\n')
         self.network.flush()
 
     def reply(self, number, text):
         client, msg_id = self.requests.pop(number)
-        self.write(client, {**_json.loads(text), "in_reply_to": msg_id})
+        self.send(client, _with_field(text, "in_reply_to", msg_id))
 
     def later(self, ms, action):
         self.count += 1
@@ -37,7 +46,7 @@ class _World:
     def ask(self, service, text):
         question = self.later(1000, lambda number: self.answer(number, "timeout", "no answer in time"))
         self.questions.add(question)
-        self.write(service, {**_json.loads(text), "msg_id": question})
+        self.send(service, _with_field(text, "msg_id", question))
         return question
 
     def answer(self, question, code, value):

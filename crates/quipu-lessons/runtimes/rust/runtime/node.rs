@@ -14,12 +14,6 @@ use crate::{Error, Result};
 /// The time that a call waits for its reply.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[derive(Deserialize)]
-struct Message {
-    src: String,
-    body: Value,
-}
-
 /// The content of `init`.
 #[derive(Deserialize)]
 pub struct Identity {
@@ -71,7 +65,10 @@ impl Node {
     }
 
     fn receive(&self, line: &str) -> serde_json::Result<()> {
-        let Message { src, body } = serde_json::from_str(line)?;
+        // The parser of `Value` is compiled in serde_json, which is optimized. A derived one would not be.
+        let mut message: Value = line.parse()?;
+        let src = String::deserialize(&message["src"])?;
+        let body = message["body"].take();
         let sender = Sender { name: src, request: body["msg_id"].as_u64() };
         if let Some(call) = body["in_reply_to"].as_u64() {
             self.scheduler.finish(call, Some(body));
@@ -101,9 +98,8 @@ impl Node {
     }
 
     pub fn send(&self, to: &str, body: Value) {
-        let mut message = json!({"src": self.identity().me, "dest": to});
-        message["body"] = body;
-        self.outbox.borrow_mut().push(message.to_string());
+        let [src, dest] = [self.identity().me.as_str(), to].map(Value::from);
+        self.outbox.borrow_mut().push(format!(r#"{{"src":{src},"dest":{dest},"body":{body}}}"#));
     }
 
     pub fn reply(&self, sender: &Sender, mut body: Value) {

@@ -19,6 +19,7 @@ const CHUNK_BYTES = 1 << 16;
 const LINE_BYTES_MAX = 16 << 20;
 const PARTIAL_BYTES_MAX = 1024;
 const MEMORY_BYTES_MAX = 512 << 20;
+const NO_BYTES = Buffer.alloc(0);
 const OUT_OF_MEMORY = `it needs more than ${MEMORY_BYTES_MAX >> 20} MiB of memory`;
 
 /** A seeded generator of random numbers: Chris Doty-Humphrey's SFC32. */
@@ -92,7 +93,7 @@ class Pipes {
 /** The input, output, clock and random numbers of the node that the host is running. */
 class Link {
   /** The unread bytes of the program's stdin. */
-  input = Buffer.alloc(0);
+  input = NO_BYTES;
   random = new Random(0n);
   /** The program's time in nanoseconds. Clock readings can move it ahead of the simulator's time. */
   now = 0;
@@ -123,7 +124,7 @@ class Link {
     this.now = Number(time);
     this.#epoch = EPOCH + BigInt(this.random.uint32() % MILLISECOND);
     this.pid = 5_000_000 + (this.random.uint32() % 5_000_000);
-    this.input = Buffer.alloc(0);
+    this.input = NO_BYTES;
     this.#readings = this.#polls = 0;
     this.#partial = { out: "", log: "" };
     this.#partialHasGrown = false;
@@ -150,13 +151,15 @@ class Link {
    * Writes to the program's stdout or stderr.
    *
    * @param {"out" | "log"} stream
-   * @param {Buffer} bytes
+   * @param {Buffer | string} data
    */
-  write(stream, bytes) {
+  write(stream, data) {
+    // ASCII is its own Latin-1.
+    const bytes = typeof data === "string" && Buffer.byteLength(data) > data.length ? Buffer.from(data) : data;
     if (this.#partial[stream].length + bytes.length > LINE_BYTES_MAX) {
       this.escape(`it wrote more than ${LINE_BYTES_MAX >> 20} MiB in one line or one call`);
     }
-    const lines = bytes.toString("latin1").split("\n");
+    const lines = (typeof bytes === "string" ? bytes : bytes.toString("latin1")).split("\n");
     lines[0] = this.#partial[stream] + lines[0];
     this.#partial[stream] = lines.pop() ?? "";
     if (stream === "out") this.#partialHasGrown = this.#partial.out !== "";
@@ -172,6 +175,13 @@ class Link {
     const count = this.input.copy(target);
     this.input = this.input.subarray(count);
     return count;
+  }
+
+  /** Takes all unread bytes of stdin. */
+  readAll() {
+    const bytes = this.input;
+    this.input = NO_BYTES;
+    return bytes;
   }
 
   /**

@@ -47,12 +47,24 @@ class Program {
       return this.#run ? this.#run() : runMain(main);
     };
 
+    Object.defineProperty(process, "quipuOnNextNode", { value: this.#onNextNode.bind(this) });
     this.#watchLoader();
     for (const [owner, names] of HIDDEN_STATE) {
       for (const name of names.filter((name) => name in owner)) owner[name] = this.#snapshot.invalidating(owner[name]);
     }
     // `Module` has the cache of CommonJS modules, so restoring it unloads the program.
     for (const root of [globalThis, process, Module, Stream]) this.#snapshot.add(root);
+  }
+
+  /**
+   * Lets a program keep its modules, and with them their optimized code. It must reset their variables itself.
+   *
+   * @param {() => void} run Starts each later node.
+   * @param {object[]} shared The objects of these modules that a node can change.
+   */
+  #onNextNode(run, shared) {
+    this.#run &&= run;
+    this.#snapshot.add(shared);
   }
 
   /** Adds each built-in module to the snapshot before the program sees it. */

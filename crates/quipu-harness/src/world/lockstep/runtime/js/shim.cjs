@@ -7,6 +7,7 @@
 const fs = require("node:fs");
 const { syncBuiltinESMExports } = require("node:module");
 const { Readable, Writable } = require("node:stream");
+const { setFlagsFromString } = require("node:v8");
 const { Link, MEMORY_BYTES_MAX, MILLISECOND, OUT_OF_MEMORY } = require("./link.cjs");
 const { replaceClocks, replaceRandomness, reportEscapes, startClocks } = require("./shim-globals.cjs");
 const { Program } = require("./shim-reuse.cjs");
@@ -81,7 +82,14 @@ function outputStream(fd) {
       done();
     },
   });
-  return Object.assign(stream, { fd });
+  /** @type {(...values: any[]) => boolean} A plain string skips the stream's queue, which is always empty. */
+  const writeDirectly = (...values) => {
+    const isPlain = values.length === 1 && typeof values[0] === "string" && stream.writable && !stream.writableCorked;
+    if (!isPlain) return Reflect.apply(Writable.prototype.write, stream, values);
+    link.write(fd === 1 ? "out" : "log", values[0]);
+    return true;
+  };
+  return Object.assign(stream, { fd, write: writeDirectly });
 }
 
 function replaceStreams() {
@@ -157,9 +165,7 @@ function deliverEvent() {
   if (timerIsDue && (!hasInput() || link.random.fraction() < 0.5)) return timers.fireNext();
   const read = pendingReads.shift();
   if (read) return read();
-  const bytes = Buffer.allocUnsafe(link.input.length);
-  link.read(bytes);
-  stdin.push(bytes);
+  stdin.push(link.readAll());
 }
 
 /** Waits for `start`, and gives the node its own streams, timers and clocks. */
@@ -204,6 +210,9 @@ function driveEventLoop() {
   };
   Object.assign(process, { emit: intercept });
 }
+
+// Runs are short, so the optimizer pays off only for the hottest functions. Later versions have a cheaper one.
+if (parseInt(process.versions.node) <= 20) setFlagsFromString("--interrupt-budget=2000000");
 
 startNode();
 replaceStreams();

@@ -62,30 +62,46 @@ class Identity:
 identity = Identity()
 
 
+class Clock:
+    """The virtual clocks. Like built-ins, its bound methods stay as they are when a class stores them."""
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._spend = scheduler.spend
+        self._link = scheduler.link
+
+    def monotonic_ns(self) -> int:
+        self._spend(MICROSECOND)
+        self._link.now += MICROSECOND
+        return UPTIME + self._link.now
+
+    def monotonic(self) -> float:
+        return self.monotonic_ns() / 1e9
+
+    def time_ns(self) -> int:
+        return self.monotonic_ns() - UPTIME + identity.epoch
+
+    def time(self) -> float:
+        return self.time_ns() / 1e9
+
+    def clock_gettime_ns(self, clock: int) -> int:
+        return self.time_ns() if clock == time.CLOCK_REALTIME else self.monotonic_ns()
+
+    def clock_gettime(self, clock: int) -> float:
+        return self.clock_gettime_ns(clock) / 1e9
+
+
 def replace_clocks(scheduler: Scheduler) -> None:
-    link = scheduler.link
-
-    def monotonic() -> int:
-        scheduler.spend(MICROSECOND)
-        link.now += MICROSECOND
-        return UPTIME + link.now
-
-    def wall() -> int:
-        return monotonic() - UPTIME + identity.epoch
-
-    def replace(name: str, nanoseconds: Callable[..., int]) -> None:
-        vars(time).update({f"{name}_ns": Builtin(nanoseconds), name: Builtin(lambda *a: nanoseconds(*a) / 1e9)})
-
     def sleep(seconds: float) -> None:
         if seconds < 0:
             raise ValueError("sleep length must be non-negative")
         scheduler.preempt()
         scheduler.sleep(seconds)
 
-    replace("time", wall)
-    replace("clock_gettime", lambda clock: wall() if clock == time.CLOCK_REALTIME else monotonic())
+    clock = Clock(scheduler)
+    for name in ("time", "time_ns", "clock_gettime", "clock_gettime_ns"):
+        setattr(time, name, getattr(clock, name))
     for name in ("monotonic", "perf_counter", "process_time", "thread_time"):
-        replace(name, monotonic)
+        vars(time).update({name: clock.monotonic, f"{name}_ns": clock.monotonic_ns})
     vars(time).update(sleep=Builtin(sleep))
     vars(signal).update(pause=lambda: scheduler.sleep(None))
     # These modules have already imported the real clock.

@@ -43,6 +43,7 @@ class Scheduler:
         self._conditions: dict[Wait, Callable[[], object]] = {}
         self._busy = 0
         self._switching = True
+        self._has_threads = False
 
     def start(self) -> None:
         """Begins to schedule a node. Until then, the process is the fork server, which must not end a step."""
@@ -51,6 +52,7 @@ class Scheduler:
 
     def spawn(self, function: Callable[[], None]) -> int:
         """Starts a thread, and returns its identifier. The thread runs when it is chosen."""
+        self._has_threads = True
         wait = Wait()
         # The thread drops the function before it ends its turn, so that finalizers run within the turn.
         functions = [function]
@@ -81,6 +83,9 @@ class Scheduler:
         if timeout is not None and timeout <= 0 and not condition():
             self.spend(POLL_COST)
         deadline = self.deadline(timeout)
+        if not self._has_threads and queue is None:
+            return self._wait_alone(condition, deadline)
+
         while not condition():
             if deadline is not None and deadline <= self.link.now:
                 return False
@@ -116,6 +121,22 @@ class Scheduler:
             wait = Wait()
             self._wake(wait)
             self._block(wait, None)
+
+    def _wait_alone(self, condition: Callable[[], object], deadline: int | None) -> bool:
+        """The fast path of `wait_until` for a program with one thread."""
+        link = self.link
+        self._switching = True
+        has_waited = False
+        while not (holds := condition()) and (deadline is None or deadline > link.now):
+            link.wait(deadline)
+            has_waited = True
+        self._switching = False
+
+        if has_waited:
+            # These are the effects of `_choose`, so that both paths give the same run.
+            link.random.random()
+            self._busy = 0
+        return bool(holds)
 
     def _wake(self, wait: Wait) -> None:
         if wait.pending:

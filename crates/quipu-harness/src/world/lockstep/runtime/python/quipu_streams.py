@@ -101,7 +101,7 @@ def open_standard(fd: int, mode: str = "r", buffering: int = -1, *_: object, **_
 
 
 def read(fd: int, size: int) -> bytes:
-    data = BinaryInput().read1(size)
+    data = scheduler.link.read(size) if scheduler.link.input else BinaryInput().read1(size)
     if size and not data:
         raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
     return data
@@ -152,6 +152,9 @@ def virtual_select(
 ) -> tuple[list[Any], list[Any], list[Any]]:
     """Replaces `select.select`. Every descriptor is always writable."""
     readers, writable = list(readers), list(writers)
+    if readers == [0] and not writable:
+        return readers if scheduler.wait_until(scheduler.link.input.__len__, timeout) else [], [], []
+
     readable: list[Any] = []
 
     def is_ready() -> bool:
