@@ -85,6 +85,11 @@ impl StepProgress {
         }
     }
 
+    /// Prints a line on stderr that stays above the bar.
+    pub(crate) fn note(&self, text: &str) {
+        self.bar.suspend(|| eprint_line(text));
+    }
+
     pub(crate) fn finish(&self) {
         self.bar.finish_and_clear();
     }

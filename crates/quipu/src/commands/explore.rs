@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
+use std::sync::Once;
 
 use clap::Args;
 use quipu_harness::cause;
@@ -277,6 +278,13 @@ impl ExploreCommand {
         self.subject().command("test", options)
     }
 
+    fn command_of_seed(&self, options: &Options, seed: u64) -> String {
+        self.command(&Options {
+            seed,
+            ..options.clone()
+        })
+    }
+
     fn jobs(&self, default: usize) -> usize {
         self.jobs
             .and_then(|jobs| usize::try_from(jobs).ok())
@@ -301,7 +309,8 @@ impl ExploreCommand {
             tested.report(&options).write()?;
             Ok(SeedResult::of(&tested.run, tested.checked))
         };
-        explore_with_progress(first, seeds, self.jobs(1), &run_one)
+        let command = |seed| Some(self.command_of_seed(options, seed));
+        explore_with_progress(first, seeds, self.jobs(1), &run_one, &command)
     }
 
     /// Runs a program with each seed in virtual time. The first seed runs twice, to check determinism.
@@ -328,7 +337,8 @@ impl ExploreCommand {
         };
 
         let jobs = (MAX_PROCESSES / usize::from(options.node_count)).clamp(1, cores());
-        explore_with_progress(first, seeds, self.jobs(jobs), &run_one)
+        let command = |seed| Some(self.command_of_seed(options, seed));
+        explore_with_progress(first, seeds, self.jobs(jobs), &run_one, &command)
     }
 
     /// Runs one seed in virtual time, without a trace.
@@ -479,17 +489,27 @@ pub(crate) fn explore_built_in(
             .map_err(Exit::crash)?;
         Ok(SeedResult::of(&run, checked))
     };
-    explore_with_progress(first, seeds, jobs, &run_one)
+    explore_with_progress(first, seeds, jobs, &run_one, &|_| None)
 }
 
+/// Runs the seeds. The first failure is shown at once, if `command_of_seed` returns a command for it.
 fn explore_with_progress(
     first: u64,
     seeds: u64,
     jobs: usize,
     run_one: &(dyn Fn(u64) -> Result<SeedResult, Exit> + Sync),
+    command_of_seed: &(dyn Fn(u64) -> Option<String> + Sync),
 ) -> Result<Exploration, Exit> {
     let progress = StepProgress::new(seeds);
+    let announcement = Once::new();
     let result = explore(first, seeds, jobs, run_one, &|so_far| {
+        if let Some(seed) = so_far.first_failure {
+            announcement.call_once(|| {
+                if let Some(command) = command_of_seed(seed) {
+                    progress.note(&format!("Seed {seed} fails: {command}"));
+                }
+            });
+        }
         progress.update(so_far.seeds, || format!("{} failed", so_far.failures));
         interrupt::break_if_requested()
     });
