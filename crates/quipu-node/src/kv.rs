@@ -352,6 +352,14 @@ impl KvClient {
         }
     }
 
+    /// Reads the value under a key of any type.
+    pub(crate) async fn read_key(&self, key: Value) -> Result<Value, KvError> {
+        match self.ask(KvRequest::Read { key }).await? {
+            Answer::Value(value) => Ok(value),
+            other => Err(unexpected("a value", &other)),
+        }
+    }
+
     /// Sends any request, and waits for its answer. If no time is left, fails with [`KvError::Refused`] and sends
     /// nothing.
     pub async fn ask(&self, request: KvRequest) -> Result<Answer, KvError> {
@@ -375,10 +383,7 @@ impl Oracle for KvClient {
 
 impl Kv for KvClient {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
-        match self.ask(KvRequest::Read { key: key.into() }).await? {
-            Answer::Value(value) => Ok(value),
-            other => Err(unexpected("a value", &other)),
-        }
+        self.read_key(key.into()).await
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {

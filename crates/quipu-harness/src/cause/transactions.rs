@@ -209,17 +209,21 @@ fn explain_not_undone(timeline: &Timeline<'_>, transaction: usize) -> Option<Par
     Some((CauseKind::NotUndone, sentence, Some(reply), Vec::new()))
 }
 
-/// Returns a cause if the last answer of a service during the transaction was a stale read.
+/// Returns a cause if the transaction ended with reads from a service, one of which was stale and not repeated.
 fn explain_stale_answer(timeline: &Timeline<'_>, transaction: usize) -> Option<PartialCause> {
+    let mut later_reads = Vec::new();
     let answers = timeline.answers_during(transaction);
-    let last = answers.last()?;
-    if !last.is_read() || last.observation.held == last.observation.latest {
-        return None;
+    for read in answers.iter().rev().take_while(|it| it.is_read()) {
+        let seen = read.observation;
+        if seen.held != seen.latest && !later_reads.contains(&&seen.request) {
+            return Some((
+                CauseKind::StaleAnswer,
+                describe_stale_read(read)?,
+                read.answer,
+                read.messages().collect(),
+            ));
+        }
+        later_reads.push(&seen.request);
     }
-    Some((
-        CauseKind::StaleAnswer,
-        describe_stale_read(last)?,
-        last.answer,
-        last.messages().collect(),
-    ))
+    None
 }

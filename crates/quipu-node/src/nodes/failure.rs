@@ -67,9 +67,17 @@ pub(super) async fn read_with_retries<K: Kv>(
     key: &str,
     attempts: u32,
 ) -> Result<Option<Value>, KvError> {
+    retry_read(|| kv.read(key), attempts).await
+}
+
+/// Like [`read_with_retries`], for any function that reads a key.
+pub(super) async fn retry_read<F: Future<Output = Result<Value, KvError>>>(
+    read: impl Fn() -> F,
+    attempts: u32,
+) -> Result<Option<Value>, KvError> {
     let mut last_error = KvError::Refused("no attempt was allowed".into());
     for _ in 0..attempts {
-        match kv.read(key).await {
+        match read().await {
             Ok(value) => return Ok(Some(value)),
             Err(KvError::KeyDoesNotExist) => return Ok(None),
             Err(error @ KvError::Unknown(_)) => last_error = error,

@@ -183,10 +183,10 @@ impl NodeKind {
                 "logs in the linearizable store, read and written back: loses messages"
             }
             Self::LinTxn => {
-                "strictly serializable transactions over one key of the linearizable store"
+                "strictly serializable transactions over a log in the linearizable store"
             }
             Self::StaleTxn => {
-                "transactions over one key of the sequentially consistent store: serializable, but reads may be stale"
+                "transactions over a log in the sequentially consistent store: serializable, but reads may be stale"
             }
             Self::Txn => "gossiped registers: transactions are read committed, even in partitions",
             Self::DirtyTxn => "the same, but the writes of a refused transaction remain visible",
