@@ -130,7 +130,7 @@ impl Rules for LinKv {
     /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker
     /// ignores failed operations, so it accepts a node that refuses at random.
     fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut by_key: BTreeMap<u64, Vec<CheckerOperation<Access>>> = BTreeMap::new();
+        let mut by_key: BTreeMap<u64, Accesses> = BTreeMap::new();
         for access in history
             .iter()
             .filter_map(access)
@@ -150,7 +150,7 @@ impl Rules for LinKv {
             };
             let constant_value = by_key
                 .get(&key)
-                .and_then(|accesses| value_throughout(op, accesses));
+                .and_then(|accesses| accesses.value_throughout(op));
             let text = || {
                 format!(
                     "n{} refused `{}`, although the value was {from} all the time",
@@ -182,31 +182,58 @@ impl Rules for LinKv {
     }
 }
 
-/// The value that a register certainly had during the whole of `op`, given the `accesses` to it that did not fail.
-///
-/// The latest operation that ended before `op` proves a value. It stays if no write of another value can have taken
-/// effect between that operation and the end of `op`.
-fn value_throughout(op: &Operation, accesses: &[CheckerOperation<Access>]) -> Option<i64> {
-    let value_after = |access: &CheckerOperation<Access>| match access.action.action {
-        register::Action::Read(value) => value,
-        register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => {
-            Some(value)
+/// The accesses to one register that did not fail, in the order of invocation.
+#[derive(Default)]
+struct Accesses {
+    list: Vec<CheckerOperation<Access>>,
+    /// For each prefix of `list`, the end and the value of the two writes of different values that end last.
+    last_writes: Vec<[Option<(u64, i64)>; 2]>,
+}
+
+impl Accesses {
+    fn push(&mut self, access: CheckerOperation<Access>) {
+        let mut last = self.last_writes.last().copied().unwrap_or_default();
+        if let register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } =
+            access.action.action
+        {
+            // The write competes with the one of its own value, or else with the one that ends earlier.
+            let same_value = last
+                .iter()
+                .position(|write| write.is_some_and(|(_, other)| other == value));
+            let slot = &mut last[same_value.unwrap_or(0)];
+            *slot = (*slot).max(Some((access.completed().unwrap_or(u64::MAX), value)));
+            last.sort_unstable();
         }
-    };
-    let ended_before = |access: &CheckerOperation<Access>, at| matches!(access.completion, Completion::Ok(end) if end < at);
 
-    let proof = accesses
-        .iter()
-        .rfind(|access| ended_before(access, op.invoked.as_nanos()))?;
-    let value = value_after(proof)?;
+        self.last_writes.push(last);
+        self.list.push(access);
+    }
 
-    let may_change = |access: &CheckerOperation<Access>| {
-        !matches!(access.action.action, register::Action::Read(_))
-            && value_after(access) != Some(value)
-            && access.invoked <= op.completed.as_nanos()
-            && !ended_before(access, proof.invoked)
-    };
-    (!accesses.iter().any(may_change)).then_some(value)
+    /// The value that the register certainly had during the whole of `op`.
+    ///
+    /// The latest operation that ended before `op` proves a value. It stays if no write of another value can have taken
+    /// effect between that operation and the end of `op`.
+    fn value_throughout(&self, op: &Operation) -> Option<i64> {
+        let count = self
+            .list
+            .partition_point(|access| access.invoked <= op.completed.as_nanos());
+        let proof = self.list[..count].iter().rfind(|access| {
+            access
+                .completed()
+                .is_some_and(|end| end < op.invoked.as_nanos())
+        })?;
+        let value = match proof.action.action {
+            register::Action::Read(value) => value?,
+            register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => {
+                value
+            }
+        };
+
+        let mut writes = self.last_writes[count - 1].into_iter().flatten();
+        writes
+            .all(|(end, other)| other == value || end < proof.invoked)
+            .then_some(value)
+    }
 }
 
 /// The value that a read returned.

@@ -1,6 +1,6 @@
 //! The order in which each client sees and writes messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Anomaly, Entry, Finding, Log, Message};
 use crate::Operation;
@@ -49,6 +49,7 @@ pub(super) fn check(
                 }
             }
             Action::Assign { keys, from_start } => {
+                let keys: BTreeSet<u64> = keys.iter().copied().collect();
                 client
                     .polled
                     .retain(|key, _| keys.contains(key) && !from_start);

@@ -4,11 +4,17 @@
 //! swap that is left out becomes optional: it may still take effect between its invocation and its answer. Leaving out
 //! more operations then only allows more orders, and a minimal contradiction can be found by bisection.
 
+use std::collections::BTreeSet;
+
 use super::order::Trace;
 use super::reason::Reason;
 use super::search::{self, Outcome};
 use super::tasks::Task;
 use super::{Action, Violation};
+
+/// The number of operations after which a contradiction is no longer minimized. Each costs several searches of the
+/// whole history.
+const MAX_MINIMIZED: usize = 64;
 
 /// Explains why `tasks` have no linearization. The search must have failed at the completion of the task `end`.
 pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> Violation {
@@ -24,21 +30,26 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
     core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
 
-    let mut sources: Vec<usize> = blamed
+    let mut writers: Vec<&Task> = tasks
         .iter()
-        .filter_map(|task| last_possible_writer(task, tasks))
+        .filter(|task| !matches!(task.action, Action::Read(_)))
+        .collect();
+    writers.sort_by_key(|task| (task.action.value_after(), task.invoked));
+    let mut sources: BTreeSet<usize> = blamed
+        .iter()
+        .filter_map(|task| last_possible_writer(task, &writers))
         .map(|source| source.index)
         .collect();
-    sources.sort_unstable();
-    sources.dedup();
     let operations: Vec<usize> = blamed.iter().map(|task| task.index).collect();
-    sources.retain(|source| !operations.contains(source));
+    for operation in &operations {
+        sources.remove(operation);
+    }
 
     Violation {
         key,
         operations,
         is_minimal,
-        sources,
+        sources: sources.into_iter().collect(),
         reason: Reason::classify(&blamed),
         failed_at: tasks[failed_at].index,
         order: trace.order(tasks),
@@ -46,8 +57,8 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
 }
 
 /// Finds the indices of a minimal set of contradicting tasks, among those that completed no later than the task `end`.
-/// Each search gets a sixteenth of `max_steps`. The flag is false if one was inconclusive, so that the set may not be
-/// minimal.
+/// Each search gets a sixteenth of `max_steps`. The flag is false if one was inconclusive, or if the set exceeds
+/// [`MAX_MINIMIZED`], so that it may not be minimal.
 ///
 /// Each round bisects for the shortest suffix of the candidates that still contradicts the tasks found so far. The
 /// first task of that suffix belongs to the conflict, and the earlier candidates are dropped.
@@ -70,6 +81,11 @@ fn minimal_conflict(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, 
     };
 
     while !others.is_empty() && !is_contradiction(&core, &[]) {
+        if core.len() == MAX_MINIMIZED {
+            core.append(&mut others);
+            return (core, false);
+        }
+
         // `core` and `others[low..]` contradict each other; `core` and `others[high..]` do not. Nearly all
         // contradictions are close to the end, so the search begins there.
         let mut high = others.len();
@@ -117,17 +133,14 @@ fn relax(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) -> Ve
 }
 
 /// The last other task that could have written the value that `task` saw. `None` if there is none, or if `task` saw no
-/// value.
-fn last_possible_writer<'a>(task: &Task, tasks: &'a [Task]) -> Option<&'a Task> {
-    let value = task.action.expected_value()??;
-    let is_source = |other: &&Task| {
-        other.index != task.index
-            && !matches!(other.action, Action::Read(_))
-            && other.action.value_after() == Some(value)
-            && Some(other.invoked) <= task.completed
-    };
-    tasks
+/// value. `writers` must be sorted by their value, and then by invocation.
+fn last_possible_writer<'a>(task: &Task, writers: &[&'a Task]) -> Option<&'a Task> {
+    let value = task.action.expected_value()?;
+    let end = writers.partition_point(|other| {
+        (other.action.value_after(), Some(other.invoked)) <= (value, task.completed)
+    });
+    let last = writers[..end]
         .iter()
-        .filter(is_source)
-        .max_by_key(|other| other.invoked)
+        .rfind(|other| other.index != task.index)?;
+    (last.action.value_after() == value).then_some(*last)
 }

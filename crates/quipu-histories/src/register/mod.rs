@@ -28,6 +28,7 @@
 mod configuration;
 mod conflict;
 mod order;
+mod pools;
 mod reason;
 mod search;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! An operation is *open* between its invocation and its completion. An open operation that will complete occupies one
 //! of 128 *slots*, so that a set of them fits in a `u128`. Indeterminate operations never complete, and are counted in
-//! [`Pool`]s instead.
+//! [`Pools`] instead.
 //!
 //! A *configuration* is one possible state after the events so far: the register's value, the writes and swaps that
 //! can still take effect (*available*), and the operations that must take effect before they complete (*required*).
@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::Action;
 use super::configuration::{Configuration, State, bits};
 use super::order::Trace;
+use super::pools::Pools;
 use super::tasks::{Event, Task, events, seen_until};
 
 /// The result of a search.
@@ -79,13 +80,6 @@ pub(super) enum Scope {
 /// The number of configurations that the first search keeps.
 const WIDTH: usize = 16;
 
-/// Indeterminate operations with the same action. They never complete, so they are interchangeable.
-struct Pool {
-    action: Action,
-    /// The tasks invoked so far that can still take effect in some configuration.
-    tasks: VecDeque<usize>,
-}
-
 /// An operation that takes effect.
 #[derive(Clone, Copy)]
 enum Choice {
@@ -104,7 +98,7 @@ struct Search<'a> {
     reads: u128,
     writes: u128,
     swaps: u128,
-    pools: Vec<Pool>,
+    pools: Pools,
     scope: Scope,
     /// True if a configuration was dropped that might have led to an order.
     is_narrowed: bool,
@@ -132,7 +126,7 @@ impl<'a> Search<'a> {
             reads: 0,
             writes: 0,
             swaps: 0,
-            pools: Vec::new(),
+            pools: Pools::default(),
             scope,
             is_narrowed: false,
             seen_until: BTreeMap::new(),
@@ -148,7 +142,6 @@ impl<'a> Search<'a> {
         let events = events(self.tasks);
         self.seen_until = seen_until(self.tasks, &events);
 
-        let mut pool_of = BTreeMap::new();
         let mut slot_of = vec![0; self.tasks.len()];
         for (at, event) in events.into_iter().enumerate() {
             let Event {
@@ -163,15 +156,7 @@ impl<'a> Search<'a> {
                 }
             } else if self.tasks[task].completed.is_none() {
                 // An indeterminate operation never completes, so it joins a pool and takes no slot.
-                let action = self.tasks[task].action;
-                let pool = *pool_of.entry(action).or_insert_with(|| {
-                    self.pools.push(Pool {
-                        action,
-                        tasks: VecDeque::new(),
-                    });
-                    self.pools.len() - 1
-                });
-                self.pools[pool].tasks.push_back(task);
+                self.pools.add(self.tasks[task].action, task);
                 if self.scope == Scope::Generous {
                     let mut configurations = std::mem::take(&mut self.configurations);
                     for configuration in &mut configurations {
@@ -244,10 +229,15 @@ impl<'a> Search<'a> {
 
         if self.width().is_some() {
             // Indeterminate operations explain almost anything, so they are used if there are few other explanations.
-            self.extend_until_linearized(slot, open.clone(), false, &mut found);
+            self.extend_until_linearized(slot, open.clone(), &[], &mut found);
         }
         if self.width().is_none_or(|width| found.len() < width / 4) {
-            self.extend_until_linearized(slot, open, true, &mut found);
+            let pools = if open.is_empty() {
+                Vec::new()
+            } else {
+                self.useful_pools()
+            };
+            self.extend_until_linearized(slot, open, &pools, &mut found);
         } else {
             self.is_narrowed |= !self.pools.is_empty();
         }
@@ -309,13 +299,13 @@ impl<'a> Search<'a> {
     }
 
     /// Extends the configurations in `start`, breadth-first, until the operation in `slot` has taken effect, and
-    /// appends the results to `found`. Indeterminate operations are tried only if `with_pools`. Stops early when the
+    /// appends the results to `found`. Of the indeterminate operations, only `pools` are tried. Stops early when the
     /// steps run out, or when a beam search has visited more than four times its width.
     fn extend_until_linearized(
         &mut self,
         slot: u32,
         start: Vec<Configuration>,
-        with_pools: bool,
+        pools: &[usize],
         found: &mut Vec<Configuration>,
     ) {
         let bit = 1 << slot;
@@ -352,10 +342,7 @@ impl<'a> Search<'a> {
                 }
             }
 
-            if !with_pools {
-                continue;
-            }
-            for pool in 0..self.pools.len() {
+            for &pool in pools {
                 let action = self.pools[pool].action;
                 if self.has_unused_task(&configuration, pool)
                     && self.can_take_effect(&configuration, action)
@@ -436,11 +423,16 @@ impl<'a> Search<'a> {
     /// take effect again at any time.
     fn is_always_writable(&self, value: Option<i64>) -> bool {
         self.scope == Scope::Generous
-            && value.is_some_and(|value| {
-                self.pools
-                    .iter()
-                    .any(|pool| pool.action == Action::Write(value))
-            })
+            && value.is_some_and(|value| self.pools.contains(Action::Write(value)))
+    }
+
+    /// The pools that lead to a value which an open operation expects. The others can still take effect later.
+    fn useful_pools(&self) -> Vec<usize> {
+        if self.pools.is_empty() {
+            return Vec::new();
+        }
+        let expected = bits(self.busy).filter_map(|slot| self.action(slot).expected_value());
+        self.pools.leading_to(expected.collect())
     }
 
     /// Adds a configuration and removes those that it dominates. Returns false, and adds nothing, if an existing
@@ -494,10 +486,11 @@ impl<'a> Search<'a> {
         let waiting =
             configuration.required & self.reads | configuration.available & self.swaps & !except;
         bits(waiting).any(|slot| self.action(slot).expected_value() == Some(value))
-            || (0..self.pools.len()).any(|pool| {
-                self.pools[pool].action.expected_value() == Some(value)
-                    && self.has_unused_task(configuration, pool)
-            })
+            || self
+                .pools
+                .expecting(value)
+                .iter()
+                .any(|pool| self.has_unused_task(configuration, *pool))
     }
 
     /// True if a read or swap may still observe the value after event `at`.

@@ -77,13 +77,17 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], write_index: &mut Writes)
         list.infer_order(*key, write_index, &mut evidence);
     }
 
+    let mut by_key = ActionsByKey::default();
     for (transaction, number, key, elements) in reads(history) {
+        by_key.load(transaction, &history[transaction].action);
         let read = Read {
             transaction,
             number,
             key,
             elements,
             actions: &history[transaction].action,
+            earlier: by_key.before(key, number),
+            precedes_append: by_key.has_append_after(key, number),
         };
         if let Some(list) = lists.get_mut(&key) {
             read.infer(list, write_index, &mut evidence);
@@ -150,6 +154,43 @@ impl List<'_> {
     }
 }
 
+/// The actions of one transaction as sorted pairs of key and index, so that a read need not scan all actions.
+#[derive(Default)]
+struct ActionsByKey {
+    transaction: Option<usize>,
+    all: Vec<(u64, usize)>,
+    appends: Vec<(u64, usize)>,
+}
+
+impl ActionsByKey {
+    /// Indexes a transaction, unless it is the current one.
+    fn load(&mut self, transaction: usize, actions: &[Action<Vec<i64>>]) {
+        if self.transaction.replace(transaction) == Some(transaction) {
+            return;
+        }
+        self.all.clear();
+        self.all.extend(actions.iter().map(Action::key).zip(0..));
+        self.all.sort_unstable();
+
+        self.appends.clone_from(&self.all);
+        self.appends
+            .retain(|(_, number)| matches!(actions[*number], Action::Write { .. }));
+    }
+
+    /// The actions on a key before the action `number`.
+    fn before(&self, key: u64, number: usize) -> &[(u64, usize)] {
+        let position = |number| self.all.partition_point(|other| *other < (key, number));
+        &self.all[position(0)..position(number)]
+    }
+
+    fn has_append_after(&self, key: u64, number: usize) -> bool {
+        let next = self.appends.partition_point(|other| *other < (key, number));
+        self.appends
+            .get(next)
+            .is_some_and(|(other, _)| *other == key)
+    }
+}
+
 /// A read of a successful transaction.
 struct Read<'a> {
     transaction: usize,
@@ -158,6 +199,10 @@ struct Read<'a> {
     key: u64,
     elements: &'a [i64],
     actions: &'a [Action<Vec<i64>>],
+    /// The transaction's earlier actions on the list, as key and index.
+    earlier: &'a [(u64, usize)],
+    /// True if the transaction appends to the list after this read.
+    precedes_append: bool,
 }
 
 impl Read<'_> {
@@ -174,7 +219,7 @@ impl Read<'_> {
             elements,
             ..
         } = *self;
-        if let Some(value) = self.appended_later().find(|value| elements.contains(value)) {
+        if let Some(value) = self.future_element(write_index) {
             evidence.findings.push(Finding::FutureRead {
                 transaction,
                 key,
@@ -256,27 +301,29 @@ impl Read<'_> {
         }
     }
 
-    /// The values that the transaction appends to the list after this read.
-    fn appended_later(&self) -> impl Iterator<Item = i64> {
-        self.actions[self.number..]
-            .iter()
-            .filter_map(|action| match action {
-                Action::Write { key, value } if *key == self.key => Some(*value),
-                _ => None,
-            })
+    /// Among the elements that the read shows, the first that its transaction appends afterwards.
+    fn future_element(&self, write_index: &Writes) -> Option<i64> {
+        if !self.precedes_append {
+            return None;
+        }
+        let appends = self.elements.iter().filter_map(|&value| {
+            let action =
+                write_index.later_action(self.key, value, self.transaction, self.number)?;
+            Some((action, value))
+        });
+        appends.min().map(|(_, value)| value)
     }
 
     /// True if the result is consistent with the transaction's earlier reads and appends.
     fn agrees_with_earlier(&self) -> bool {
         let mut rest = self.elements;
-        for action in self.actions[..self.number].iter().rev() {
-            match action {
-                Action::Write { key, value } if *key == self.key => match rest.split_last() {
+        for (_, number) in self.earlier.iter().rev() {
+            match &self.actions[*number] {
+                Action::Write { value, .. } => match rest.split_last() {
                     Some((last, before)) if last == value => rest = before,
                     _ => return false,
                 },
-                Action::Read { key, result } if *key == self.key => return result == rest,
-                _ => {}
+                Action::Read { result, .. } => return result == rest,
             }
         }
         true
@@ -284,10 +331,7 @@ impl Read<'_> {
 
     /// True if this read is the transaction's first action on the list, and an append follows.
     fn is_update(&self) -> bool {
-        let is_first = self.actions[..self.number]
-            .iter()
-            .all(|action| action.key() != self.key);
-        is_first && self.appended_later().next().is_some()
+        self.earlier.is_empty() && self.precedes_append
     }
 }
 

@@ -234,7 +234,7 @@ fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) 
                 transactions: lost, ..
             } => transactions
                 .iter()
-                .all(|transaction| lost.contains(transaction)),
+                .all(|transaction| lost.binary_search(transaction).is_ok()),
             _ => false,
         })
     };

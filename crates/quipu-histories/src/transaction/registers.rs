@@ -133,17 +133,14 @@ fn infer_transaction(
     evidence: &mut Evidence,
 ) {
     // The last value of each key in this transaction, and whether it wrote it.
-    let mut last_values: Vec<(u64, Option<i64>, bool)> = Vec::new();
+    let mut last_values: BTreeMap<u64, (Option<i64>, bool)> = BTreeMap::new();
     for (number, action) in operation.action.iter().enumerate() {
         let key = action.key();
-        let before = last_values
-            .iter()
-            .position(|(other, ..)| *other == key)
-            .map(|at| last_values.swap_remove(at));
+        let before = last_values.get(&key).copied();
         match *action {
-            Action::Read { .. } if !operation.is_ok() => last_values.extend(before),
+            Action::Read { .. } if !operation.is_ok() => {}
             Action::Read { result, .. } => {
-                if before.is_some_and(|(_, value, _)| value != result) {
+                if before.is_some_and(|(value, _)| value != result) {
                     evidence.findings.push(Finding::Internal {
                         transaction,
                         action: number,
@@ -151,25 +148,26 @@ fn infer_transaction(
                     });
                 }
 
-                let is_written_later = operation.action[number..]
-                    .iter()
-                    .any(|later| is_write(later, key, result));
-                if is_written_later && let Some(value) = result {
+                if let Some(value) = result
+                    && write_index
+                        .later_action(key, value, transaction, number)
+                        .is_some()
+                {
                     evidence.findings.push(Finding::FutureRead {
                         transaction,
                         key,
                         value,
                     });
-                } else if before.is_none_or(|(_, value, _)| value != result) {
+                } else if before.is_none_or(|(value, _)| value != result) {
                     infer_read(transaction, key, result, write_index, registers, evidence);
                 }
-                last_values.push((key, result, before.is_some_and(|(_, _, is_own)| is_own)));
+                last_values.insert(key, (result, before.is_some_and(|(_, is_own)| is_own)));
             }
             Action::Write { value, .. } => {
                 let register = registers.entry(key).or_default();
                 match before {
-                    Some((_, _, true)) => {}
-                    Some((_, version, false)) => {
+                    Some((_, true)) => {}
+                    Some((version, false)) => {
                         register
                             .versions
                             .entry(version)
@@ -189,15 +187,10 @@ fn infer_transaction(
                     register.writers.push(transaction);
                 }
                 register.values.push((transaction, value));
-                last_values.push((key, Some(value), true));
+                last_values.insert(key, (Some(value), true));
             }
         }
     }
-}
-
-/// True if `action` writes `version` to `key`.
-fn is_write(action: &Action<Option<i64>>, key: u64, version: Option<i64>) -> bool {
-    matches!(action, Action::Write { key: other, value } if *other == key && Some(*value) == version)
 }
 
 /// Checks the version that a transaction read. Unless that is unwritten or aborted, adds the wr dependency and records

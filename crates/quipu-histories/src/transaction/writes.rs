@@ -1,6 +1,6 @@
 //! All writes of a history, by key and value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, RepeatedWrite, Transaction};
 use crate::Completion;
@@ -9,6 +9,8 @@ use crate::Completion;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     pub(super) transaction: usize,
+    /// Its index in the transaction.
+    pub(super) action: usize,
     /// True if its transaction wrote to the key again.
     pub(super) is_replaced: bool,
     /// True if a successful transaction read the value.
@@ -28,18 +30,15 @@ impl Writes {
     pub(super) fn new<R>(history: &[Transaction<R>]) -> Result<Self, RepeatedWrite> {
         let mut by_value = BTreeMap::new();
         for (transaction, operation) in history.iter().enumerate() {
-            let mut keys_written_later: Vec<u64> = Vec::new();
-            for action in operation.action.iter().rev() {
+            let mut keys_written_later = BTreeSet::new();
+            for (number, action) in operation.action.iter().enumerate().rev() {
                 let Action::Write { key, value } = *action else {
                     continue;
                 };
-                let is_replaced = keys_written_later.contains(&key);
-                if !is_replaced {
-                    keys_written_later.push(key);
-                }
                 let write = Write {
                     transaction,
-                    is_replaced,
+                    action: number,
+                    is_replaced: !keys_written_later.insert(key),
                     is_seen: false,
                 };
                 if let Some(other) = by_value.insert((key, value), write) {
@@ -74,6 +73,18 @@ impl Writes {
 
     pub(super) fn get(&self, key: u64, value: i64) -> Option<Write> {
         self.by_value.get(&(key, value)).copied()
+    }
+
+    /// The index of the action that writes a value, if it follows the action `after` of the same transaction.
+    pub(super) fn later_action(
+        &self,
+        key: u64,
+        value: i64,
+        transaction: usize,
+        after: usize,
+    ) -> Option<usize> {
+        let write = self.get(key, value)?;
+        (write.transaction == transaction && write.action > after).then_some(write.action)
     }
 
     /// The transaction that wrote a value, if it is committed.

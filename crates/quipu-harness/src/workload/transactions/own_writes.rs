@@ -1,6 +1,8 @@
 //! Checks that a transaction reads its own writes. Weak consistency models do not demand it, but the protocol does.
 
-use quipu_node::{MicroKind, MicroOperation};
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::results;
 use crate::check::ReadCheck;
@@ -14,18 +16,23 @@ pub(super) fn check(history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new(OWN_WRITES);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok()) {
         let steps = results(op).unwrap_or_default();
-        for (position, read) in steps.iter().enumerate() {
-            if read.kind != MicroKind::Read {
+        let mut writes: BTreeMap<&Value, Vec<&MicroOperation>> = BTreeMap::new();
+        for step in steps {
+            if step.kind != MicroKind::Read {
+                writes.entry(&step.key).or_default().push(step);
                 continue;
             }
 
             let describe = |write: &MicroOperation| {
                 format!(
                     "a transaction at n{} wrote {} to key {}, and then read {} from it",
-                    op.node, write.value, read.key, read.value
+                    op.node, write.value, step.key, step.value
                 )
             };
-            check.record(index, missed_write(&steps[..position], read).map(describe));
+            let missed = writes
+                .get(&step.key)
+                .and_then(|earlier| missed_write(earlier, step));
+            check.record(index, missed.map(describe));
         }
     }
     check
@@ -33,14 +40,15 @@ pub(super) fn check(history: &[Operation]) -> ReadCheck {
 
 /// Finds a write among `earlier` that `read` should show, but does not: the last one to a register, or any to a list.
 fn missed_write<'a>(
-    earlier: &'a [MicroOperation],
+    earlier: &[&'a MicroOperation],
     read: &MicroOperation,
 ) -> Option<&'a MicroOperation> {
-    let mut writes = earlier
-        .iter()
-        .filter(|step| step.kind != MicroKind::Read && step.key == read.key);
+    let mut writes = earlier.iter().copied();
     match read.value.as_list() {
-        Some(elements) => writes.find(|append| !elements.contains(&append.value)),
+        Some(elements) => {
+            let elements: BTreeSet<_> = elements.iter().collect();
+            writes.find(|append| !elements.contains(&append.value))
+        }
         None => writes.next_back().filter(|write| write.value != read.value),
     }
 }

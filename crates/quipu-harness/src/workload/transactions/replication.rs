@@ -186,10 +186,11 @@ impl<'a> Writes<'a> {
     /// True if the last write before a read was at another node, and the network has been intact for a while.
     fn could_see_remote_write(&self, incarnations: &Incarnations, read: &Read<'_>) -> bool {
         let at = read.op.invoked;
-        let last = self
-            .to(read.key)
-            .filter(|write| write.op.is_ok() && write.op.completed < at)
-            .last();
+        let writes = self.0.get(&read.key).map_or(&[][..], Vec::as_slice);
+        let invoked = &writes[..writes.partition_point(|write| write.op.invoked < at)];
+        let last = invoked
+            .iter()
+            .rfind(|write| write.op.is_ok() && write.op.completed < at);
         last.is_some_and(|write| write.op.node != read.op.node)
             && incarnations.connected_since(at) + REPLICATION_LAG < at
     }
