@@ -9,7 +9,9 @@ use crate::command::{cargo, run, run_quietly};
 use crate::tools::{self, Tool};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
-const TARGETS: [&str; 7] = ["binary", "json", "resp", "log", "link", "rdb", "lua"];
+const TARGETS: [&str; 8] = [
+    "binary", "json", "resp", "log", "link", "rdb", "lua", "history",
+];
 
 /// The compiler options with which libFuzzer measures coverage.
 const COVERAGE: [&str; 4] = [

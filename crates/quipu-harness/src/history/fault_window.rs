@@ -11,7 +11,7 @@ use super::Run;
 /// A fault from its start to its end.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultWindow {
-    /// partition, store-partition, kill, pause or slow.
+    /// partition, store-partition, kill, pause or slow, or the kind of an imported fault.
     pub kind: &'static str,
     /// A description of the fault.
     pub text: String,
@@ -67,6 +67,22 @@ pub(crate) fn effective_windows(faults: &[(Time, Fault)], ended: Time) -> Vec<Fa
         .collect()
 }
 
+/// Adds the imported faults of a run to its `windows`, in order of time.
+pub(crate) fn with_imported(mut windows: Vec<FaultWindow>, run: &Run) -> Vec<FaultWindow> {
+    windows.extend(run.import.faults.iter().map(|fault| {
+        FaultWindow {
+            kind: fault.kind.name(),
+            text: format!("{} {}", fault.function, fault.details)
+                .trim_end()
+                .into(),
+            from: fault.from,
+            to: fault.to,
+        }
+    }));
+    windows.sort_by_key(|window| window.from);
+    windows
+}
+
 /// The totals of one kind of fault in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurred {
@@ -81,7 +97,7 @@ pub struct Occurred {
 /// Returns the totals of a run's faults by kind. A partition that cuts no link does not count.
 pub fn occurred(run: &Run) -> Vec<Occurred> {
     let mut occurred: Vec<Occurred> = Vec::new();
-    for window in effective_windows(&run.faults, run.ended) {
+    for window in with_imported(effective_windows(&run.faults, run.ended), run) {
         let duration = Time::from_nanos(window.to)
             .min(run.healed)
             .since(Time::from_nanos(window.from));

@@ -6,6 +6,7 @@ mod challenge;
 mod cpu;
 mod error;
 pub mod fault_window;
+mod import;
 mod mistake;
 mod operation;
 mod options;
@@ -20,6 +21,7 @@ pub use bodies::Bodies;
 pub use challenge::{Challenge, ExtraRun};
 pub use cpu::{CpuSample, CpuUse};
 pub use error::{ReplyError, SetupError, SetupErrorKind};
+pub use import::{Import, ImportedFault, ImportedFaultKind};
 pub use mistake::{Mistake, MistakeKind, StderrTail};
 pub use operation::{
     Answer, CLIENT_TIMEOUT, HistoryEvent, NEMESIS, Operation, Outcome, events, write_history,

@@ -8,7 +8,7 @@ use quipu_node::Time;
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Bodies, Mistake, Operation, StderrTail};
+use super::{Action, Bodies, Import, Mistake, Operation, StderrTail};
 
 /// The operations and faults of a run: drawn from a seed, or scripted.
 #[derive(Clone, Debug)]
@@ -88,6 +88,8 @@ pub struct Run {
     /// The names of the options that a history from a file reveals. The others have their defaults, which may be wrong.
     /// `None` if all options are known.
     pub known_options: Option<Vec<String>>,
+    /// The record of the conversion of a Jepsen history. Empty for other runs.
+    pub import: Import,
 }
 
 impl Run {

@@ -14,6 +14,10 @@ use crate::text_file::NotText;
 /// The maximum number of histories that a message lists.
 const MAX_LISTED: usize = 20;
 
+/// The end of a message that refuses a model.
+const SUPPORTED: &str =
+    "it checks Jepsen's cas-register, list-append, rw-register and set, and Maelstrom's workloads";
+
 /// A path that does not lead to the text of exactly one history.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SourceError {
@@ -66,6 +70,43 @@ pub(super) enum HistoryError {
     NoEvents,
     #[error("the history does not show its workload: name it with --workload")]
     UnknownWorkload,
+    #[error("the history has only events of the nemesis, and no operation of a client to check")]
+    NoOperations,
+    #[error(
+        "the history adds to a `counter` or a `set`, but no read returns a value, so there is nothing to check"
+    )]
+    NoReads,
+    #[error("a read returns {}, but a counter needs an integer, and a set a list", to_json(.0))]
+    NeitherSumNorSet(Value),
+    #[error(
+        "Quipu has no checker for the model `{model}` of this history ({evidence}); {SUPPORTED}"
+    )]
+    UnsupportedModel {
+        model: &'static str,
+        evidence: String,
+    },
+    #[error("line {line}: Quipu has no checker for a model with the operation `{}`; {SUPPORTED}", function.escape_debug())]
+    UnknownFunction { line: usize, function: String },
+}
+
+impl HistoryError {
+    pub(super) fn unsupported(model: &'static str, evidence: &str) -> Self {
+        Self::UnsupportedModel {
+            model,
+            evidence: evidence.into(),
+        }
+    }
+
+    /// True if an invocation or a completion is missing.
+    pub(super) const fn is_unpaired(&self) -> bool {
+        matches!(
+            self,
+            Self::Pairing {
+                error: PairingError::StillOpen { .. } | PairingError::NeverBegan { .. },
+                ..
+            }
+        )
+    }
 }
 
 /// A syntax error and its position. Lines and columns count from 1.
@@ -136,15 +177,27 @@ fn without_position(error: &serde_json::Error) -> String {
 /// An event that does not begin or end an operation of the workload.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PairingError {
-    #[error("{workload} has no operation `{function}` with {}", to_json(argument))]
+    #[error(
+        "`{function}` with {} does not fit the workload {workload}; see --workload",
+        to_json(argument)
+    )]
     UnknownOperation {
         workload: Workload,
         function: String,
         argument: Value,
     },
-    #[error("process {process} begins an operation before its last one ended")]
+    #[error("`{function}` needs {form}")]
+    WrongForm {
+        function: String,
+        form: &'static str,
+    },
+    #[error("operations overlap, so each event needs a `process` that links it to its operation")]
+    NoProcesses,
+    #[error(
+        "process {process} begins an operation before its last one ended; give concurrent operations different processes"
+    )]
     StillOpen { process: u32 },
-    #[error("process {process} ends an operation that never began")]
+    #[error("process {process} ends an operation that never began; add its invocation")]
     NeverBegan { process: u32 },
     #[error("process {process} began `{began}`, not `{ended}`")]
     OtherFunction {

@@ -1,15 +1,23 @@
 //! The events of a recorded history, in our format or in Jepsen's. Both are maps with nearly the same keys.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quipu_node::{Time, Value};
 use quipu_sim::Fault;
 
 use super::error::{ParseError, SyntaxError};
-use super::{edn, printed, values};
+use super::{edn, order, printed, transactions, values};
 use crate::history::NEMESIS;
 
 /// The keys that mark a final read: Quipu's, Maelstrom's, and that of Maelstrom's `kafka` workload, in which only final
 /// polls begin at offset 0.
 const FINAL_READ_KEYS: [&str; 3] = ["final", "final?", "seek-to-beginning?"];
+
+/// The latest time in nanoseconds. It leaves room to make equal times distinct.
+const MAX_NANOS: u64 = u64::MAX / 2;
+
+/// The maximum number of nodes that the options allow.
+pub(super) const MAX_NODES: u16 = 1000;
 
 /// An event of a history.
 #[derive(Clone, Debug)]
@@ -23,6 +31,8 @@ pub(super) struct Event {
     /// The kind of operation, such as `read`: Jepsen's `:f`.
     pub function: String,
     pub value: Value,
+    /// The key, if it has a field of its own.
+    pub key: Option<Value>,
     pub error: Value,
     pub is_final: bool,
     /// True if the answer did not have the documented format. Only our own histories record it.
@@ -41,10 +51,13 @@ pub(super) enum EventKind {
 
 /// The events of a history.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Events {
     /// In the order of the file.
     pub(super) list: Vec<Event>,
-    /// True if they were written by Quipu, not by Jepsen.
+    /// False if no client event names its process. All then have process 0.
+    pub(super) has_processes: bool,
+    /// True if they have the fields, the faults and the order of Quipu's own histories, in whichever syntax.
     pub(super) is_from_quipu: bool,
     /// True if any event has a time.
     pub(super) is_timed: bool,
@@ -54,8 +67,7 @@ pub(super) struct Events {
     pub(super) is_complete: bool,
 }
 
-/// Reads a history, and detects its format: Quipu's JSON, or Jepsen's EDN or text. The times of Jepsen's events are
-/// adjusted so that they strictly increase.
+/// Reads a history in JSON, EDN or Jepsen's text form. The syntax has no effect on the result.
 pub(super) fn read(text: &str) -> Result<Events, ParseError> {
     let begin = text
         .trim_start()
@@ -70,66 +82,158 @@ pub(super) fn read(text: &str) -> Result<Events, ParseError> {
         Some(_) => printed::read_all,
     };
 
-    let mut events = Events {
-        is_from_quipu: is_json,
-        ..Events::default()
-    };
-    events.cut_off = read_all(text, &mut |line, value| {
-        events.is_timed |= value.get("time").is_some();
-        events
-            .list
-            .push(Event::new(line, events.list.len(), &value)?);
+    let mut list = Vec::new();
+    let mut processes = Vec::new();
+    let mut is_timed = false;
+    let mut has_own_fields = true;
+    let cut_off = read_all(text, &mut |line, value| {
+        // A whole test has its events under `history`.
+        let inner = value.get("history").filter(|_| value.get("type").is_none());
+        for value in inner
+            .and_then(Value::as_list)
+            .unwrap_or(std::slice::from_ref(&value))
+        {
+            is_timed |= nanos(value).is_some();
+            has_own_fields &= nanos(value).is_some() && value.get("index").is_some();
+            processes.push(value.get("process").cloned().unwrap_or(Value::Null));
+            list.push(Event::new(line, list.len(), value)?);
+        }
         Ok(())
     })?;
-    events.is_complete = events.cut_off.is_none() && !printed::is_unfinished(text);
 
-    if !events.is_from_quipu {
-        // The order of events in the file is authoritative, because clocks may be coarse or go back.
-        let mut earliest = 0;
-        for event in &mut events.list {
-            event.at = event.at.max(Time::from_nanos(earliest));
-            earliest = event.at.as_nanos().saturating_add(1);
+    let has_processes = number_processes(&mut list, &processes)?;
+    infer_functions(&mut list)?;
+
+    let is_own = |event: &Event| match event.process {
+        Some(_) => event.node.is_some(),
+        None => event.fault().is_some(),
+    };
+    Ok(Events {
+        is_from_quipu: has_own_fields
+            && !list.is_empty()
+            && list.iter().all(is_own)
+            && order::is_sorted_by_quipu(&list),
+        list,
+        has_processes,
+        is_timed,
+        cut_off,
+        is_complete: cut_off.is_none() && !printed::is_unfinished(text),
+    })
+}
+
+/// The events without those of the nemesis.
+pub(super) fn of_clients(events: &[Event]) -> impl Iterator<Item = &Event> {
+    events.iter().filter(|event| event.process.is_some())
+}
+
+/// The name of a keyword. Some converters to JSON keep its colon.
+pub(super) fn keyword(value: &Value) -> Option<&str> {
+    Some(value.as_text()?.trim_start_matches(':'))
+}
+
+/// The time of an event. Jepsen writes -1 if there is none.
+fn nanos(event: &Value) -> Option<u64> {
+    integer(event.get("time")?)?
+        .min(MAX_NANOS.into())
+        .try_into()
+        .ok()
+}
+
+/// Reads an integer that a converter may have turned into text or a float. A fraction is rounded.
+fn integer(value: &Value) -> Option<i128> {
+    match value {
+        Value::Float(float) => format!("{float:.0}").parse().ok(),
+        Value::Text(digits) => digits.parse().ok(),
+        other => other.as_int(),
+    }
+}
+
+/// Sets the process of each event from its name in the file. A name that is no number gets an unused one, unless all
+/// its events are `info`, like those of the nemesis. Returns false if the clients have no names.
+fn number_processes(events: &mut [Event], names: &[Value]) -> Result<bool, ParseError> {
+    let number = |name: &Value| u32::try_from(integer(name)?).ok();
+    let mut numbers = BTreeSet::new();
+    let mut others = BTreeSet::new();
+    for (event, name) in events.iter().zip(names) {
+        if let Some(number) = number(name) {
+            numbers.insert(number);
+        } else if *name == Value::Null
+            || event.kind != EventKind::Info && keyword(name) != Some(NEMESIS)
+        {
+            others.insert(name);
         }
     }
-    Ok(events)
+
+    let unnamed = names.iter().position(|name| *name == Value::Null);
+    if let Some(index) = unnamed.filter(|_| numbers.len() + others.len() > 1) {
+        let error = SyntaxError::MissingField("a process if other events have one");
+        return Err(ParseError::new(events[index].line, error));
+    }
+
+    let unused = (0..u32::MAX).filter(|number| !numbers.contains(number));
+    let assigned: BTreeMap<_, _> = others.into_iter().zip(unused).collect();
+    for (event, name) in events.iter_mut().zip(names) {
+        event.process = number(name).or_else(|| assigned.get(name).copied());
+    }
+    Ok(unnamed.is_none())
+}
+
+/// Sets the missing functions: a completion has that of its invocation, and a transaction needs none.
+fn infer_functions(events: &mut [Event]) -> Result<(), ParseError> {
+    let mut open: BTreeMap<Option<u32>, usize> = BTreeMap::new();
+    for index in 0..events.len() {
+        let event = &events[index];
+        let invocation = if event.kind == EventKind::Invoke {
+            open.insert(event.process, index);
+            None
+        } else {
+            open.remove(&event.process)
+        };
+        if !event.function.is_empty() {
+            continue;
+        }
+
+        let is_transaction =
+            transactions::is_transaction(&event.value) || matches!(event.value.as_list(), Some([]));
+        let function = match invocation {
+            Some(invocation) => events[invocation].function.clone(),
+            None if event.process.is_none() => NEMESIS.into(),
+            None if is_transaction => "txn".into(),
+            None => {
+                return Err(ParseError::new(
+                    event.line,
+                    SyntaxError::MissingField("a function `f`, or steps `r`, `w` and `append`"),
+                ));
+            }
+        };
+        events[index].function = function;
+    }
+    Ok(())
 }
 
 impl Event {
-    /// Reads an event. `index` is its position in the history.
+    /// Reads an event without its process. A missing function is empty. `index` is its position in the history.
     fn new(line: usize, index: usize, value: &Value) -> Result<Self, ParseError> {
         let missing = |field| ParseError::new(line, SyntaxError::MissingField(field));
         let get = |key: &str| value.get(key).cloned().unwrap_or(Value::Null);
 
-        let kind = match get("type").as_text() {
+        let kind = match keyword(&get("type")) {
             Some("invoke") => EventKind::Invoke,
             Some("ok") => EventKind::Ok,
             Some("fail") => EventKind::Fail,
             Some("info") => EventKind::Info,
             _ => return Err(missing("a type: invoke, ok, fail or info")),
         };
-        let process = match get("process") {
-            Value::Text(name) if &*name == NEMESIS => None,
-            number => {
-                let number = number
-                    .as_int()
-                    .and_then(|number| u32::try_from(number).ok());
-                Some(number.ok_or_else(|| missing("a process: a number, or `nemesis`"))?)
-            }
-        };
-        let function = get("f")
-            .as_text()
-            .ok_or_else(|| missing("a function `f`"))?
-            .to_owned();
 
-        // Some histories have no times. Their order then counts, and steps of a microsecond show it in the HTML report.
-        let nanos = get("time").as_int().unwrap_or(1000 * index as i128);
         Ok(Self {
             line,
-            at: Time::from_nanos(u64::try_from(nanos.max(0)).unwrap_or(u64::MAX / 2)),
+            // Without times, steps of a microsecond show the order in the HTML report.
+            at: Time::from_nanos(nanos(value).unwrap_or(1000 * index as u64)),
             kind,
-            process,
-            function,
+            process: None,
+            function: keyword(&get("f")).unwrap_or_default().to_owned(),
             value: get("value"),
+            key: Some(get("key")).filter(|key| *key != Value::Null),
             error: get("error"),
             is_malformed: get("malformed") == Value::Bool(true),
             is_final: FINAL_READ_KEYS
@@ -137,17 +241,21 @@ impl Event {
                 .any(|key| get(key) == Value::Bool(true)),
             node: get("node")
                 .as_text()
-                .and_then(|name| name.strip_prefix('n')?.parse().ok()),
+                .and_then(|name| name.strip_prefix('n')?.parse().ok())
+                .filter(|node| *node < MAX_NODES),
         })
     }
 
     /// The fault, if this is a nemesis event in our format.
     pub(super) fn fault(&self) -> Option<(Time, Fault)> {
+        if self.process.is_some() {
+            return None;
+        }
         let fault = match &self.value {
             Value::Null => Value::text(&*self.function),
             details => Value::map([(&*self.function, details.clone())]),
         };
         let fault = serde_json::from_slice(quipu_maelstrom::to_json(&fault).as_bytes()).ok()?;
-        self.process.is_none().then_some((self.at, fault))
+        Some((self.at, fault))
     }
 }

@@ -10,6 +10,10 @@ use crate::history::{Action, Operation};
 /// The minimum pause before the final reads. It is a little shorter than the quiet time, to allow for a busy machine.
 const QUIET: Duration = Duration::from_secs(9);
 
+/// The note about a counter without final reads.
+pub(super) const MISSING_FOR_COUNTER: &str = "Quipu has no checker for Jepsen's model `counter`; like Maelstrom, it \
+    needs final reads, which have `:final? true` or follow 9 quiet seconds";
+
 /// Marks the final reads, unless some are marked already. With times, they are recognized by the quiet time before
 /// them. Without times, they are recognized only if the history is complete, by their position at its end.
 pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_complete: bool) {

@@ -14,10 +14,15 @@ use crate::workload::COMMITTED_OFFSETS;
 /// The checks that need data which Maelstrom does not record.
 pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 
-/// Converts all events, marks the final polls, and removes `crash` events. An `assign` becomes a `poll` from offset 0
+/// Removes the `crash` events of clients. They add nothing, because a crashed client continues as a new process.
+pub(super) fn remove_crashes(events: &mut Vec<Event>) {
+    events.retain(|event| event.process.is_none() || event.function != "crash");
+}
+
+/// Converts all events, and marks the final polls. An `assign` becomes a `poll` from offset 0
 /// if it is final, and a `list_committed_offsets` otherwise. Unrecognized events stay unchanged. `is_complete` is true
 /// if the history reaches the end of the run.
-pub(super) fn normalize(events: &mut Vec<Event>, is_complete: bool) {
+pub(super) fn normalize(events: &mut [Event], is_complete: bool) {
     // Jepsen's text form of a history does not mark final reads. Recognize them as the polls of new clients after the
     // last send.
     if is_complete && !events.iter().any(|event| event.is_final) {
@@ -33,9 +38,6 @@ pub(super) fn normalize(events: &mut Vec<Event>, is_complete: bool) {
             event.is_final = !earlier.contains(&event.process);
         }
     }
-
-    // A crashed client continues as a new process, so the crash event adds nothing.
-    events.retain(|event| event.function != "crash");
 
     // A client's final polls follow an assignment that begins at offset 0.
     let mut final_processes = BTreeSet::new();

@@ -1,12 +1,11 @@
 //! Differences between Maelstrom's histories and ours, and what its other files reveal about a run.
 //!
-//! A new workload needs a line in [`BY_FUNCTION`], and one in [`normalized_value`] if its values differ.
+//! A new workload needs a line in [`normalized_value`] if its values differ.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quipu_node::{MicroKind, MicroOperation, Time, Value};
-use quipu_sim::{Fault, Partition, PartitionKind};
+use quipu_node::Value;
 
 use super::edn;
 use super::event::{Event, EventKind};
@@ -14,89 +13,11 @@ use super::parse_options;
 use super::source::Source;
 use crate::history::{Named, Options, Workload};
 
-/// Functions that only one workload has.
-const BY_FUNCTION: [(&str, Workload); 9] = [
-    ("echo", Workload::Echo),
-    ("count", Workload::Counters),
-    ("generate", Workload::UniqueIds),
-    ("broadcast", Workload::Broadcast),
-    ("cas", Workload::LinKv),
-    ("send", Workload::Kafka),
-    ("poll", Workload::Kafka),
-    ("enqueue", Workload::Queue),
-    ("lock", Workload::Lock),
-];
-
-/// Guesses the workload from the functions and values of a history. `None` if they do not identify one.
-pub(super) fn guess_workload(events: &[Event]) -> Option<Workload> {
-    let named = |event: &Event| BY_FUNCTION.iter().find(|(name, _)| *name == event.function);
-    if let Some((_, workload)) = events.iter().find_map(named) {
-        return Some(*workload);
-    }
-
-    let mut operations = events
-        .iter()
-        .filter_map(|event| MicroOperation::from_value(&event.value));
-    if events.iter().any(|event| event.function == "txn") {
-        let change = operations.find_map(|txn| {
-            txn.iter()
-                .map(|one| one.kind)
-                .find(|kind| *kind != MicroKind::Read)
-        });
-        return change.map(|kind| match kind {
-            MicroKind::Append => Workload::TxnListAppend,
-            _ => Workload::TxnRwRegister,
-        });
-    }
-
-    let all = |name: &'static str| events.iter().filter(move |event| event.function == name);
-    if all("write").next().is_some() {
-        let is_keyed = all("write").all(|event| event.value.as_list().is_some());
-        return (is_keyed || is_single_key(events)).then_some(Workload::LinKv);
-    }
-
-    let shown = all("read")
-        .filter(|event| event.kind == EventKind::Ok)
-        .map(|event| &event.value)
-        .next()?;
-    all("add").next()?;
-    match shown {
-        Value::List(_) => Some(Workload::GSet),
-        Value::Int(_) if all("add").any(|event| event.value.as_int() < Some(0)) => {
-            Some(Workload::PnCounter)
-        }
-        Value::Int(_) => Some(Workload::GCounter),
-        _ => None,
-    }
-}
-
 /// Finds the workload by the directory of a run, which is `store/WORKLOAD/TIME`.
 pub(super) fn guess_workload_from_path(run: &Path) -> Option<Workload> {
     run.ancestors()
         .take(2)
         .find_map(|directory| Workload::from_name(directory.file_name()?.to_str()?).ok())
-}
-
-/// True if the operations on registers name no key. Jepsen writes such a history for each key, besides that of the run.
-pub(super) fn is_single_key(events: &[Event]) -> bool {
-    let is_number = |value: &Value| matches!(value, Value::Null | Value::Int(_));
-    let fits = |event: &&Event| match (&*event.function, &event.value) {
-        ("cas", Value::List(swap)) => swap.iter().all(is_number),
-        ("read" | "write", value) => is_number(value),
-        _ => false,
-    };
-    let mut of_clients = events
-        .iter()
-        .filter(|event| event.process.is_some())
-        .peekable();
-    of_clients.peek().is_some() && of_clients.all(|event| fits(&event))
-}
-
-/// Prefixes each value with `key`, which is the format of the history of the whole run.
-pub(super) fn add_key(events: &mut [Event], key: &Value) {
-    for event in events.iter_mut().filter(|event| event.process.is_some()) {
-        event.value = Value::List([key.clone(), event.value.clone()].into());
-    }
 }
 
 /// Converts the value of an event to the format of our own histories.
@@ -106,6 +27,12 @@ pub(super) fn normalized_value(workload: Workload, event: &Event) -> Value {
         // Maelstrom records the whole body of the reply; keep only the echoed text.
         (Workload::Echo, Value::Map(body)) if is_answer => {
             body.get("echo").cloned().unwrap_or(Value::Null)
+        }
+        // The invocation of a read may already show its result.
+        (Workload::GSet | Workload::Broadcast | Workload::GCounter | Workload::PnCounter, _)
+            if event.function == "read" && !is_answer =>
+        {
+            Value::Null
         }
         // Jepsen puts the key before the value.
         (Workload::LinKv, Value::List(pair)) => match (&*event.function, &**pair) {
@@ -145,41 +72,6 @@ pub(super) fn guess_worker_count(events: &[Event]) -> u32 {
         .into_iter()
         .find(explains)
         .unwrap_or(last.saturating_add(1))
-}
-
-/// The starts and ends of a run's partitions. Each gets the kind `Majority`, whichever links it cuts. `nodes` are the
-/// names of the nodes; without any, they are n0, n1, and so on.
-pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault)> {
-    let number = |name: &str| match nodes.iter().position(|node| node == name) {
-        Some(position) => u16::try_from(position).ok(),
-        None => name.strip_prefix('n')?.parse().ok(),
-    };
-    let of_nemesis = events
-        .iter()
-        .filter(|event| event.process.is_none() && event.kind == EventKind::Info);
-
-    let fault = |event: &Event| match (&*event.function, event.value.as_list()) {
-        // For each receiver, the nodes whose messages it no longer gets.
-        ("start-partition", Some([_, Value::Map(cut)])) => {
-            let senders = |names: &Value| -> Option<BTreeSet<u16>> {
-                let numbers = names.as_list()?.iter().map(|name| number(name.as_text()?));
-                numbers.collect()
-            };
-            let blocked = cut
-                .iter()
-                .map(|(receiver, names)| Some((number(receiver)?, senders(names)?)));
-            Some(Fault::Partition(Partition {
-                kind: PartitionKind::Majority,
-                blocked: blocked.collect::<Option<_>>()?,
-            }))
-        }
-        ("stop-partition", _) => Some(Fault::Heal),
-        _ => None,
-    };
-
-    of_nemesis
-        .filter_map(|event| Some((event.at, fault(event)?)))
-        .collect()
 }
 
 /// The settings that Jepsen writes at the beginning of its log: keywords with their values.

@@ -6,9 +6,13 @@
 //!
 //! - `source` finds the text of a history, and the files next to it.
 //! - `event` parses the text into events. `values` reads JSON, `edn` reads EDN, and `printed` Jepsen's text form.
+//! - `model` recognizes the workload, or names a model that Quipu lacks.
+//! - `transactions`, `registers` and `kafka` bring Jepsen's events into one form. `unpaired` adds missing events,
+//!   `numbering` replaces keys and values by numbers, and `order` makes the times follow the file.
 //! - `pairs` combines invocations and completions into operations.
-//! - `maelstrom` converts Maelstrom's values and guesses options. `kafka` converts the events of that workload, and
-//!   `finals` infers the final reads.
+//! - `maelstrom` converts Maelstrom's values and guesses options. `finals` infers the final reads, and `nemesis` the
+//!   faults.
+//! - `remarks` explains the findings.
 
 mod edn;
 mod error;
@@ -16,32 +20,42 @@ mod event;
 mod finals;
 mod kafka;
 mod maelstrom;
+mod model;
+mod nemesis;
+mod numbering;
+mod order;
 mod pairs;
-
 mod printed;
+mod registers;
+mod remarks;
 mod source;
 #[cfg(test)]
 mod tests;
+mod transactions;
+mod unpaired;
 mod values;
 
 use std::path::{Path, PathBuf};
 
-use quipu_node::Time;
+use quipu_node::{Time, Value};
 use quipu_sim::{MessageCounts, NetworkStats};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::cause::check_run;
 use crate::check::{Checked, ReadCheck};
-use crate::history::{ConsistencyModels, Mistake, OptionError, Options, Run, Workload};
+use crate::history::{ConsistencyModels, Import, Mistake, OptionError, Options, Run, Workload};
 use crate::text_file::FileError;
 use crate::workload::rules;
 use error::HistoryError;
-use event::{Event, Events};
+use event::{Event, Events, MAX_NODES};
 use source::Source;
 
 /// The verb in "cannot analyze FILE".
 const TASK: &str = "analyze";
+
+/// The maximum number of workers that the options allow.
+const MAX_WORKERS: u32 = 100_000;
 
 /// Options that the caller sets, because the history lacks them or to check it differently.
 #[derive(Clone, Debug, Default)]
@@ -99,6 +113,8 @@ struct Results {
     protocol: Option<serde::de::IgnoredAny>,
     /// The command that runs the test again. Runs in virtual time have none, because they can be repeated exactly.
     command: Option<String>,
+    #[serde(default)]
+    import: Import,
 }
 
 impl Recorded {
@@ -106,6 +122,13 @@ impl Recorded {
     /// (for its latest run), an archive, or `-` for stdin.
     pub fn load(path: &Path, overrides: &OptionOverrides) -> Result<Self, FileError> {
         let mut source = Source::find(path)?;
+        Self::from_source(&mut source, overrides)
+            .map_err(|error| FileError::new(TASK, &source.file, error))
+    }
+
+    /// Reads a history from its text.
+    pub fn from_text(text: &str, overrides: &OptionOverrides) -> Result<Self, FileError> {
+        let mut source = Source::from_text(text);
         Self::from_source(&mut source, overrides)
             .map_err(|error| FileError::new(TASK, &source.file, error))
     }
@@ -121,10 +144,14 @@ impl Recorded {
 
         let cut_off = events.cut_off;
         let is_timed = events.is_timed;
-        let mut recorded = if events.is_from_quipu {
-            from_quipu(events, source, overrides)?
-        } else {
-            from_maelstrom(events, source, overrides)?
+        let own = events
+            .is_from_quipu
+            .then(|| from_quipu(&events.list, source, overrides));
+        let mut recorded = match own {
+            Some(Ok(recorded)) => recorded,
+            Some(Err(error)) if error.is_unpaired() => return Err(error),
+            // A test of Jepsen may record the same fields as Quipu, but its values have other forms.
+            Some(Err(_)) | None => from_jepsen(events, source, overrides)?,
         };
         recorded.cut_off = cut_off;
         recorded.run.lacks_times = !is_timed;
@@ -162,6 +189,9 @@ impl Recorded {
                 ..ReadCheck::new(check.name)
             };
         }
+
+        remarks::separate_success_rule(&self.options, &self.run, &mut checked);
+        remarks::add_legends(&self.run, &mut checked);
         checked
     }
 }
@@ -224,7 +254,7 @@ impl OptionOverrides {
 
 /// Reads a history that Quipu has written.
 fn from_quipu(
-    Events { list: events, .. }: Events,
+    events: &[Event],
     source: &mut Source,
     overrides: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
@@ -255,19 +285,22 @@ fn from_quipu(
                 ..OptionOverrides::default()
             };
             Options {
-                node_count: guess_options(source, &events, &overrides)?.node_count,
+                node_count: guess_options(source, events, &overrides)?.node_count,
                 ..stored
             }
         }
-        None => guess_options(source, &events, overrides)?,
+        None => guess_options(source, events, overrides)?,
     };
     let options = overrides.apply_to(saved)?;
 
-    run.history = pairs::operations(&events, &options, |event| event.value.clone())?;
+    run.history = pairs::operations(events, &options, |event| event.value.clone())?;
+    if results.is_none() && rules(options.workload).has_final_reads() {
+        finals::mark(&mut run.history, true, false);
+    }
     run.assumes_models =
         options.workload.has_transactions() && !run.knows_option("consistency_models");
     run.faults = events.iter().filter_map(Event::fault).collect();
-    set_times(&mut run, &events);
+    set_times(&mut run, events);
 
     let mut recorded = Recorded::new(&source.file, options, run);
     if let Some(results) = results {
@@ -281,48 +314,50 @@ fn from_quipu(
         recorded.is_virtual = results.command.is_none();
         recorded.applies_mistakes = results.protocol.is_some();
         recorded.run.mistakes = results.mistakes;
+        recorded.run.import = results.import;
         recorded.run.interrupted = results.interrupted;
     }
     Ok(recorded)
 }
 
-/// Reads a history that Maelstrom has written.
-fn from_maelstrom(
-    read: Events,
+/// Reads a history of Jepsen, Maelstrom or a tool with their format.
+fn from_jepsen(
+    mut read: Events,
     source: &mut Source,
     overrides: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
+    let named = named_workload(source, overrides);
+    transactions::normalize(&mut read.list, named);
+    model::ensure_supported(&read.list, named.is_some())?;
+
+    let settings = maelstrom::Settings::new(source);
+    let (options, logged) = settings.apply_to(guess_options(source, &read.list, overrides)?);
+    let options = overrides.apply_to(options)?;
+
+    let mut import = normalize(options.workload, &mut read, source)?;
     let Events {
-        list: mut events,
+        list: events,
         is_timed,
         is_complete,
         ..
     } = read;
-    let settings = maelstrom::Settings::new(source);
-    let (options, logged) = settings.apply_to(guess_options(source, &events, overrides)?);
-    let options = overrides.apply_to(options)?;
-
-    if options.workload == Workload::Kafka {
-        kafka::normalize(&mut events, is_complete);
-    }
-    if options.workload == Workload::LinKv && maelstrom::is_single_key(&events) {
-        let key = source
-            .key()
-            .and_then(|key| key.parse().ok())
-            .unwrap_or(0_u64);
-        maelstrom::add_key(&mut events, &key.into());
-    }
-
     let normalized_value = |event: &Event| maelstrom::normalized_value(options.workload, event);
     let mut history = pairs::operations(&events, &options, normalized_value)?;
     if rules(options.workload).has_final_reads() {
         finals::mark(&mut history, is_timed, is_complete);
     }
 
-    let faults = maelstrom::partitions(&events, &settings.nodes());
+    let is_counter = matches!(options.workload, Workload::GCounter | Workload::PnCounter);
+    if is_counter && !history.iter().any(|op| op.is_final) {
+        import.notes.push(finals::MISSING_FOR_COUNTER.into());
+    }
+
+    let faults = nemesis::Faults::read(&events, &settings.nodes());
+    import.faults = faults.others;
     let mut run = Run {
         history,
-        faults,
+        faults: faults.partitions,
+        import,
         known_options: Some(overrides.known_options(logged)),
         ..Run::default()
     };
@@ -342,6 +377,43 @@ fn from_maelstrom(
     })
 }
 
+/// Converts Jepsen's events to pairs in Maelstrom's form, with increasing times.
+fn normalize(
+    workload: Workload,
+    read: &mut Events,
+    source: &Source,
+) -> Result<Import, HistoryError> {
+    let events = &mut read.list;
+    let mut import = Import::default();
+    import.notes.extend(order::contradiction(events));
+
+    if workload == Workload::Kafka {
+        kafka::remove_crashes(events);
+    }
+    unpaired::repair(workload, events, read.has_processes, &mut import)?;
+    if workload == Workload::LinKv {
+        let key = source.key().unwrap_or("0");
+        let key = key
+            .parse::<u64>()
+            .map_or_else(|_| Value::text(key), Value::from);
+        registers::normalize(events, &key, &mut import)?;
+    }
+
+    numbering::apply(workload, events, &mut import);
+    if workload == Workload::Kafka {
+        kafka::normalize(events, read.is_complete);
+    }
+    order::follow_file(events);
+    Ok(import)
+}
+
+/// The workload that the caller or the directory of the run names.
+fn named_workload(source: &Source, overrides: &OptionOverrides) -> Option<Workload> {
+    overrides
+        .workload
+        .or_else(|| maelstrom::guess_workload_from_path(source.run_directory()))
+}
+
 /// Reads options from their JSON. Missing ones get their defaults.
 fn parse_options(json: &Json) -> Option<Options> {
     serde_json::from_slice(json.to_string().as_bytes()).ok()
@@ -353,16 +425,10 @@ fn guess_options(
     events: &[Event],
     overrides: &OptionOverrides,
 ) -> Result<Options, HistoryError> {
-    let guess = || {
-        maelstrom::guess_workload_from_path(source.run_directory())
-            .or_else(|| maelstrom::guess_workload(events))
-    };
-    let workload = overrides.workload.or_else(guess).ok_or(match events {
-        [] => HistoryError::NoEvents,
-        _ => HistoryError::UnknownWorkload,
-    })?;
+    let workload =
+        named_workload(source, overrides).map_or_else(|| model::guess_workload(events), Ok)?;
 
-    let concurrency = maelstrom::guess_worker_count(events);
+    let concurrency = maelstrom::guess_worker_count(events).min(MAX_WORKERS);
     let nodes = events
         .iter()
         .filter_map(|event| event.node)
@@ -375,7 +441,7 @@ fn guess_options(
         node_count: nodes
             .or_else(|| concurrency.try_into().ok())
             .unwrap_or(1)
-            .min(1000),
+            .min(MAX_NODES),
         ..Options::default()
     })
 }

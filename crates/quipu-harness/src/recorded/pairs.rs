@@ -166,6 +166,13 @@ fn parse_completion(
     })
 }
 
+/// True if the event ends a read with the error that its key does not exist.
+pub(super) fn finds_no_key(event: &Event) -> bool {
+    event.function == "read"
+        && event.kind != EventKind::Invoke
+        && classify_error(&event.error) == Answer::Rejection(ErrorKind::KeyDoesNotExist)
+}
+
 /// Classifies an answer by the name of its error, which is the part before the colon in Quipu's texts, and the first
 /// item of Maelstrom's lists. A definite error is a rejection, and an indefinite one counts as [`Answer::Given`]. An
 /// unknown name counts as no answer.

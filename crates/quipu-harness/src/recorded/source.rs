@@ -10,7 +10,12 @@ use crate::archive::{Archive, Content, unpack};
 use crate::text_file::{self, FileError};
 
 /// The names of history files in the directory of a run, in order of preference.
-pub(super) const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
+pub(super) const FILES: [&str; 4] = [
+    "history.jsonl",
+    "history.edn",
+    "history.txt",
+    "history.json",
+];
 
 /// The suffix that a compressed history adds to one of [`FILES`].
 const GZIP_SUFFIX: &str = ".gz";
@@ -56,6 +61,17 @@ impl Source {
         };
         let inner = archive.and_then(|archive| path.strip_prefix(archive).ok());
         Self::read(archive.unwrap_or(path), inner).map_err(fail)
+    }
+
+    /// Wraps a text that has no file, and no files beside it.
+    pub(super) fn from_text(text: &str) -> Self {
+        Self {
+            file: "history".into(),
+            text: text.into(),
+            is_cut_off: false,
+            path: PathBuf::new(),
+            archive: None,
+        }
     }
 
     /// Reads `file`. If it is an archive, `inner` is the path of a history or a directory within it.

@@ -37,9 +37,10 @@ fn a_written_history_reads_back_as_it_was() {
 
         let mut text = Vec::new();
         write_history(&run.history, &run.faults, &mut text).unwrap();
-        let events = event::read(std::str::from_utf8(&text).unwrap())
-            .unwrap()
-            .list;
+        let read = event::read(std::str::from_utf8(&text).unwrap()).unwrap();
+        assert!(read.is_from_quipu, "{name}");
+        let events = read.list;
+        model::ensure_supported(&events, true).unwrap();
         let history = pairs::operations(&events, &options, |event| event.value.clone()).unwrap();
         let faults: Vec<_> = events.iter().filter_map(Event::fault).collect();
 

@@ -4,7 +4,9 @@ use serde_json::{Map, Value as Json, json};
 
 use super::outage::Outage;
 use crate::check::{Checked, Validity};
-use crate::history::{MistakeKind, Operation, Options, Outcome, Run, fault_window, per_operation};
+use crate::history::{
+    Import, MistakeKind, Operation, Options, Outcome, Run, fault_window, per_operation,
+};
 use crate::statistics::quantile;
 use quipu_sim::MessageCounts;
 
@@ -79,13 +81,19 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
 
     results.insert(
         "faults".into(),
-        json!(fault_window::windows(&run.faults, run.ended)),
+        json!(fault_window::with_imported(
+            fault_window::windows(&run.faults, run.ended),
+            run
+        )),
     );
     let occurred = fault_window::occurred(run)
         .into_iter()
         .map(|faults| (faults.kind.into(), json!(faults.count)));
     results.insert("fault-counts".into(), Json::Object(occurred.collect()));
     results.extend(Outage::of(options, run).map(|outage| ("outage".into(), outage.to_json())));
+    if run.import != Import::default() {
+        results.insert("import".into(), json!(run.import));
+    }
     results.insert("mistakes".into(), json!(run.mistakes));
     Json::Object(results)
 }

@@ -35,6 +35,12 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.push(faults::line(options, run));
     lines.extend(Outage::of(options, run).map(|outage| outage.line()));
     lines.extend(model(options, run));
+    lines.extend(
+        run.import
+            .notes
+            .iter()
+            .map(|note| format!("note         {note}")),
+    );
     lines.extend(latencies(run));
     lines.extend(messages(run));
     lines.extend(traffic::line(run));

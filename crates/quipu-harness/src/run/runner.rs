@@ -16,7 +16,7 @@ use quipu_node::{Reply, Rng, Time};
 
 use super::nemesis;
 use crate::history::{
-    Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan,
+    Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Import, Operation, Options, Outcome, Phase, Plan,
     Progress, Run, ScriptedOperation, SetupError, SetupErrorKind, TimedFault, first_client,
 };
 use crate::workload::{ClientView, Generator, rules};
@@ -441,6 +441,7 @@ impl<'a> Runner<'a> {
             lacks_times: false,
             lacks_server_messages: !self.world.sees_server_messages(),
             known_options: None,
+            import: Import::default(),
         }
     }
 

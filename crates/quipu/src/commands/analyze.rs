@@ -20,7 +20,7 @@ use crate::test_flags::{name_parser, parse_availability, push_option, shell_comm
 pub struct AnalyzeCommand {
     /// History file, run directory, store directory (selects its latest run), or `-` for stdin
     ///
-    /// Supported formats are Quipu's JSON, and the EDN, `history.txt` and log of Maelstrom and Jepsen, under any file
+    /// Supported formats are EDN, JSON, and the `history.txt` and log of Maelstrom and Jepsen, under any file
     /// name. Files may be in a gzip, zip or tar archive of up to 512 MiB unpacked. `runs.zip/a/history.edn` selects one
     /// file in an archive.
     run: PathBuf,

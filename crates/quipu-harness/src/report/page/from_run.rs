@@ -231,7 +231,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
 /// The faults as time intervals, without the partitions that cut no link.
 pub(super) fn faults(run: &Run) -> Vec<PageFault> {
     let windows = fault_window::effective_windows(&run.faults, run.ended);
-    windows
+    fault_window::with_imported(windows, run)
         .into_iter()
         .map(|window| PageFault {
             kind: window.kind.into(),

@@ -1,9 +1,11 @@
 //! The line of a summary about the faults that occurred, which may be fewer than the options asked for.
 
+use std::collections::BTreeSet;
+
 use quipu_sim::{LossCause, TraceKind};
 
 use crate::history::fault_window::{self, Occurred};
-use crate::history::{NemesisKind, Options, Run};
+use crate::history::{ImportedFaultKind, NemesisKind, Options, Run};
 use crate::text::counted;
 
 /// Lists the faults that had an effect, and points out a requested partition that cut no link.
@@ -69,10 +71,26 @@ fn describe(faults: &Occurred, run: &Run) -> String {
     let noun = match faults.kind {
         "store-partition" => "store partition",
         "slow" => "slowdown",
+        "clock" => "clock fault",
+        "packet" => "packet fault",
+        "file" => "file fault",
+        "membership" => "membership change",
+        "other" => "nemesis operation",
         kind => kind,
     };
-    let count = counted(faults.count, noun);
-    if run.lacks_times {
+    let mut count = counted(faults.count, noun);
+    if faults.kind == ImportedFaultKind::Other.name() {
+        let others = run
+            .import
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == ImportedFaultKind::Other);
+        let functions: BTreeSet<_> = others.map(|fault| &*fault.function).collect();
+        count = format!("{count} ({})", Vec::from_iter(functions).join(", "));
+    }
+
+    // An imported fault may lie after the last operation of the load.
+    if run.lacks_times || faults.duration.is_zero() && !run.import.faults.is_empty() {
         return count;
     }
     let load = run.healed.since(run.began).as_secs_f64();

@@ -465,7 +465,8 @@ fn the_path_of_a_store_selects_its_latest_run() {
     assert_eq!(load_and_check(&store.join("echo/1")).1, Validity::Invalid);
 
     fs::create_dir(dir.0.join("empty")).unwrap();
-    let expected = "the directory has none of history.jsonl, history.edn, history.txt";
+    let expected =
+        "the directory has none of history.jsonl, history.edn, history.txt, history.json";
     assert_eq!(load_error(&dir.0.join("empty")), expected);
 }
 

@@ -3,6 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod attached;
+mod shapes;
+mod syntaxes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -285,25 +287,17 @@ fn broken_histories_are_explained() {
             "line 1: an event needs a type: invoke, ok, fail or info",
         ),
         (
-            "{:type :ok}",
-            "line 1: an event needs a process: a number, or `nemesis`",
-        ),
-        (
-            "{:type :ok, :process -1}",
-            "line 1: an event needs a process: a number, or `nemesis`",
-        ),
-        (
             "{:type :ok, :process 0}",
-            "line 1: an event needs a function `f`",
+            "line 1: an event needs a function `f`, or steps `r`, `w` and `append`",
         ),
         ("", "the history has no events"),
         (
             "{:type :ok, :process 0, :f :echo}",
-            "line 1: process 0 ends an operation that never began",
+            "line 1: process 0 ends an operation that never began; add its invocation",
         ),
         (
-            &format!("{begun}{begun}"),
-            "line 2: process 0 begins an operation before its last one ended",
+            &format!("{begun}{begun}{{:type :ok, :process 0, :f :read}}"),
+            "line 2: process 0 begins an operation before its last one ended; give concurrent operations different processes",
         ),
         (
             &format!("{begun}{{:type :ok, :process 0, :f :read}}"),
@@ -311,11 +305,11 @@ fn broken_histories_are_explained() {
         ),
         (
             "{:type :invoke, :process 0, :f :echo, :value 5}",
-            "line 1: echo has no operation `echo` with 5",
+            "line 1: `echo` with 5 does not fit the workload echo; see --workload",
         ),
         (
             "{:type :invoke, :process 0, :f :send, :value [[:send \"0\"]]}",
-            "line 1: kafka has no operation `send` with [[\"send\",\"0\"]]",
+            "line 1: `send` with [[\"send\",\"0\"]] does not fit the workload kafka; see --workload",
         ),
         (
             "{:type :invoke, :process 0, :f :send, :value [[:send \"0\" 7]]}\n\
