@@ -4,7 +4,7 @@
 //! crash erases a node's knowledge. A node that writes to a disk may keep more, so callers verify a cause against
 //! the read: by its sum, or by its missing elements.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_sim::{Endpoint, LossCause};
 
@@ -157,8 +157,9 @@ pub(super) fn explain(
         pasts.get(&reader).is_some_and(|past| !covers(past)) && pasts.values().any(covers)
     };
 
+    let losses = Losses::new(timeline, reader);
     for change in missing {
-        let kind = loss_kind(timeline, change, reader, || reached_only_others(change));
+        let kind = loss_kind(timeline, change, &losses, || reached_only_others(change));
         groups.entry((kind, change.node)).or_default().push(*change);
     }
 
@@ -265,33 +266,51 @@ fn final_pasts(timeline: &Timeline<'_>) -> BTreeMap<u16, CausalPast> {
         .collect()
 }
 
+/// The lost messages between nodes, each as its sender and the position of its sending.
+#[derive(Default)]
+struct Losses {
+    all: BTreeSet<(Endpoint, usize)>,
+    to_reader: BTreeSet<(Endpoint, usize)>,
+}
+
+impl Losses {
+    fn new(timeline: &Timeline<'_>, reader: u16) -> Self {
+        let mut losses = Self::default();
+        let is_lost = |it: &&Transmission| {
+            it.is_between_nodes() && it.lost.is_some() && it.received.is_empty()
+        };
+        for lost in timeline.transmissions.values().filter(is_lost) {
+            losses.all.insert((lost.from, lost.sent));
+            if lost.to == Endpoint::Node(reader) {
+                losses.to_reader.insert((lost.from, lost.sent));
+            }
+        }
+        losses
+    }
+}
+
 /// Guesses why a change did not spread: its node crashed at any later time, one of the node's later messages to a peer
 /// was lost, or else the node did not send it.
 ///
-/// A crash is not the reason if a message to `reader` was lost before it, and the change outlived it at other nodes.
+/// A crash is not the reason if a message to the reader was lost before it, and the change outlived it at other nodes.
 /// `reached_only_others` tests the latter, and is called only if needed because it is expensive.
 fn loss_kind(
     timeline: &Timeline<'_>,
     change: &AckedChange,
-    reader: u16,
+    losses: &Losses,
     reached_only_others: impl FnOnce() -> bool,
 ) -> CauseKind {
     let crash = timeline.crash_after(change.node, change.received);
-    let until_crash = change.received..crash.unwrap_or(usize::MAX);
-    let mut lost = timeline.transmissions.values().filter(|it| {
-        it.from == Endpoint::Node(change.node)
-            && until_crash.contains(&it.sent)
-            && it.lost.is_some()
-            && it.received.is_empty()
-    });
+    let sender = Endpoint::Node(change.node);
+    let until_crash = (sender, change.received)..(sender, crash.unwrap_or(usize::MAX));
 
     if crash.is_some() {
-        if lost.any(|it| it.to == Endpoint::Node(reader)) && reached_only_others() {
+        if losses.to_reader.range(until_crash).next().is_some() && reached_only_others() {
             CauseKind::MessageLost
         } else {
             CauseKind::Forgotten
         }
-    } else if lost.any(|it| matches!(it.to, Endpoint::Node(_))) {
+    } else if losses.all.range(until_crash).next().is_some() {
         CauseKind::MessageLost
     } else {
         CauseKind::NeverSent

@@ -54,14 +54,15 @@ fn explain_unreached_adds(
     };
     let sum = |changes: &[AckedChange]| changes.iter().map(delta).sum::<i128>();
     let certain = unreached(timeline, read);
-    let fits = |changes: &[AckedChange]| acceptable.contains(value + sum(changes));
+    let corrected = value + sum(&certain);
+    let fits = |more: i128| acceptable.contains(corrected + more);
 
-    let (missing, is_exact) = if fits(&certain) {
+    let (missing, is_exact) = if fits(0) {
         (certain, true)
     } else {
         let longer = changes_before_crashes(timeline)
             .into_iter()
-            .find_map(|last| extend_until_fits(&certain, &last, fits));
+            .find_map(|last| extend_until_fits(&certain, &last, delta, fits));
         let is_exact = longer.is_some() && !certain.is_empty();
         (longer.unwrap_or(certain), is_exact)
     };
@@ -197,22 +198,27 @@ fn explain_kept_peaks(timeline: &Timeline<'_>, read: usize, value: i128) -> Opti
     })
 }
 
-/// Extends the `certain` losses with changes from `last`, the final ones before a crash, until `fits` accepts the list.
-/// Returns `None` if it never does.
+/// Extends the `certain` losses with changes from `last`, the final ones before a crash, until `fits` accepts the sum
+/// of the added ones. Returns `None` if it never does. `certain` is in the order of the history.
 fn extend_until_fits(
     certain: &[AckedChange],
     last: &[AckedChange],
-    fits: impl Fn(&[AckedChange]) -> bool,
+    delta: impl Fn(&AckedChange) -> i128,
+    fits: impl Fn(i128) -> bool,
 ) -> Option<Vec<AckedChange>> {
-    let mut changes = certain.to_vec();
-    for change in last {
-        if !certain
-            .iter()
-            .any(|known| known.operation == change.operation)
-        {
-            changes.push(*change);
-        }
-        if fits(&changes) {
+    let is_new = |change: &&AckedChange| {
+        certain
+            .binary_search_by_key(&change.operation, |known| known.operation)
+            .is_err()
+    };
+
+    let mut changes = Vec::new();
+    let mut sum = 0;
+    for change in last.iter().filter(is_new) {
+        changes.push(*change);
+        sum += delta(change);
+        if fits(sum) {
+            changes.extend(certain);
             changes.sort_by_key(|change| change.operation);
             return Some(changes);
         }
@@ -455,17 +461,19 @@ impl ReceivedNumbers {
 
 /// The ids of the earliest pair of equal messages. They are the same id if the network delivered a message twice.
 /// If several are `expected`, equal messages can belong to equal adds, so only such a delivery counts.
+/// `messages` is in ascending order.
 fn first_duplicate(
     timeline: &Timeline<'_>,
     messages: &[u64],
     expected: i128,
 ) -> Option<(u64, u64)> {
     let bodies = &timeline.run.bodies;
-    let again = messages.iter().enumerate().filter_map(|(index, second)| {
-        let first = messages[..index].iter().find(|first| {
-            *first == second || expected <= 1 && bodies.are_equal(**first, *second)
-        })?;
-        Some((*first, *second))
-    });
-    again.min_by_key(|(_, second)| *second)
+    let mut by_body = BTreeMap::new();
+    let mut previous = None;
+    messages.iter().find_map(|&second| {
+        let body = bodies.evidence(second).filter(|_| expected <= 1);
+        let equal = body.and_then(|body| by_body.insert(body, second));
+        let same = previous.replace(second).filter(|first| *first == second);
+        Some((equal.or(same)?, second))
+    })
 }

@@ -47,8 +47,8 @@ impl<'a> ReadBasis<'a> {
                 .answer_received_at(rpc)
                 .is_some_and(|arrived_at| arrived_at < replied)
         };
-        let mut own = timeline
-            .rpcs
+        let served = timeline.rpcs.partition_point(|it| it.served_at < replied);
+        let mut own = timeline.rpcs[..served]
             .iter()
             .rev()
             .filter(|it| it.node == read.node)

@@ -184,11 +184,10 @@ impl<'a> Timeline<'a> {
 
     /// The first crash of a node after a position.
     pub(super) fn crash_after(&self, node: u16, at: usize) -> Option<usize> {
-        self.crashes
-            .get(&node)?
-            .iter()
+        let crashes = self.crashes.get(&node)?;
+        crashes
+            .get(crashes.partition_point(|crash| *crash <= at))
             .copied()
-            .find(|crash| *crash > at)
     }
 
     /// The position at which the service's answer first reached the node. `None` if it never did.

@@ -21,7 +21,8 @@ use crate::history::{
 pub(crate) struct Incarnations {
     /// For each node, the spans from its death to its restart.
     outages: BTreeMap<u16, Vec<Span>>,
-    pauses: Vec<(u16, Span)>,
+    /// For each node, the spans from its pause to its resumption or death.
+    pauses: BTreeMap<u16, Vec<Span>>,
     /// The times at which each node lost its memory: its kills and its restarts. If a node exited by itself, only its
     /// restart is known.
     starts: BTreeMap<u16, Vec<Time>>,
@@ -47,7 +48,7 @@ impl Incarnations {
     pub(crate) fn new(options: &Options, faults: &[(Time, Fault)]) -> Self {
         let mut incarnations = Self {
             outages: BTreeMap::new(),
-            pauses: Vec::new(),
+            pauses: BTreeMap::new(),
             starts: BTreeMap::new(),
             partitions: partitions(faults),
             max_transit: max_transit(options, faults),
@@ -60,17 +61,7 @@ impl Incarnations {
                 Fault::Restart(nodes) => nodes
                     .iter()
                     .for_each(|node| incarnations.restart(*node, *at)),
-                Fault::Pause(nodes) => {
-                    incarnations.pauses.extend(nodes.iter().map(|node| {
-                        (
-                            *node,
-                            Span {
-                                from: *at,
-                                to: NEVER,
-                            },
-                        )
-                    }));
-                }
+                Fault::Pause(nodes) => nodes.iter().for_each(|node| incarnations.pause(*node, *at)),
                 Fault::Resume(nodes) => nodes
                     .iter()
                     .for_each(|node| incarnations.resume(*node, *at)),
@@ -100,51 +91,39 @@ impl Incarnations {
             Outcome::Info(_) => {
                 let outages = self.outages.get(&op.node).map_or(&[][..], Vec::as_slice);
                 // A message to a dead node is lost, unless it is still in transit when the node restarts.
-                let dead = outages
-                    .iter()
-                    .find(|span| span.from <= op.invoked && op.invoked < span.to);
+                let (begun, later) = split_at_time(outages, op.invoked);
+                let dead = begun.last();
                 if dead.is_some_and(|span| op.invoked + self.max_transit < span.to) {
                     return None;
                 }
 
-                let death = outages
-                    .iter()
-                    .map(|span| span.from)
-                    .find(|died| *died > op.invoked);
-                Some(death.map_or(NEVER, |died| self.delivered_by(died)))
+                Some(
+                    later
+                        .first()
+                        .map_or(NEVER, |death| self.delivered_by(death.from)),
+                )
             }
         }
     }
 
     /// True if the operation's node was neither dead nor paused at any time during the operation.
     pub(crate) fn is_up(&self, op: &Operation) -> bool {
-        let outages = self.outages.get(&op.node).into_iter().flatten();
-        let pauses = self
-            .pauses
-            .iter()
-            .filter(|(node, _)| *node == op.node)
-            .map(|(_, pause)| pause);
-        !outages
-            .chain(pauses)
-            .any(|span| span.from <= op.completed && op.invoked < span.to)
+        [&self.outages, &self.pauses]
+            .into_iter()
+            .filter_map(|spans| last_end(spans.get(&op.node)?, op.completed))
+            .all(|end| end <= op.invoked)
     }
 
     /// The end of the last partition before `at`, `at` itself during a partition, or zero if there was none.
     pub(crate) fn connected_since(&self, at: Time) -> Time {
-        let begun = self
-            .partitions
-            .iter()
-            .filter(|partition| partition.from <= at);
-        begun
-            .map(|partition| partition.to.min(at))
-            .max()
-            .unwrap_or(Time::ZERO)
+        last_end(&self.partitions, at).map_or(Time::ZERO, |end| end.min(at))
     }
 
     /// True if the node was neither killed nor restarted between the two times, and so kept its memory.
     pub(crate) fn is_same_incarnation(&self, node: u16, from: Time, to: Time) -> bool {
         let starts = self.starts.get(&node).map_or(&[][..], Vec::as_slice);
-        !starts.iter().any(|start| from <= *start && *start <= to)
+        let next = starts.get(starts.partition_point(|start| *start < from));
+        next.is_none_or(|start| to < *start)
     }
 
     /// For each operation, the index of the last successful read of its node that ended before it began, in the same
@@ -177,11 +156,12 @@ impl Incarnations {
     fn delivered_by(&self, sent: Time) -> Time {
         let mut arrived = sent + self.max_transit;
         loop {
-            let delaying = self
+            let ends = self
                 .pauses
-                .iter()
-                .filter(|(_, pause)| pause.from <= arrived && sent < pause.to);
-            let Some(later) = delaying.map(|(_, pause)| pause.to + self.max_transit).max() else {
+                .values()
+                .filter_map(|pauses| last_end(pauses, arrived))
+                .filter(|end| sent < *end);
+            let Some(later) = ends.map(|end| end + self.max_transit).max() else {
                 break;
             };
             if later <= arrived {
@@ -215,23 +195,57 @@ impl Incarnations {
         self.starts.entry(node).or_default().push(at);
     }
 
+    fn pause(&mut self, node: u16, at: Time) {
+        let pauses = self.pauses.entry(node).or_default();
+        if pauses.last().is_none_or(|last| last.to < NEVER) {
+            pauses.push(Span {
+                from: at,
+                to: NEVER,
+            });
+        }
+    }
+
     fn resume(&mut self, node: u16, at: Time) {
-        for (_, pause) in self.pauses.iter_mut().filter(|(paused, _)| *paused == node) {
+        if let Some(pause) = self
+            .pauses
+            .get_mut(&node)
+            .and_then(|pauses| pauses.last_mut())
+        {
             pause.to = pause.to.min(at);
         }
     }
 }
 
-/// The spans of the partitions among `faults`, without those that cut no link.
+/// Splits disjoint, ascending spans into those that have begun by `at`, and the later ones.
+fn split_at_time(spans: &[Span], at: Time) -> (&[Span], &[Span]) {
+    spans.split_at(spans.partition_point(|span| span.from <= at))
+}
+
+/// The end of the last of such spans that has begun by `at`.
+fn last_end(spans: &[Span], at: Time) -> Option<Time> {
+    split_at_time(spans, at).0.last().map(|span| span.to)
+}
+
+/// The spans of the partitions among `faults`, without those that cut no link. Overlapping ones are merged.
 fn partitions(faults: &[(Time, Fault)]) -> Vec<Span> {
     let windows = fault_window::effective_windows(faults, NEVER).into_iter();
     let windows = windows.filter(|window| window.kind.ends_with("partition"));
-    windows
+    let mut spans: Vec<_> = windows
         .map(|window| Span {
             from: Time::from_nanos(window.from),
             to: Time::from_nanos(window.to),
         })
-        .collect()
+        .collect();
+
+    spans.sort_by_key(|span| span.from);
+    spans.dedup_by(|next, kept| {
+        let overlaps = next.from <= kept.to;
+        if overlaps {
+            kept.to = kept.to.max(next.to);
+        }
+        overlaps
+    });
+    spans
 }
 
 /// True if an answer came before the timeout, although not a successful one. A short wait alone does not prove that,

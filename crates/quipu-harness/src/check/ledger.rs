@@ -9,7 +9,7 @@
 //! made its contribution. It may also have removed anything under its key that was made while it could still take
 //! effect, or earlier ([`super::incarnations`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Time;
 
@@ -151,10 +151,22 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// True if something under the key may be shown.
     pub(crate) fn may_show(&self, key: &K, view: View<'_>) -> bool {
-        self.keys.get(key).is_some_and(|made| {
-            made.iter()
-                .any(|made| self.presence(made, view) != Presence::Forbidden)
-        })
+        self.showable(key, view).next().is_some()
+    }
+
+    /// The contributions under the key that may be shown. The latest come first, because most earlier ones are removed.
+    fn showable(&self, key: &K, view: View<'_>) -> impl Iterator<Item = &Contribution> {
+        let all = self.contributions(key);
+        let begun = match view {
+            View::End => all.len(),
+            View::At(here) => {
+                all.partition_point(|made| self.history[made.op].invoked <= here.completed)
+            }
+        };
+        all[..begun]
+            .iter()
+            .rev()
+            .filter(move |made| self.presence(made, view) != Presence::Forbidden)
     }
 
     /// The expected presence of a contribution, seen from `view`.
@@ -258,10 +270,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     /// True if `read` may have shown contributions under the key, and none of them can have been removed before `op`
     /// ended.
     fn is_unchanged_since_read(&self, key: &K, read: &Operation, op: &Operation) -> bool {
-        let made = self.contributions(key).iter();
-        let mut shown = made
-            .filter(|made| self.presence(made, View::At(read)) != Presence::Forbidden)
-            .peekable();
+        let mut shown = self.showable(key, View::At(read)).peekable();
         shown.peek().is_some() && shown.all(|made| self.is_untouched(made, op.completed))
     }
 }
@@ -273,6 +282,8 @@ pub(crate) struct SurvivorCursor<'l, 'a, K> {
     /// The contributions of later operations, in descending order.
     upcoming: Vec<(&'l K, &'l Contribution)>,
     keys: BTreeMap<&'l K, Vec<&'l Contribution>>,
+    /// The times from which a key may have lost a survivor.
+    removals: BTreeSet<(Time, &'l K)>,
 }
 
 impl<'l, 'a, K: Ord + Clone> SurvivorCursor<'l, 'a, K> {
@@ -287,19 +298,29 @@ impl<'l, 'a, K: Ord + Clone> SurvivorCursor<'l, 'a, K> {
             ledger,
             upcoming,
             keys: BTreeMap::new(),
+            removals: BTreeSet::new(),
         }
     }
 
-    /// Advances to a later operation. The cost is linear in the number of survivors.
+    /// Advances to a later operation.
     pub(crate) fn advance(&mut self, op: usize) {
+        let history = self.ledger.history;
         while let Some((key, made)) = self.upcoming.pop_if(|(_, made)| made.op < op) {
             self.keys.entry(key).or_default().push(made);
+            let removals = made.removed_by.iter().map(|op| history[*op].invoked);
+            let first = removals.chain(made.maybe_removed_at).min();
+            self.removals.extend(first.map(|at| (at, key)));
         }
-        let now = self.ledger.history[op].invoked;
-        self.keys.retain(|_, survivors| {
+
+        let now = history[op].invoked;
+        while let Some(&(_, key)) = self.removals.first().filter(|(at, _)| *at <= now) {
+            self.removals.pop_first();
+            let survivors = self.keys.entry(key).or_default();
             survivors.retain(|made| self.ledger.is_untouched(made, now));
-            !survivors.is_empty()
-        });
+            if survivors.is_empty() {
+                self.keys.remove(key);
+            }
+        }
     }
 
     /// True if the operation last advanced to must show something under the key.
@@ -329,13 +350,17 @@ impl<'l, 'a, K: Ord + Clone> VisibilityCursor<'l, 'a, K> {
         }
     }
 
-    /// Advances to a later read, and returns all keys with the contributions that it may show.
+    /// Advances to a later read.
+    ///
+    /// A contribution that is optional for this read and all later ones goes to `settle` instead, once. Most do, because a
+    /// node need never learn of another node's removal.
     pub(crate) fn advance(
         &mut self,
         read: &Operation,
-    ) -> impl Iterator<Item = (&'l K, impl Iterator<Item = &'l Contribution>)> {
+        mut settle: impl FnMut(&'l K, &'l Contribution),
+    ) {
         let history = self.ledger.history;
-        for (_, present, later) in &mut self.keys {
+        for (key, present, later) in &mut self.keys {
             let begun = later.partition_point(|made| history[made.op].invoked <= read.completed);
             let (new, rest) = later.split_at(begun);
             *later = rest;
@@ -346,7 +371,25 @@ impl<'l, 'a, K: Ord + Clone> VisibilityCursor<'l, 'a, K> {
                     .iter()
                     .any(|op| is_completed_at_same_node(&history[*op], read))
             });
+
+            let is_settled = |made: &mut &Contribution| {
+                history[made.op].invoked <= read.invoked
+                    && !self.ledger.is_untouched(made, read.invoked)
+                    && made
+                        .removed_by
+                        .iter()
+                        .all(|op| history[*op].node != read.node)
+            };
+            for made in present.extract_if(.., is_settled) {
+                settle(key, made);
+            }
         }
+    }
+
+    /// All keys, with the unsettled contributions that the current read may show.
+    pub(crate) fn keys(
+        &self,
+    ) -> impl Iterator<Item = (&'l K, impl Iterator<Item = &'l Contribution>)> {
         self.keys
             .iter()
             .map(|(key, present, _)| (*key, present.iter().copied()))

@@ -82,13 +82,6 @@ impl Bodies {
         body.is_some_and(|body| !body["msg_id"].is_null() && body["in_reply_to"].is_null())
     }
 
-    /// True if two messages have the same text, including their ids: the message was sent again. False if either body
-    /// is not available as evidence.
-    pub(crate) fn are_equal(&self, one: u64, other: u64) -> bool {
-        self.evidence(one)
-            .is_some_and(|body| self.evidence(other) == Some(body))
-    }
-
     /// Returns the `type` of a message and its top-level integer fields by name, without message ids. `None` if its
     /// body is not available as evidence.
     pub(crate) fn integer_fields(&self, message: u64) -> Option<(String, Vec<(String, i128)>)> {

@@ -7,7 +7,7 @@
 //! The check builds on `check::ledger`. Each addition and each *setting* (a `SetQuantity`) is a *contribution* to its
 //! product. A reply can give its change a unique *name*, like the tag in an observed-remove set; see `check::names`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_maelstrom::{ChangeKind, ReplyShape};
@@ -31,6 +31,9 @@ const BETWEEN: &str = "a quantity matches no sum of additions";
 const NEVER_ADDED: &str = "a read shows a product that was never added";
 
 type Lines = BTreeMap<Arc<str>, u64>;
+
+/// For each product, the contributions that all further reads of a node may count or not.
+type Settled<'a> = BTreeMap<&'a str, AcceptableQuantities>;
 
 pub(super) struct Cart;
 
@@ -86,8 +89,16 @@ impl Rules for Cart {
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let mut ledger = ledger(incarnations, history);
         let history_anomalies = std::mem::take(&mut ledger.anomalies);
-        let check_read =
-            |lines: &Lines| anomalies(history, &ledger, ledger.keys(), lines, View::End);
+        let check_read = |lines: &Lines| {
+            anomalies(
+                history,
+                &ledger,
+                ledger.keys(),
+                &Settled::new(),
+                lines,
+                View::End,
+            )
+        };
         finals::finding(
             history,
             read_lines,
@@ -102,16 +113,30 @@ impl Rules for Cart {
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
         let mut check = ReadCheck::new("own-changes");
-        let mut nodes: BTreeMap<u16, VisibilityCursor<'_, '_, &str>> = BTreeMap::new();
+        let mut nodes: BTreeMap<u16, (VisibilityCursor<'_, '_, &str>, Settled<'_>)> =
+            BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
             if let Some(lines) = read_lines(read) {
-                let present = nodes
+                let (cursor, settled) = nodes
                     .entry(read.node)
-                    .or_insert_with(|| VisibilityCursor::new(&ledger));
-                let keys = present.advance(read);
-                let anomaly = anomalies(history, &ledger, keys, &lines, View::At(read))
-                    .into_iter()
-                    .next();
+                    .or_insert_with(|| (VisibilityCursor::new(&ledger), Settled::new()));
+                cursor.advance(read, |product, made| {
+                    settled
+                        .entry(*product)
+                        .or_default()
+                        .include(&history[made.op].action, Presence::Optional);
+                });
+
+                let anomaly = anomalies(
+                    history,
+                    &ledger,
+                    cursor.keys(),
+                    settled,
+                    &lines,
+                    View::At(read),
+                )
+                .into_iter()
+                .next();
                 check.record(
                     index,
                     anomaly.map(|anomaly| format!("n{} {}", read.node, anomaly.text)),
@@ -180,59 +205,82 @@ fn read_lines(op: &Operation) -> Option<Lines> {
 }
 
 /// The acceptable quantities of a product: a sum of additions plus one of the settings.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct AcceptableQuantities {
     /// The sum of the additions that must count.
     required_sum: i128,
-    /// The additions that may count.
-    optional_adds: Vec<i64>,
+    /// The number of additions that may count, by amount.
+    optional_adds: BTreeMap<i64, i128>,
     /// The largest setting that must count.
     required_setting: i64,
     /// The settings that may count.
-    optional_settings: Vec<i64>,
+    optional_settings: BTreeSet<i64>,
 }
 
 impl AcceptableQuantities {
-    fn of<'l>(
-        history: &[Operation],
-        ledger: &Ledger<'_, &str>,
-        made: impl Iterator<Item = &'l Contribution>,
-        view: View<'_>,
-    ) -> Self {
-        let mut acceptable = Self::default();
-        for made in made {
-            let (amount, is_setting) = match history[made.op].action {
-                Action::AddItem { quantity, .. } => (quantity, false),
-                Action::SetQuantity { quantity, .. } => (quantity, true),
-                _ => continue,
-            };
-            let amount = i64::try_from(amount).unwrap_or(i64::MAX);
-            match (ledger.presence(made, view), is_setting) {
-                (Presence::Required, false) => acceptable.required_sum += i128::from(amount),
-                (Presence::Required, true) => {
-                    acceptable.required_setting = acceptable.required_setting.max(amount);
-                }
-                (Presence::Optional, false) => acceptable.optional_adds.push(amount),
-                (Presence::Optional, true) => acceptable.optional_settings.push(amount),
-                (Presence::Forbidden, _) => {}
-            }
+    /// Takes a contribution into account.
+    fn include(&mut self, action: &Action, presence: Presence) {
+        let (amount, is_setting) = match *action {
+            Action::AddItem { quantity, .. } => (quantity, false),
+            Action::SetQuantity { quantity, .. } => (quantity, true),
+            _ => return,
+        };
+        let amount = i64::try_from(amount).unwrap_or(i64::MAX);
+        match (presence, is_setting) {
+            (Presence::Required, false) => self.required_sum += i128::from(amount),
+            (Presence::Required, true) => self.required_setting = self.required_setting.max(amount),
+            (Presence::Optional, false) => *self.optional_adds.entry(amount).or_default() += 1,
+            (Presence::Optional, true) => _ = self.optional_settings.insert(amount),
+            (Presence::Forbidden, _) => {}
         }
-        acceptable
     }
 
     fn contains(&self, quantity: i128) -> bool {
-        let sums = AcceptableSums::new(self.required_sum, &self.optional_adds);
         let larger = self
             .optional_settings
             .iter()
             .filter(|set| **set > self.required_setting);
         let mut settings = larger.chain([&self.required_setting]);
-        settings.any(|set| sums.contains(quantity - i128::from(*set)))
+        settings.any(|set| self.is_optional_sum(quantity - self.required_sum - i128::from(*set)))
+    }
+
+    /// True if some of the optional additions add up to `sum`.
+    fn is_optional_sum(&self, sum: i128) -> bool {
+        if !(0..=self.optional_total()).contains(&sum) {
+            return false;
+        }
+        let adds = || {
+            self.optional_adds
+                .range(1..)
+                .map(|(amount, count)| (*amount, *count))
+        };
+
+        // Among many small additions, taking the largest first nearly always succeeds.
+        let mut rest = sum;
+        for (amount, count) in adds().rev() {
+            let amount = i128::from(amount);
+            rest -= amount * count.min(rest / amount);
+        }
+        if rest == 0 {
+            return true;
+        }
+
+        let fitting = adds().flat_map(|(amount, count)| {
+            (0..count.min(sum / i128::from(amount))).map(move |_| amount)
+        });
+        AcceptableSums::new(0, &fitting.collect::<Vec<_>>()).contains(sum)
+    }
+
+    fn optional_total(&self) -> i128 {
+        self.optional_adds
+            .iter()
+            .map(|(amount, count)| i128::from(*amount) * count)
+            .sum()
     }
 
     /// The smallest and the largest acceptable quantity.
     fn range(&self) -> (i128, i128) {
-        let max: i128 = self.optional_adds.iter().copied().map(i128::from).sum();
+        let max = self.optional_total();
         let max_setting = self
             .optional_settings
             .iter()
@@ -247,17 +295,23 @@ impl AcceptableQuantities {
     }
 }
 
-/// The anomalies of a read that shows these lines. `keys` are the products with the contributions that may count.
+/// The anomalies of a read that shows these lines. `keys` are the products with the contributions that may count,
+/// besides the `settled` ones.
 fn anomalies<'l, 'k: 'l>(
     history: &[Operation],
     ledger: &Ledger<'_, &str>,
     keys: impl Iterator<Item = (&'l &'k str, impl IntoIterator<Item = &'l Contribution>)>,
+    settled: &Settled<'_>,
     lines: &Lines,
     view: View<'_>,
 ) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for (product, made) in keys {
-        let acceptable = AcceptableQuantities::of(history, ledger, made.into_iter(), view);
+        let mut acceptable = settled.get(*product).cloned().unwrap_or_default();
+        for made in made {
+            acceptable.include(&history[made.op].action, ledger.presence(made, view));
+        }
+
         let quantity = i128::from(lines.get(*product).copied().unwrap_or(0));
         if acceptable.contains(quantity) {
             continue;
@@ -288,4 +342,61 @@ fn anomalies<'l, 'k: 'l>(
         });
     }
     anomalies
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_node::Time;
+
+    use super::*;
+    use crate::history::{Answer, Options};
+
+    fn add(quantity: u64) -> Action {
+        Action::AddItem {
+            product: "bread".into(),
+            quantity,
+        }
+    }
+
+    #[test]
+    fn optional_additions_give_exactly_their_subset_sums() {
+        let mut acceptable = AcceptableQuantities::default();
+        for quantity in [0, 2, 2, 3] {
+            acceptable.include(&add(quantity), Presence::Optional);
+        }
+        assert!(
+            (0..10)
+                .filter(|sum| acceptable.contains(*sum))
+                .eq([0, 2, 3, 4, 5, 7])
+        );
+    }
+
+    #[test]
+    fn a_read_does_not_revisit_what_another_node_may_have_removed() {
+        let round = [(0, add(1)), (1, Action::Checkout), (0, Action::Read)];
+        let operation = |(step, (node, action))| Operation {
+            worker: 0,
+            process: 0,
+            node,
+            action,
+            is_final: false,
+            invoked: Time::from_millis(2 * step),
+            completed: Time::from_millis(2 * step + 1),
+            answer: Answer::Missing,
+            outcome: Outcome::Info("timeout".into()),
+        };
+        let history: Vec<_> = (0..300)
+            .zip(round.into_iter().cycle())
+            .map(operation)
+            .collect();
+        let ledger = ledger(&Incarnations::new(&Options::default(), &[]), &history);
+
+        let mut cursor = VisibilityCursor::new(&ledger);
+        let mut settled = 0;
+        for read in history.iter().filter(|op| op.action == Action::Read) {
+            cursor.advance(read, |_, _| settled += 1);
+            assert_eq!(cursor.keys().flat_map(|(_, made)| made).count(), 0);
+        }
+        assert_eq!(settled, 100);
+    }
 }

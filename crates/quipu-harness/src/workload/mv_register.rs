@@ -10,6 +10,8 @@
 //!
 //! The check builds on `check::ledger`, in which each write is a *contribution*.
 
+mod replacements;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_maelstrom::{ChangeKind, ReplyShape};
@@ -22,6 +24,7 @@ use crate::check::ledger::{INCOMPLETE_REMOVAL, Ledger, View};
 use crate::check::names::{Intent, Removes};
 use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
+use replacements::{Edges, Replacements, Scope};
 
 const LOST: &str = "an acknowledged write is lost, although no later writer had read it";
 const RESURRECTED: &str = "a replaced value came back";
@@ -128,9 +131,9 @@ struct Writes<'a> {
     ledger: Ledger<'a, u64>,
     /// The writes that may have taken effect, each with its index in the history and its value.
     all: Vec<(usize, u64)>,
-    /// The writes without an answer that may have replaced any value, each with the last time at which it may have done
-    /// so.
-    blind_indeterminate: BTreeMap<usize, Time>,
+    /// The index of the first write of each value.
+    first_writes: BTreeMap<u64, usize>,
+    replacements: Replacements,
 }
 
 impl<'a> Writes<'a> {
@@ -190,10 +193,16 @@ impl<'a> Writes<'a> {
             ))
         });
 
+        let ledger = Ledger::new(incarnations, history, intent, shows);
         Self {
             history,
-            blind_indeterminate: blind_indeterminate.collect(),
-            ledger: Ledger::new(incarnations, history, intent, shows),
+            first_writes: writes
+                .iter()
+                .rev()
+                .map(|(op, value)| (*value, *op))
+                .collect(),
+            replacements: replacements(history, &ledger, &blind_indeterminate.collect()),
+            ledger,
             all: writes,
         }
     }
@@ -286,36 +295,71 @@ impl<'a> Writes<'a> {
     /// may have replaced.
     fn remove_explained(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
         let write_of = |value: &u64| self.ledger.contributions(value).first().map(|made| made.op);
-        // Latest first, because most missing values were replaced recently.
-        let mut open: BTreeSet<usize> = shown.iter().filter_map(write_of).collect();
-        let mut seen = BTreeSet::new();
-        // Number of writes that an indeterminate blind write already covers.
-        let mut covered = 0;
-        while let Some(write) = open.pop_last()
-            && !missing.is_empty()
-        {
-            if !seen.insert(write) {
-                continue;
-            }
+        let writes: Vec<usize> = shown.iter().filter_map(write_of).collect();
+        let first_write = |value: &u64| self.first_writes.get(value).copied();
 
-            let by = &self.history[write];
-            missing.remove(&written(by).unwrap_or_default());
-            let taken = &self.ledger.removals[&write];
-            open.extend(&taken.ops);
-            let writes = self.all.iter().map(|(op, _)| *op);
-            // The write may have replaced more than is known, such as the value of a write without an answer.
-            if taken.unknown {
-                let is_unknown = |op: &Operation| op.is_unknown() && op.invoked <= by.completed;
-                open.extend(writes.clone().filter(|op| is_unknown(&self.history[*op])));
-            }
-            if let Some(until) = self.blind_indeterminate.get(&write) {
-                let earlier = writes
-                    .skip(covered)
-                    .take_while(|op| self.history[*op].invoked <= *until);
-                open.extend(earlier.inspect(|_| covered += 1));
+        let covered = self.replacements.covered_by(&writes);
+        let is_shown = |value: &u64| shown.contains(value) && write_of(value).is_some();
+        missing.retain(|value| !is_shown(value) && first_write(value) > covered);
+        let Some(earliest) = missing.iter().filter_map(first_write).min() else {
+            return;
+        };
+
+        for write in self.replacements.reachable(&writes, earliest) {
+            missing.remove(&written(&self.history[write]).unwrap_or_default());
+            if missing.is_empty() {
+                break;
             }
         }
     }
+}
+
+/// Builds the graph of the ledger's writes. `blind_indeterminate` has the writes without an answer that may have replaced
+/// any value, each with the last time at which it may have done so.
+fn replacements(
+    history: &[Operation],
+    ledger: &Ledger<'_, u64>,
+    blind_indeterminate: &BTreeMap<usize, Time>,
+) -> Replacements {
+    let all: Vec<usize> = ledger.removals.keys().copied().collect();
+    let mut indeterminate = all.clone();
+    indeterminate.retain(|write| history[*write].is_unknown());
+    let invoked_until = |writes: &[usize], scope, until: Time| {
+        let count = writes.partition_point(|write| history[*write].invoked <= until);
+        writes[..count].last().map(|last| (*last, scope))
+    };
+
+    let mut edges = Edges::new();
+    for (write, taken) in &ledger.removals {
+        let mut replaced: Vec<_> = taken.ops.iter().map(|op| (*op, Scope::One)).collect();
+        // The write may have replaced more than is known, such as the value of a write without an answer.
+        if taken.unknown {
+            let until = history[*write].completed;
+            replaced.extend(invoked_until(&indeterminate, Scope::Indeterminate, until));
+        }
+        if let Some(until) = blind_indeterminate.get(write) {
+            replaced.extend(invoked_until(&all, Scope::All, *until));
+        }
+        edges.insert((*write, Scope::One), replaced);
+    }
+
+    // Only writes without an answer lead to all earlier ones.
+    let all = if blind_indeterminate.is_empty() {
+        Vec::new()
+    } else {
+        all
+    };
+    for (writes, scope) in [(all, Scope::All), (indeterminate, Scope::Indeterminate)] {
+        let mut previous = None;
+        for write in writes {
+            let earlier = previous.replace((write, scope));
+            edges.insert(
+                (write, scope),
+                earlier.into_iter().chain([(write, Scope::One)]).collect(),
+            );
+        }
+    }
+    Replacements::new(edges)
 }
 
 /// The value that an operation writes, if it is a write.

@@ -35,6 +35,10 @@ pub(super) struct Adversary {
     order: Order,
     keys: BTreeMap<Value, History>,
     callers: BTreeMap<Endpoint, Caller>,
+    /// The puts of all keys that changed a value, in the store's order.
+    changes: Vec<Position>,
+    /// The key of each put.
+    put_keys: BTreeMap<Position, Value>,
 }
 
 /// The operations on one key, in the store's order.
@@ -87,6 +91,8 @@ impl Adversary {
             order: Order::new(),
             keys: BTreeMap::new(),
             callers: BTreeMap::new(),
+            changes: Vec::new(),
+            put_keys: BTreeMap::new(),
         }
     }
 
@@ -402,6 +408,7 @@ impl Adversary {
         let puts = self.puts_until(history, position);
         let reads = self.reads_until(history, position);
 
+        let is_put = put.is_some();
         if let Some(history) = self.keys.get_mut(key) {
             if let Some(to) = put {
                 history.puts.insert(puts, Put { position, by, to });
@@ -410,54 +417,72 @@ impl Adversary {
                 history.reads.insert(reads, position);
             }
         }
+
+        if is_put {
+            self.put_keys.insert(position, key.clone());
+            // The next put now follows another value.
+            self.index_change(key, puts);
+            self.index_change(key, puts + 1);
+        }
     }
 
-    /// Builds the [`Observation`] of a decided operation. It sorts all changes so far, so it is only for reports.
-    fn observe(&self, request: &KvRequest, decision: &Decision) -> Observation {
-        let own_label = self.order.label(decision.position);
-
-        // The puts of other operations on the same key, newest first.
-        let others = || {
-            let history = key_of(request).and_then(|key| self.keys.get(key));
-            let puts = history.map_or(&[][..], |history| &history.puts);
-            puts.iter()
-                .rev()
-                .map(|put| (self.order.label(put.position), &put.to))
-                .filter(|(label, _)| *label != own_label)
+    /// Lists a key's put at `index` among the changes if its value differs from the one before, and otherwise unlists it.
+    fn index_change(&mut self, key: &Value, index: usize) {
+        let puts = &self.keys[key].puts;
+        let Some(put) = puts.get(index) else {
+            return;
         };
-        let held = others()
-            .find(|(label, _)| *label < own_label)
-            .map(|(_, value)| value.clone());
-        let latest = others().next().map(|(_, value)| value.clone());
 
-        // All changes of all keys, in the store's order.
-        let mut changes: Vec<(u64, StoreChange)> = Vec::new();
-        for (key, history) in &self.keys {
-            let mut from = None;
-            for Put { position, by, to } in &history.puts {
-                if from.as_ref() == Some(to) {
-                    continue;
-                }
-                let change = StoreChange {
-                    state: 0,
-                    by: *by,
-                    key: key.clone(),
-                    from: from.replace(to.clone()),
-                    to: to.clone(),
-                };
-                changes.push((self.order.label(*position), change));
-            }
+        let is_change = puts[..index]
+            .last()
+            .is_none_or(|before| before.to != put.to);
+        let label = |position: &Position| self.order.label(*position);
+        match self
+            .changes
+            .binary_search_by_key(&label(&put.position), label)
+        {
+            Err(at) if is_change => self.changes.insert(at, put.position),
+            Ok(at) if !is_change => _ = self.changes.remove(at),
+            _ => {}
         }
-        changes.sort_by_key(|(label, _)| *label);
+    }
 
-        let picked = changes.partition_point(|(label, _)| *label <= own_label);
-        let newest = changes.len();
+    /// Describes the entry of `changes` at `index`.
+    fn change(&self, index: usize) -> StoreChange {
+        let position = self.changes[index];
+        let key = &self.put_keys[&position];
+        let history = &self.keys[key];
+        let (earlier, rest) = history
+            .puts
+            .split_at(self.puts_until(history, position) - 1);
+        StoreChange {
+            state: index as u64 + 1,
+            by: rest[0].by,
+            key: key.clone(),
+            from: earlier.last().map(|put| put.to.clone()),
+            to: rest[0].to.clone(),
+        }
+    }
+
+    /// Builds the [`Observation`] of a decided operation, in logarithmic time.
+    fn observe(&self, request: &KvRequest, decision: &Decision) -> Observation {
+        let last_other = |puts: &[Put]| {
+            let other = puts.iter().rfind(|put| put.position != decision.position);
+            other.map(|put| put.to.clone())
+        };
+        let history = key_of(request).and_then(|key| self.keys.get(key));
+        let held = history.and_then(|history| {
+            last_other(&history.puts[..self.puts_until(history, decision.position)])
+        });
+        let latest = history.and_then(|history| last_other(&history.puts));
+
+        let own_label = self.order.label(decision.position);
+        let picked = self
+            .changes
+            .partition_point(|change| self.order.label(*change) <= own_label);
+        let newest = self.changes.len();
         let first_reported = picked.max(newest.saturating_sub(MAX_MISSED_REPORTED));
-        let missed = changes
-            .into_iter()
-            .zip(1..)
-            .skip(first_reported)
-            .map(|((_, change), state)| StoreChange { state, ..change });
+        let missed = (first_reported..newest).map(|index| self.change(index));
         Observation {
             request: request.clone(),
             held,

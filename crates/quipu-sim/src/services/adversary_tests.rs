@@ -55,8 +55,22 @@ impl Recorded {
         }
     }
 
-    /// Checks that the store's own order explains every answer.
+    /// Checks that the store's own order explains every answer, and that its index of changes is exact.
     fn check(mut self) -> Result<(), String> {
+        let runs = self
+            .store
+            .keys
+            .values()
+            .flat_map(|history| history.puts.chunk_by(|one, next| one.to == next.to));
+        let mut changes: Vec<_> = runs.map(|equal| equal[0].position).collect();
+        changes.sort_by_key(|position| self.store.order.label(*position));
+        if changes != self.store.changes {
+            return Err(format!(
+                "the changes are {changes:?}, not {:?}",
+                self.store.changes
+            ));
+        }
+
         self.done
             .sort_by_key(|(position, _)| self.store.order.label(*position));
         check_order(
@@ -399,4 +413,13 @@ fn an_observation_counts_the_changes_and_names_those_missed() {
             "sum 2 -> 3 by n0"
         ]
     );
+}
+
+#[test]
+fn an_observation_takes_constant_memory() {
+    let mut store = Adversary::new();
+    for value in 0..1000 {
+        let served = store.handle(N0, &write("a", value), Intent::Unknown, true);
+        assert!(served.observation.unwrap().missed.capacity() <= MAX_MISSED_REPORTED);
+    }
 }

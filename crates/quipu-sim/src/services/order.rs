@@ -3,8 +3,8 @@
 //! Each position has a 64-bit label, and labels grow along the order, so comparing two positions compares two numbers.
 //! If no label is free between two neighbours, all labels are spread evenly again; positions stay valid.
 
-/// A position in an [`Order`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A position in an [`Order`]. Positions compare by their creation; their labels give the order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position(u32);
 
 /// The order itself: a linked list in an arena. Nothing is ever removed.
