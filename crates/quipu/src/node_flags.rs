@@ -267,7 +267,7 @@ impl NodeFlags {
 
     /// Returns the node of `--node`, or else the workload's default node. Without that flag, panics for a workload that
     /// `check_node_workload` rejects.
-    fn kind(&self, workload: Workload) -> BuiltIn {
+    pub(crate) fn kind(&self, workload: Workload) -> BuiltIn {
         let by_default = || BuiltIn::by_default(&workload.to_string());
         self.node
             .or_else(by_default)

@@ -2,6 +2,7 @@
 //!
 //! [`option_args`] converts the other way, and [`shell_command`] formats the commands that reports suggest.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
 
@@ -37,7 +38,7 @@ pub(crate) struct TestFlags {
     #[arg(long, value_name = "N|Nn", allow_negative_numbers = true)]
     pub concurrency: Option<Concurrency>,
     /// Operations per second, for all clients together; 0 sends none [default: 5; explore: 100]
-    #[arg(long, value_name = "PER_SECOND", allow_negative_numbers = true)]
+    #[arg(long, value_parser = parse_number, value_name = "PER_SECOND", allow_negative_numbers = true)]
     pub rate: Option<f64>,
     /// Duration of the load in seconds, without recovery and final reads [default: 60; explore: 20]
     #[arg(long, value_name = "SECONDS", allow_negative_numbers = true)]
@@ -46,6 +47,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 0.0,
+        value_parser = parse_number,
         value_name = "SHARE",
         allow_negative_numbers = true
     )]
@@ -68,6 +70,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 10.0,
+        value_parser = parse_number,
         value_name = "SECONDS",
         allow_negative_numbers = true
     )]
@@ -126,6 +129,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 0.0,
+        value_parser = parse_number,
         value_name = "P",
         allow_negative_numbers = true
     )]
@@ -134,6 +138,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 0.0,
+        value_parser = parse_number,
         value_name = "P",
         allow_negative_numbers = true
     )]
@@ -142,6 +147,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 10.0,
+        value_parser = parse_number,
         value_name = "SECONDS",
         allow_negative_numbers = true
     )]
@@ -160,6 +166,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 1.0,
+        value_parser = parse_number,
         value_name = "MS",
         allow_negative_numbers = true
     )]
@@ -168,6 +175,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 1.0,
+        value_parser = parse_number,
         value_name = "EXPONENT",
         allow_negative_numbers = true
     )]
@@ -176,6 +184,7 @@ pub(crate) struct TestFlags {
     #[arg(
         long,
         default_value_t = 0.5,
+        value_parser = parse_number,
         value_name = "SHARE",
         allow_negative_numbers = true
     )]
@@ -223,6 +232,10 @@ impl TestFlags {
     /// Returns the options, or an error if a value is invalid. Without `--seed`, each call draws a new random seed.
     pub(crate) fn options(&self, defaults: TestDefaults) -> Result<Options, Exit> {
         let node_count = self.node_count.unwrap_or(defaults.node_count);
+        let mut nemesis = self.nemesis.clone();
+        let mut seen = BTreeSet::new();
+        nemesis.retain(|kind| seen.insert(*kind));
+
         let options = Options {
             workload: self.workload,
             node_count,
@@ -235,7 +248,7 @@ impl TestFlags {
             time_spread: self.time_spread,
             latency: self.latency,
             latency_dist: self.latency_dist,
-            nemesis: self.nemesis.clone(),
+            nemesis,
             nemesis_interval: self.nemesis_interval,
             topology: self.topology,
             availability: self.availability,
@@ -271,6 +284,33 @@ pub(crate) fn random_seed() -> u64 {
     RandomState::new().hash_one("seed") % 1_000_000_000
 }
 
+/// Text that is not a number.
+#[derive(Debug, thiserror::Error)]
+#[error("expected a number such as 2, 0.5 or 1/2")]
+struct InvalidNumber;
+
+/// Parses a decimal number or a fraction. Ignores the type suffixes of Java and Clojure, as in `0.5d` and `2N`.
+fn parse_number(text: &str) -> Result<f64, InvalidNumber> {
+    let text = text.trim();
+    let number = if let Some((numerator, denominator)) = text.split_once('/') {
+        let parts = numerator
+            .parse::<f64>()
+            .ok()
+            .zip(denominator.parse::<f64>().ok());
+        parts
+            .map(|(numerator, denominator)| numerator / denominator)
+            .filter(|quotient| quotient.is_finite())
+    } else {
+        let without_suffix = || {
+            text.strip_suffix(['d', 'D', 'f', 'F', 'M', 'N'])?
+                .parse()
+                .ok()
+        };
+        text.parse().ok().or_else(without_suffix)
+    };
+    number.ok_or(InvalidNumber)
+}
+
 /// An invalid value of `--availability`.
 #[derive(Debug, thiserror::Error)]
 #[error("`{value}` is neither `total` nor a number from 0 to 1")]
@@ -278,14 +318,15 @@ pub(crate) struct InvalidAvailability {
     value: String,
 }
 
-/// Parses a number, or `total` for 1. Does not check that it is between 0 and 1.
+/// Parses a number, `total` for 1, or Clojure's `nil` for 0. Does not check that it is between 0 and 1.
 pub(crate) fn parse_availability(text: &str) -> Result<f64, InvalidAvailability> {
-    if text == "total" {
-        return Ok(1.0);
+    match text.trim() {
+        "total" | ":total" => Ok(1.0),
+        "nil" => Ok(0.0),
+        number => parse_number(number).map_err(|_| InvalidAvailability {
+            value: text.to_owned(),
+        }),
     }
-    text.parse().map_err(|_| InvalidAvailability {
-        value: text.to_owned(),
-    })
 }
 
 /// Appends `--name value` to a command line, if there is a value.

@@ -8,7 +8,7 @@ use quipu_sim::{Endpoint, Fault, LossCause, Observation, TraceEvent, TraceKind};
 
 use super::fold::fold;
 use super::words;
-use crate::check::{Checked, Validity};
+use crate::check::{Cause, Checked, Validity};
 use crate::history::{Operation, Run};
 
 /// One sentence of a story.
@@ -50,19 +50,7 @@ impl Sentence {
 /// Returns the story of a run whose trace was recorded: its events and faults in order of time, and then the verdict.
 /// Repeated steps are *folded*: left out, and counted at an earlier one.
 pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
-    let mut sentences = sentences(run.trace.iter().filter(|event| !is_init(event)));
-    let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
-    sentences.extend(run.faults.iter().map(fault));
-    sentences.sort_by_key(|sentence| sentence.at);
-
-    let essential = essential_messages(run, checked);
-    let is_idle = |sentence: &Sentence| {
-        // Faults and crashes have no message.
-        sentence.messages.iter().any(|id| *id != 0)
-            && !sentence.messages.iter().any(|id| essential.contains(id))
-    };
-
-    let mut story = fold(sentences, is_idle);
+    let mut story = steps(run, trace_sentences(run), &checked.causes);
     story.extend(
         verdict(run, checked)
             .into_iter()
@@ -71,14 +59,58 @@ pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     story
 }
 
+/// Returns the story of a run that was loaded from its files, without a verdict. Without a trace, it has the operations.
+pub fn of_saved_run(run: &Run) -> Vec<Sentence> {
+    if !run.trace.is_empty() {
+        return steps(run, trace_sentences(run), &[]);
+    }
+
+    let describe = |op: &Operation| {
+        let Operation {
+            process,
+            node,
+            action,
+            outcome,
+            ..
+        } = op;
+        [
+            Sentence::new(
+                Some(op.invoked),
+                format!("process {process} asks n{node}: {action}"),
+            ),
+            Sentence::new(
+                Some(op.completed),
+                format!("the {} of process {process} ends: {outcome}", action.name()),
+            ),
+        ]
+    };
+    steps(run, run.history.iter().flat_map(describe).collect(), &[])
+}
+
+fn trace_sentences(run: &Run) -> Vec<Sentence> {
+    sentences(run.trace.iter().filter(|event| !is_init(event)))
+}
+
+/// Merges the sentences about a run with its faults, and folds repeated steps.
+fn steps(run: &Run, mut sentences: Vec<Sentence>, causes: &[Cause]) -> Vec<Sentence> {
+    let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
+    sentences.extend(run.faults.iter().map(fault));
+    sentences.sort_by_key(|sentence| sentence.at);
+
+    let essential = essential_messages(run, causes);
+    let is_idle = |sentence: &Sentence| {
+        // Faults and crashes have no message.
+        sentence.messages.iter().any(|id| *id != 0)
+            && !sentence.messages.iter().any(|id| essential.contains(id))
+    };
+
+    fold(sentences, is_idle)
+}
+
 /// The ids of the messages that are never folded: those from and to clients, the decisive message of each cause, and
 /// the last answer of a service before each reply.
-fn essential_messages(run: &Run, checked: &Checked) -> BTreeSet<u64> {
-    let mut essential: BTreeSet<u64> = checked
-        .causes
-        .iter()
-        .filter_map(|cause| cause.message)
-        .collect();
+fn essential_messages(run: &Run, causes: &[Cause]) -> BTreeSet<u64> {
+    let mut essential: BTreeSet<u64> = causes.iter().filter_map(|cause| cause.message).collect();
 
     let mut last_answers: BTreeMap<Endpoint, u64> = BTreeMap::new();
     for event in run

@@ -199,6 +199,21 @@ impl Checked {
         ))
     }
 
+    /// The sentences of the checks that keep the run from being valid. With `strict`, those of every read are among them.
+    pub fn reasons(&self, strict: bool) -> Vec<String> {
+        let findings = self
+            .findings
+            .iter()
+            .filter(|finding| finding.validity != Validity::Valid)
+            .filter_map(|finding| finding.sentence.clone());
+        let reads = self
+            .reads
+            .iter()
+            .filter(|check| strict || self.has_goal(check.name))
+            .filter_map(|check| Some(check.examples.first()?.text.clone()));
+        findings.chain(reads).collect()
+    }
+
     /// The reason for an unknown verdict.
     pub fn unknown_reason(&self) -> &str {
         let mut unknown = self

@@ -9,6 +9,13 @@ use super::reads::MIN_ANSWERS;
 use super::{Finding, Incarnations, Validity};
 use crate::history::{Operation, Options, Outcome};
 
+const NEVER_SUCCEEDED: &str = "requests of one type never succeeded";
+const FEW_SUCCEEDED: &str = "too few operations succeeded";
+const FEW_SERVED: &str = "a node serves too few requests";
+
+/// The kinds of failure that these checks report.
+pub(crate) const KINDS: [&str; 3] = [NEVER_SUCCEEDED, FEW_SUCCEEDED, FEW_SERVED];
+
 /// Numbers of operations, overall and by function.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
@@ -116,7 +123,7 @@ impl Stats {
         let kinds = if never_succeeded.is_empty() {
             vec![]
         } else {
-            vec!["requests of one type never succeeded"]
+            vec![NEVER_SUCCEEDED]
         };
 
         let maelstrom = Validity::of(never_succeeded.is_empty());
@@ -138,11 +145,7 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     let fraction = stats.ok_fraction();
     let is_met = options.availability.is_none_or(|target| fraction >= target);
     let sentence = (!is_met).then(|| format!("only {fraction:.4} of the operations succeeded"));
-    let kinds = if is_met {
-        vec![]
-    } else {
-        vec!["too few operations succeeded"]
-    };
+    let kinds = if is_met { vec![] } else { vec![FEW_SUCCEEDED] };
     let details = json!({ "ok-fraction": fraction });
     Finding {
         kinds,
@@ -229,7 +232,7 @@ pub(crate) fn node_availability(
         kinds: if kinds.is_empty() {
             vec![]
         } else {
-            vec!["a node serves too few requests"]
+            vec![FEW_SERVED]
         },
         blamed: kinds
             .iter()

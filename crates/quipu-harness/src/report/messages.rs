@@ -2,11 +2,15 @@
 
 use std::io::{self, Write};
 
-use serde::Serialize;
+use quipu_node::Time;
+use quipu_sim::{Endpoint, LossCause, TraceEvent, TraceKind};
+use serde::de::Error as _;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::page::from_trace;
+use super::page::{from_trace, loss_reason};
 use crate::history::Run;
+use crate::world::label;
 
 /// A message in the log. Times are in nanoseconds, on the clock of the history.
 #[derive(Serialize)]
@@ -60,4 +64,64 @@ pub fn write_messages(run: &Run, mut out: impl Write) -> io::Result<()> {
         out.write_all(b"\n")?;
     }
     Ok(())
+}
+
+/// The fields of [`Recorded`] from which a trace is rebuilt.
+#[derive(Deserialize)]
+struct Saved {
+    id: u64,
+    sent: u64,
+    src: String,
+    dest: String,
+    received: Vec<u64>,
+    lost: Option<String>,
+    body: Option<Box<RawValue>>,
+    text: Option<String>,
+}
+
+/// Rebuilds the messages of a trace from the output of [`write_messages`]. A loss gets the time of sending.
+pub fn read_messages(text: &str) -> serde_json::Result<Vec<TraceEvent>> {
+    let endpoint = |name: &str| {
+        name.parse::<Endpoint>().map_err(|_| {
+            serde_json::Error::custom(format!("`{name}` is not a node, a client or a service"))
+        })
+    };
+    let causes = [
+        LossCause::Partition,
+        LossCause::Loss,
+        LossCause::Down,
+        LossCause::NoSuchNode,
+    ];
+
+    let mut trace = Vec::new();
+    for message in serde_json::Deserializer::from_str(text).into_iter::<Saved>() {
+        let message = message?;
+        let from = endpoint(&message.src)?;
+        let to = endpoint(&message.dest)?;
+        let label = match message.body {
+            Some(body) => label(from, to, body.get()),
+            None => message.text.unwrap_or_default(),
+        };
+        let event = |at, kind| TraceEvent {
+            at: Time::from_nanos(at),
+            id: message.id,
+            from,
+            to,
+            kind,
+            label: label.clone(),
+        };
+
+        trace.push(event(message.sent, TraceKind::Sent));
+        let mut arrivals = message.received.into_iter();
+        trace.extend(arrivals.next().map(|at| event(at, TraceKind::Received)));
+        trace.extend(arrivals.map(|at| event(at, TraceKind::Duplicated)));
+
+        let lost = causes
+            .into_iter()
+            .find(|cause| message.lost.as_deref() == Some(loss_reason(*cause)));
+        trace.extend(lost.map(|cause| event(message.sent, TraceKind::Lost(cause))));
+    }
+
+    trace.sort_by_key(|event| event.at);
+    Ok(trace)
 }

@@ -70,6 +70,21 @@ impl RunDirectory {
         Ok(directory)
     }
 
+    /// Copies the files of the run in `from`, with the logs of its nodes, to a directory that [`RunDirectory::create`]
+    /// accepts. Does nothing if both are the same.
+    pub fn copy(from: &Path, to: &Path) -> Result<(), StoreError> {
+        if from.canonicalize().ok() == to.canonicalize().ok() {
+            return Ok(());
+        }
+
+        let copy = Self::create(to)?;
+        // The messages of an earlier run would mislead, if this run has none.
+        let _ = fs::remove_file(to.join("messages.jsonl"));
+        copy_files(from, to)
+            .and_then(|()| copy_files(&from.join(NODE_LOGS), &copy.node_logs()))
+            .map_err(|error| StoreError::new(to, error))
+    }
+
     /// Checks whether [`RunDirectory::create`] would succeed, and leaves nothing behind.
     pub fn check(path: &Path) -> Result<(), StoreError> {
         check_directory(path, NODE_LOGS).map(drop)
@@ -195,6 +210,21 @@ fn check_owner(path: &Path, mark: &str) -> Result<bool, StoreError> {
         path: path.to_path_buf(),
         error,
     })
+}
+
+/// Copies the files of a directory, if it exists, without its subdirectories.
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.exists() {
+        return Ok(());
+    }
+
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        if entry.path().is_file() {
+            fs::copy(entry.path(), to.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
 }
 
 /// The name of an event in a node's log.

@@ -1,5 +1,6 @@
 //! Runs many seeds to find out how often and how a node fails.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -7,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::check::{Cause, Checked, Validity};
 use crate::history::{MistakeKind, Run, fault_window};
+use crate::workload::is_unavailability;
 
 /// The result of an exploration.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -22,8 +24,14 @@ pub struct Exploration {
     /// Runs that violated a check of `Checked::reads`, even if that did not decide the verdict. Some of these checks
     /// are about other operations than reads.
     pub read_violations: u64,
+    /// The lowest seed of those runs.
+    pub first_read_violation: Option<u64>,
     /// Failed runs by kind. A run can have several kinds.
     pub kinds: BTreeMap<&'static str, u64>,
+    /// The lowest seed of each of those kinds.
+    pub first_of_kind: BTreeMap<&'static str, u64>,
+    /// The lowest seed that fails by more than unavailability.
+    pub first_wrong_answer: Option<u64>,
     /// The lowest failing seed.
     pub first_failure: Option<u64>,
     /// The lowest seed in which a node exited by itself.
@@ -38,15 +46,19 @@ pub struct Exploration {
     pub ok_operations: u64,
     /// Runs in which a node made a mistake, by kind.
     pub mistakes: BTreeMap<MistakeKind, u64>,
+    /// The lowest seed of each of those kinds.
+    pub first_of_mistake: BTreeMap<MistakeKind, u64>,
     /// Runs in which a fault had an effect, by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// The shortest failing run whose cause was found.
+    /// The shortest failing run whose cause was found. Runs with a wrong answer take precedence.
     pub shortest: Option<ShortestFailure>,
 }
 
 /// A failing run and its causes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ShortestFailure {
+    /// True if it fails only by unavailability.
+    pub is_unavailability: bool,
     /// The number of its operations.
     pub operations: u64,
     /// Its seed.
@@ -171,38 +183,21 @@ impl Exploration {
                     self.first_unknown = Some((seed, result.checked.unknown_reason().to_owned()));
                 }
             }
-            Validity::Invalid => {
-                self.failures += 1;
-                self.first_failure = Some(self.first_failure.map_or(seed, |first| first.min(seed)));
-                let is_shorter = |known: &ShortestFailure| {
-                    (result.operations, seed) < (known.operations, known.seed)
-                };
-                if !result.checked.causes.is_empty()
-                    && self.shortest.as_ref().is_none_or(is_shorter)
-                {
-                    let causes = result.checked.causes.clone();
-                    self.shortest = Some(ShortestFailure {
-                        operations: result.operations,
-                        seed,
-                        causes,
-                    });
-                }
-                for kind in &result.checked.kinds {
-                    *self.kinds.entry(kind).or_default() += 1;
-                }
-            }
+            Validity::Invalid => self.add_failure(seed, result),
         }
 
         if result.mistakes.contains(&MistakeKind::Exited) {
-            self.first_crash = Some(self.first_crash.map_or(seed, |first| first.min(seed)));
+            lower(self.first_crash.get_or_insert(seed), seed);
         }
-        self.read_violations += u64::from(
-            result
-                .checked
-                .reads
-                .iter()
-                .any(|check| check.violations > 0),
-        );
+        if result
+            .checked
+            .reads
+            .iter()
+            .any(|check| check.violations > 0)
+        {
+            self.read_violations += 1;
+            lower(self.first_read_violation.get_or_insert(seed), seed);
+        }
 
         self.final_reads.0 += result.final_reads.0;
         self.final_reads.1 += result.final_reads.1;
@@ -214,7 +209,52 @@ impl Exploration {
         }
         for kind in &result.mistakes {
             *self.mistakes.entry(*kind).or_default() += 1;
+            lower(self.first_of_mistake.entry(*kind).or_insert(seed), seed);
         }
+    }
+
+    fn add_failure(&mut self, seed: u64, result: &SeedResult) {
+        let Checked { kinds, causes, .. } = &result.checked;
+        self.failures += 1;
+        lower(self.first_failure.get_or_insert(seed), seed);
+        for kind in kinds {
+            *self.kinds.entry(kind).or_default() += 1;
+            lower(self.first_of_kind.entry(kind).or_insert(seed), seed);
+        }
+
+        let is_unavailability = kinds.iter().copied().all(is_unavailability);
+        if !is_unavailability {
+            lower(self.first_wrong_answer.get_or_insert(seed), seed);
+        }
+
+        let precedes = |known: &ShortestFailure| {
+            (is_unavailability, result.operations, seed)
+                < (known.is_unavailability, known.operations, known.seed)
+        };
+        if !causes.is_empty() && self.shortest.as_ref().is_none_or(precedes) {
+            self.shortest = Some(ShortestFailure {
+                is_unavailability,
+                operations: result.operations,
+                seed,
+                causes: causes.clone(),
+            });
+        }
+    }
+
+    /// The seed to examine first: the lowest with a wrong answer, or else the lowest that fails.
+    pub fn worst_failure(&self) -> Option<u64> {
+        self.first_wrong_answer.or(self.first_failure)
+    }
+
+    /// Each kind of failure with its number of runs and its lowest seed: wrong answers first, and then by frequency.
+    pub fn ranked_kinds(&self) -> Vec<(&'static str, u64, u64)> {
+        let mut kinds: Vec<_> = self
+            .kinds
+            .iter()
+            .map(|(kind, runs)| (*kind, *runs, self.first_of_kind[kind]))
+            .collect();
+        kinds.sort_by_key(|(kind, runs, _)| (is_unavailability(kind), Reverse(*runs)));
+        kinds
     }
 
     /// The share of failed runs.
@@ -243,4 +283,9 @@ impl Exploration {
             self.server_messages as f64 / self.operations as f64
         }
     }
+}
+
+/// Keeps the lower of two seeds. Threads finish their seeds in any order.
+fn lower(lowest: &mut u64, seed: u64) {
+    *lowest = seed.min(*lowest);
 }

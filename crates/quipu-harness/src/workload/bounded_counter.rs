@@ -17,7 +17,7 @@ use crate::history::{Action, Operation};
 
 const OVERSOLD: &str = "more was sold than was in stock";
 const NEGATIVE: &str = "a read shows a stock below zero";
-const UNSOLD: &str = "buyers were refused although stock was available";
+pub(super) const UNSOLD: &str = "buyers were refused although stock was available";
 const WRONG: &str = "a final read is not the sum of the acknowledged changes";
 
 pub(super) struct BoundedCounter;

@@ -50,7 +50,7 @@ pub(crate) use rules::Rules;
 use rules::probe_keys;
 pub(crate) use transactions::results as transaction_results;
 pub(crate) use verdict::failure_kinds;
-pub use verdict::{check, same_kind};
+pub use verdict::{check, is_unavailability, same_kind, worst_kind};
 
 use crate::history::Workload;
 

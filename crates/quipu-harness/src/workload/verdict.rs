@@ -5,12 +5,17 @@ use std::collections::BTreeSet;
 use quipu_node::Time;
 use quipu_sim::Fault;
 
+use super::bounded_counter::UNSOLD;
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
 use super::lin_kv::CAS_REFUSALS;
 use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES};
 use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
 use crate::check::{Checked, Finding, Incarnations, ReadCheck, Stats, Validity, reads, stats};
 use crate::history::{Operation, Options};
+
+const NEVER_ANSWERS: &str = "a node never answers";
+const REFUSES: &str = "a node refuses nearly all requests";
+const NO_FINAL_READ: &str = "a final read is missing";
 
 /// Checks a whole history. `faults` are those of the run in order of time. They are needed because an operation without
 /// an answer can take effect only while its node runs.
@@ -86,13 +91,13 @@ pub(crate) fn failure_kinds(
                 RELEASED => "a released lock stays taken",
                 "refusals" => "a read shows a refused change",
                 "final-reads-agree" => "final reads differ",
-                "every-node-answers" => "a node never answers",
+                "every-node-answers" => NEVER_ANSWERS,
                 ABSENT_REGISTERS => "an absent register has a value",
                 OWN_WRITES => "a transaction does not see its own operations",
                 WRITE_CYCLES => "transactions mixed their writes (G0)",
                 "well-formed-replies" => "a reply has the wrong form",
-                "requests-served" => "a node refuses nearly all requests",
-                _ => "a final read is missing",
+                "requests-served" => REFUSES,
+                _ => NO_FINAL_READ,
             },
         ));
     }
@@ -100,6 +105,19 @@ pub(crate) fn failure_kinds(
     let mut seen = BTreeSet::new();
     kinds.retain(|kind| seen.insert(*kind));
     kinds
+}
+
+/// True if a kind of failure means only that requests were not served. Faults can cause that in a correct node.
+pub fn is_unavailability(kind: &str) -> bool {
+    stats::KINDS.contains(&kind) || [NEVER_ANSWERS, REFUSES, NO_FINAL_READ, UNSOLD].contains(&kind)
+}
+
+/// Returns the first kind of failure that is more than unavailability, or else the first one.
+pub fn worst_kind(found: &[&'static str]) -> Option<&'static str> {
+    found
+        .iter()
+        .copied()
+        .min_by_key(|kind| is_unavailability(kind))
 }
 
 /// Returns the kind of failure among `found` that equals `wanted`, or else one that is more specific.

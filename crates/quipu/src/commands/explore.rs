@@ -14,24 +14,31 @@ use quipu_harness::run::shrink::{Budget, Effort, ScriptedRun, shrink, shrink_pro
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::statistics::wilson_interval;
 use quipu_harness::text::counted;
+use quipu_harness::workload::{is_unavailability, worst_kind};
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
 use super::report::{CRASH, Style, create_run_dir, run_dir_path};
-use super::test::{NodeUnderTest, ProgramFlags, Repeat, add_rerun_command};
+use super::test::{
+    GivenFlags, NodeUnderTest, ProgramFlags, Repeat, add_rerun_command, allow_without_program,
+    jepsen_flags,
+};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::{Paint, StepProgress, now, print_line};
 use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 
-/// Run a test with many seeds, and shrink the first failure.
+/// Run a test with many seeds, and shrink the worst failure.
 ///
-/// Prints the failure rate. Shrinking removes operations, nodes and faults from the run as long as it still fails.
-/// Runs of your own program are shrunk only with --virtual.
+/// Prints the failure rate, and each kind of failure with its count and its first seed. A wrong answer is shrunk rather
+/// than a run that only lacks answers. Shrinking removes operations, nodes and faults from the run as long as it still
+/// fails in the same way. Runs of your own program are shrunk only with --virtual.
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args = jepsen_flags(), mut_args(allow_without_program))]
 pub struct ExploreCommand {
+    #[command(flatten)]
+    given: GivenFlags,
     #[command(flatten)]
     test: TestFlags,
     #[command(flatten)]
@@ -44,7 +51,7 @@ pub struct ExploreCommand {
     /// Number of parallel runs [default: one per core; with --bin in real time: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
     jobs: Option<u64>,
-    /// Maximum number of runs for shrinking the first failure; 0 disables it [default: 30000; with --bin --virtual: 300]
+    /// Maximum number of runs for shrinking a failure; 0 disables it [default: 30000; with --bin --virtual: 300]
     #[arg(long, value_name = "N")]
     shrink_runs: Option<u64>,
     /// Directory for the shrunk run [default: store/WORKLOAD/NODE-shrunk-SEED]
@@ -82,6 +89,8 @@ impl ExploreCommand {
             RunDirectory::check(&self.first_dir(&options)).map_err(Exit::usage)?;
         }
 
+        self.warn_about_unused_flags(&options);
+
         interrupt::listen();
         let started = now();
         let exploration = if is_real_time {
@@ -104,8 +113,8 @@ impl ExploreCommand {
         }
 
         let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_requested();
-        let shortest = match exploration.first_failure {
-            Some(seed) if may_shrink => self.shrink_first(&options, seed)?,
+        let shortest = match exploration.worst_failure() {
+            Some(seed) if may_shrink => self.shrink_seed(&options, seed)?,
             _ => Json::Null,
         };
         if self.json {
@@ -124,6 +133,17 @@ impl ExploreCommand {
             }
         };
         Ok(interrupt::exit_code_or(code))
+    }
+
+    fn warn_about_unused_flags(&self, options: &Options) {
+        self.given.warn_for_node(options, self.subject());
+        self.given.warn_for_options(options);
+        if self.subject().is_real_time() {
+            self.given
+                .warn("shrink-runs", "a program is shrunk only with --virtual");
+        } else if self.shrink_runs() == 0 {
+            self.given.warn("out", "no run is shrunk");
+        }
     }
 
     fn label(&self, options: &Options) -> String {
@@ -162,8 +182,8 @@ impl ExploreCommand {
             100.0 * low,
             100.0 * high
         ));
-        for (kind, count) in &exploration.kinds {
-            print_line(format!("  {count:>8}   {kind}"));
+        for (kind, runs, seed) in exploration.ranked_kinds() {
+            print_line(format!("  {runs:>8}   {kind} (first: seed {seed})"));
         }
 
         if exploration.unknown > 0 {
@@ -185,9 +205,10 @@ impl ExploreCommand {
 
         for (kind, runs) in &exploration.mistakes {
             print_line(format!(
-                "mistake      in {} a node {}",
+                "mistake      in {} a node {} (first: seed {})",
                 counted(runs, "run"),
-                kind.description()
+                kind.description(),
+                exploration.first_of_mistake[kind]
             ));
         }
         print_line(format!(
@@ -199,8 +220,12 @@ impl ExploreCommand {
         } else {
             "not counted without --strict"
         };
+        let first = exploration
+            .first_read_violation
+            .map(|seed| format!("; first: seed {seed}"))
+            .unwrap_or_default();
         print_line(format!(
-            "every read   {} with a wrong or missing read ({counts})",
+            "every read   {} with a wrong or missing read ({counts}{first})",
             counted(exploration.read_violations, "run")
         ));
 
@@ -216,19 +241,17 @@ impl ExploreCommand {
             1000.0 * wall_seconds / seeds
         ));
 
-        if let Some(seed) = exploration.first_failure {
-            let command = self.command(&Options {
-                seed,
-                ..options.clone()
-            });
-            print_line(format!("first        seed {seed}: {command}"));
-        }
-        if let Some(seed) = exploration.first_crash {
-            let command = self.command(&Options {
-                seed,
-                ..options.clone()
-            });
-            print_line(format!("crashed      seed {seed}: {command}"));
+        let worst = exploration.worst_failure();
+        let later_worst = worst.filter(|_| worst != exploration.first_failure);
+        for (label, seed) in [
+            ("first", exploration.first_failure),
+            ("worst", later_worst),
+            ("crashed", exploration.first_crash),
+        ] {
+            if let Some(seed) = seed {
+                let command = self.command_of_seed(options, seed);
+                print_line(format!("{label:<12} seed {seed}: {command}"));
+            }
         }
         if let Some(shortest) = &exploration.shortest {
             print_line(format!(
@@ -239,7 +262,7 @@ impl ExploreCommand {
             cause::lines(&shortest.causes).iter().for_each(print_line);
         }
         if self.subject().is_real_time() {
-            let seed = exploration.first_failure.unwrap_or(options.seed);
+            let seed = worst.unwrap_or(options.seed);
             let path = self.run_dir(&Options {
                 seed,
                 ..options.clone()
@@ -356,13 +379,13 @@ impl ExploreCommand {
     }
 
     /// Shrinks the failing run of a seed, and calls [`Self::report_shortest`]. Returns `Null` if the seed passes.
-    fn shrink_first(&self, options: &Options, seed: u64) -> Result<Json, Exit> {
+    fn shrink_seed(&self, options: &Options, seed: u64) -> Result<Json, Exit> {
         let options = Options {
             seed,
             ..options.clone()
         };
         let (run, checked) = self.run_seed(&options, Repeat::Once)?;
-        let Some(kind) = checked.kinds.first().copied() else {
+        let Some(kind) = worst_kind(&checked.kinds) else {
             return Ok(Json::Null);
         };
 
@@ -492,7 +515,8 @@ pub(crate) fn explore_built_in(
     explore_with_progress(first, seeds, jobs, &run_one, &|_| None)
 }
 
-/// Runs the seeds. The first failure is shown at once, if `command_of_seed` returns a command for it.
+/// Runs the seeds. The first failure and the first wrong answer are shown at once, if `command_of_seed` returns a
+/// command for them.
 fn explore_with_progress(
     first: u64,
     seeds: u64,
@@ -501,9 +525,10 @@ fn explore_with_progress(
     command_of_seed: &(dyn Fn(u64) -> Option<String> + Sync),
 ) -> Result<Exploration, Exit> {
     let progress = StepProgress::new(seeds);
-    let announcement = Once::new();
+    let announcements = [Once::new(), Once::new()];
     let result = explore(first, seeds, jobs, run_one, &|so_far| {
-        if let Some(seed) = so_far.first_failure {
+        if let Some(seed) = so_far.worst_failure() {
+            let announcement = &announcements[usize::from(so_far.first_wrong_answer.is_some())];
             announcement.call_once(|| {
                 if let Some(command) = command_of_seed(seed) {
                     progress.note(&format!("Seed {seed} fails: {command}"));
@@ -553,8 +578,12 @@ fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: 
     let mistakes: Vec<_> = exploration
         .mistakes
         .iter()
-        .map(|(kind, runs)| json!({"kind": kind, "runs": runs}))
-        .collect();
+        .map(|(kind, runs)| json!({"kind": kind, "runs": runs, "seed": exploration.first_of_mistake[kind]}))
+.collect();
+    let kinds: Vec<_> = exploration.ranked_kinds().into_iter().map(|(kind, runs, seed)| {
+json!({"kind": kind, "runs": runs, "seed": seed, "unavailability": is_unavailability(kind)})
+}).collect();
+
     json!({
         "node": label,
         "options": options,
@@ -566,6 +595,10 @@ fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: 
         "kinds": exploration.kinds,
         "runs-with-wrong-reads": exploration.read_violations,
         "first-failure": exploration.first_failure,
+        "failure-kinds": kinds,
+        "first-wrong-answer": exploration.first_wrong_answer,
+        "first-wrong-read": exploration.first_read_violation,
+        "first-unknown": exploration.first_unknown.as_ref().map(|(seed, _)| seed),
         "first-crash": exploration.first_crash,
         "messages-per-op": exploration.messages_per_operation(),
         "availability": exploration.availability(),

@@ -16,6 +16,7 @@ mod report;
 mod saved_results;
 mod search;
 mod search_rows;
+mod spelling;
 mod test;
 
 use std::ffi::OsString;
@@ -27,6 +28,7 @@ use quipu_harness::text_file;
 
 use crate::exit::Exit;
 use crate::server;
+use crate::terminal::eprint_line;
 use crate::version::version;
 #[cfg(feature = "server")]
 pub(crate) use test::run_in_real_time;
@@ -74,9 +76,14 @@ pub enum Command {
 }
 
 impl Cli {
-    /// Returns the arguments of this process, with `redis-server`'s flag syntax converted for `quipu serve`.
+    /// Returns the arguments of this process, with `redis-server`'s flag syntax converted for `quipu serve`, and
+    /// Maelstrom's for `quipu test` and `quipu explore`. Warns about repeated options.
     pub fn arguments() -> Vec<OsString> {
-        server::respell(std::env::args_os().collect())
+        let (arguments, warnings) = spelling::respell(std::env::args_os().collect());
+        for warning in warnings {
+            eprint_line(format!("warning: {warning}"));
+        }
+        server::respell(arguments)
     }
 
     /// Runs the command. Returns its exit code, or the reason why there is no verdict.

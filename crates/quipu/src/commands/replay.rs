@@ -20,8 +20,8 @@ use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 /// Runs in virtual time can be replayed: those of built-in nodes, and those of your own program with --virtual. Such a
 /// replay starts the program that the saved run names, or the one given by --bin.
 ///
-/// For a run in real time, this command prints the saved results: the cause of the failure, the messages that show it,
-/// and the command that runs the test again.
+/// For a run in real time, this command prints the saved results: the verdict, its reasons, the cause of a failure, and
+/// the command that runs the test again. --story lists the saved messages, and --out copies the run's files.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ReplayCommand {
@@ -116,12 +116,7 @@ impl ReplayCommand {
                     dir.display()
                 )));
             }
-            if self.out.is_some() {
-                eprint_line(
-                    "warning: --out has no effect, because a run in real time is not replayed",
-                );
-            }
-            return saved_results::show(dir, self.json);
+            return saved_results::show(dir, self.out.as_deref(), self.style());
         }
 
         // Only virtual time can repeat a run.
@@ -142,12 +137,15 @@ impl ReplayCommand {
             Repeat::Twice,
             interrupt::break_if_requested,
         )?;
-        let style = match (self.story, self.json) {
+        tested.report(&options).write_and_print(self.style())
+    }
+
+    const fn style(&self) -> Style {
+        match (self.story, self.json) {
             (true, _) => Style::Story,
             (_, true) => Style::Json,
             _ => Style::Summary,
-        };
-        tested.report(&options).write_and_print(style)
+        }
     }
 
     /// Loads a saved run, and sets `self.node` or `self.program` to its node, unless `--bin` replaces it. Warns if the

@@ -184,8 +184,9 @@ impl RunReport<'_> {
 
         let mut results = results::to_json(options, &labels.node, run, checked);
         if !labels.is_virtual {
-            // This run cannot be repeated exactly, so the results include the command that runs the test again.
+            // This run cannot be repeated exactly, so the results include all that `quipu replay` prints.
             results["command"] = json!(labels.command);
+            results["reasons"] = json!(checked.reasons(options.strict));
         }
         dir.write("results.edn", &edn::from_results(&results))
             .map_err(Exit::crash)?;
@@ -334,7 +335,7 @@ impl RunReport<'_> {
 }
 
 /// The last line about a run that was interrupted.
-const fn interrupted_message(verdict: Validity) -> &'static str {
+pub(super) const fn interrupted_message(verdict: Validity) -> &'static str {
     match verdict {
         Validity::Invalid => {
             "Interrupted. The run is already invalid: no later operation could correct \

@@ -4,48 +4,128 @@ use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
+use quipu_harness::cause::story;
 use quipu_harness::check::Validity;
+use quipu_harness::recorded::{OptionOverrides, Recorded};
+use quipu_harness::report::messages::read_messages;
+use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::saved;
+use quipu_harness::text::printable;
 use serde_json::Value as Json;
 
-use super::report::CRASH;
+use super::report::{CRASH, Style, interrupted_message};
 use crate::exit::Exit;
 use crate::terminal::{Paint, print_line};
 
 const RESULTS: &str = "results.json";
+
+/// Maximum length of a line that may contain answers of nodes.
+const LINE_CHARS: usize = 1000;
 
 /// True if the directory holds the results of a run, but no `run.json` from which to repeat it.
 pub(super) fn is_real_time_run(dir: &Path) -> bool {
     dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
 }
 
-/// Prints the results. Returns the exit code of the verdict, or `CRASH` if a node exited by itself during the run.
-pub(super) fn show(dir: &Path, as_json: bool) -> Result<u8, Exit> {
+/// Prints the results, and copies the run to `out`. Returns the exit code of the verdict, or `CRASH` if a node exited by
+/// itself during the run.
+pub(super) fn show(dir: &Path, out: Option<&Path>, style: Style) -> Result<u8, Exit> {
     let path = dir.join(RESULTS);
-    let unreadable =
-        |error: &dyn Display| Exit::usage(format!("cannot read {}: {error}", path.display()));
-    let text = fs::read_to_string(&path).map_err(|error| unreadable(&error))?;
-    let results: Json = serde_json::from_str(&text).map_err(|error| unreadable(&error))?;
+    let text = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
+    let results: Json = serde_json::from_str(&text).map_err(|error| unreadable(&path, &error))?;
+    if let Some(out) = out {
+        RunDirectory::copy(dir, out).map_err(Exit::usage)?;
+    }
 
-    if as_json {
+    if matches!(style, Style::Story) {
+        match steps(dir) {
+            Ok(steps) => print_line(steps.join("\n") + "\n"),
+            Err(error) => error.warn("--story has no effect"),
+        }
+    }
+    if matches!(style, Style::Json) {
         print_line(text.trim_end());
     } else {
-        print_summary(&results, dir);
+        print_summary(&results, out.unwrap_or(dir));
+        print_verdict(&results);
     }
-    Ok(match &results["valid?"] {
-        _ if results["crashed?"] == true => CRASH,
-        Json::Bool(valid) => Validity::of(*valid).exit_code(),
-        _ => Validity::Unknown.exit_code(),
+
+    Ok(if results["crashed?"] == true {
+        CRASH
+    } else {
+        validity(&results).exit_code()
     })
 }
 
-fn print_summary(results: &Json, dir: &Path) {
-    let text_of = |value: &Json| {
-        value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned)
-    };
+fn unreadable(path: &Path, error: &dyn Display) -> Exit {
+    Exit::usage(format!("cannot read {}: {error}", path.display()))
+}
 
+fn load_history(dir: &Path) -> Result<Recorded, Exit> {
+    Recorded::load(dir, &OptionOverrides::default()).map_err(Exit::usage)
+}
+
+/// The numbered steps of the run: its faults and messages, or its operations if no messages were saved.
+fn steps(dir: &Path) -> Result<Vec<String>, Exit> {
+    let mut run = load_history(dir)?.run;
+    let path = dir.join("messages.jsonl");
+    if path.exists() {
+        let text = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
+        run.trace = read_messages(&text).map_err(|error| unreadable(&path, &error))?;
+    }
+
+    let lines = story::lines(&story::of_saved_run(&run));
+    Ok(lines
+        .iter()
+        .map(|line| printable(line, LINE_CHARS))
+        .collect())
+}
+
+/// The saved verdict of a run or of one check.
+fn validity(result: &Json) -> Validity {
+    result["valid?"]
+        .as_bool()
+        .map_or(Validity::Unknown, Validity::of)
+}
+
+/// The reasons for a verdict other than valid.
+fn reasons(results: &Json, dir: &Path) -> Vec<String> {
+    if validity(results) == Validity::Valid {
+        return Vec::new();
+    }
+    let list = |name: &str| results[name].as_array().into_iter().flatten();
+    let mut reasons: Vec<_> = list("failure-kinds").map(text_of).collect();
+
+    if results["reasons"].is_array() {
+        reasons.extend(list("reasons").map(text_of));
+    } else if let Ok(recorded) = load_history(dir) {
+        // Releases up to 0.1.4 did not save the sentences of the checks.
+        let checked = recorded.check();
+        if checked.verdict == validity(results) {
+            reasons.extend(checked.reasons(recorded.options.strict));
+        }
+    }
+    reasons
+}
+
+fn print_verdict(results: &Json) {
+    print_line("");
+    if results["crashed?"] == true {
+        print_line("Crashed: a node exited before the end, so the run has no verdict.");
+    } else if results["interrupted?"] == true {
+        print_line(interrupted_message(validity(results)));
+    } else {
+        print_line(Paint::of_stdout().verdict(validity(results)));
+    }
+}
+
+fn text_of(value: &Json) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn print_summary(results: &Json, dir: &Path) {
     let node = text_of(&results["node"]);
     let options = &results["options"];
     let title = format!(
@@ -71,6 +151,9 @@ fn print_summary(results: &Json, dir: &Path) {
     }
     print_line("");
 
+    for reason in reasons(results, dir) {
+        print_line(format!("reason       {}", printable(&reason, LINE_CHARS)));
+    }
     match causes.first() {
         Some(cause) if cause["lesson"] == "" => {}
         Some(cause) => print_line(format!(

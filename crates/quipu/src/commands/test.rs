@@ -2,6 +2,7 @@
 
 mod program;
 mod subject;
+mod unused;
 mod virtual_program;
 
 use std::ops::ControlFlow;
@@ -24,6 +25,7 @@ use crate::terminal::{ProgressLine, eprint_line};
 use crate::test_flags::{TestDefaults, TestFlags, option_args, shell_command};
 pub(crate) use program::ProgramFlags;
 pub(crate) use subject::{CompletedTest, NodeUnderTest, add_rerun_command};
+pub(crate) use unused::{GivenFlags, allow_without_program, jepsen_flags};
 pub(crate) use virtual_program::Repeat;
 
 /// Test a built-in node, your own program or a server under faults.
@@ -32,8 +34,10 @@ pub(crate) use virtual_program::Repeat;
 /// deterministic simulation, in virtual time. Programs run in real time, or with --virtual in the simulation.
 /// Redis-compatible servers run in real time.
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args = jepsen_flags(), mut_args(allow_without_program))]
 pub struct TestCommand {
+    #[command(flatten)]
+    given: GivenFlags,
     #[command(flatten)]
     test: TestFlags,
     #[command(flatten)]
@@ -93,9 +97,12 @@ impl TestCommand {
                     "--virtual cannot be used with {flag}: servers run in real time"
                 )));
             }
+            self.given.warn_for_servers();
         } else {
             self.subject().check(options.workload)?;
+            self.given.warn_for_node(&options, self.subject());
         }
+        self.given.warn_for_options(&options);
 
         interrupt::listen();
         for index in 0..self.test_count {
@@ -114,6 +121,11 @@ impl TestCommand {
 
             let code = self.run_once(&options, out.as_deref(), repeat)?;
             if !should_continue(code) {
+                if self.program.bin.is_some() && !self.given.contains("workload") {
+                    eprint_line(
+                        "note: without -w, the workload is g-counter; Maelstrom's default is -w lin-kv",
+                    );
+                }
                 return Ok(code);
             }
             options.seed = options.seed.wrapping_add(1);

@@ -24,12 +24,6 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
     let page = dir.read("run/index.html");
     assert!(page.contains("Why it failed") && page.contains("class='message stale decisive'"));
 
-    let elsewhere = dir.quipu("replay run --out elsewhere");
-    assert!(
-        elsewhere.stderr.contains("--out has no effect"),
-        "{elsewhere:?}"
-    );
-
     let again = dir.quipu("replay run --story");
     assert_eq!(again.code, Some(1), "{again:?}");
     assert!(
@@ -44,6 +38,39 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
         again.line("again").starts_with("quipu test -w g-counter"),
         "{again:?}"
     );
+}
+
+#[test]
+fn a_run_in_real_time_is_shown_with_its_verdict_reasons_and_story_and_is_copied() {
+    let dir = TempDir::new();
+    let node = format!("--bin {} node echo", env!("CARGO_BIN_EXE_quipu"));
+    let load = "--node-count 1 --rate 100 --time-limit 1 --quiet-time 0 --availability 1";
+    let tested = dir.quipu(&format!("test {load} --out run {node}"));
+    assert!(tested.stderr.contains("default is -w lin-kv"), "{tested:?}");
+
+    let expect = |args: &str, step: &str| {
+        let outcome = dir.quipu(&format!("replay {args} --story"));
+        assert_eq!((outcome.code, &*outcome.stderr), (tested.code, ""));
+        assert_eq!(outcome.stdout.lines().last(), tested.stdout.lines().last());
+        assert!(outcome.line("  1.").contains(step), "{outcome:?}");
+
+        let reason = format!("reason       {}", tested.line("availability"));
+        assert!(outcome.stdout.contains(&reason), "{outcome:?}");
+    };
+    expect("run --out ./run", "client c");
+    expect("run --out copy", "client c");
+    for file in ["index.html", "history.jsonl", "node-logs/n0.log"] {
+        assert_eq!(
+            dir.read(&format!("copy/{file}")),
+            dir.read(&format!("run/{file}"))
+        );
+    }
+
+    // Earlier releases saved no reasons, and `quipu analyze` saves no messages.
+    let older = dir.read("copy/results.json").replace("reasons", "other");
+    fs::write(dir.path("copy/results.json"), older).unwrap();
+    fs::remove_file(dir.path("copy/messages.jsonl")).unwrap();
+    expect("copy", "process 0 asks n0");
 }
 
 #[test]

@@ -93,3 +93,36 @@ fn the_same_seeds_give_the_same_exploration_on_any_number_of_cores() {
     };
     assert_eq!(explore_with_jobs(1), explore_with_jobs(3));
 }
+
+#[test]
+fn each_kind_of_failure_has_a_seed_and_a_wrong_answer_is_shrunk_before_unavailability() {
+    let dir = TempDir::new();
+    let test = "--node gossip --node-count 3 --nemesis kill --nemesis-interval 1 --rate 10 --time-limit 3 --availability 1";
+    let explore = |seed| format!("explore {test} --seed {seed} --seeds 20 --shrink-runs 20");
+    let starts_unavailable = |seed| {
+        let found = dir.quipu(&format!("{} --json", explore(seed))).json();
+        (found["first-failure"] != found["first-wrong-answer"]).then_some((seed, found))
+    };
+    let (first, found) = (0..10).find_map(starts_unavailable).unwrap();
+
+    let kinds = found["failure-kinds"].as_array().unwrap();
+    assert_eq!(kinds[0]["unavailability"], false, "{found}");
+    assert_eq!(found["shortest"]["kind"], kinds[0]["kind"], "{found}");
+    assert_eq!(found["shortest"]["seed"], found["first-wrong-answer"]);
+
+    let summary = dir.quipu(&explore(first));
+    for entry in kinds {
+        let kind = entry["kind"].as_str().unwrap();
+        let seed = &entry["seed"];
+        let line = format!("{}   {kind} (first: seed {seed})", entry["runs"]);
+        assert!(summary.stdout.contains(&line), "{line}: {summary:?}");
+
+        let alone = dir
+            .quipu(&format!("test {test} --seed {seed} --json"))
+            .json();
+        assert!(
+            alone["failure-kinds"].to_string().contains(kind),
+            "seed {seed}"
+        );
+    }
+}

@@ -11,7 +11,9 @@ mod endings;
 #[cfg(feature = "engines")]
 mod engines;
 mod exploring;
+mod growth;
 mod learning;
+mod maelstrom_options;
 #[cfg(feature = "server")]
 mod manual;
 mod programs;

@@ -385,7 +385,7 @@ fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
     assert_eq!(garbage.code, Some(1), "{garbage:?}");
     assert_eq!(
         garbage.line("mistake"),
-        "in 2 runs a node printed a line on stdout that is not a JSON object"
+        "in 2 runs a node printed a line on stdout that is not a JSON object (first: seed 0)"
     );
     assert!(dir.read("runs/1/results.json").contains("adding"));
     assert!(dir.path("runs/1/index.html").exists());
@@ -400,6 +400,6 @@ fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
     assert_eq!(exit.code, Some(255), "{exit:?}");
     assert_eq!(
         exit.json()["mistakes"],
-        serde_json::json!([{"kind": "exited", "runs": 2}])
+        serde_json::json!([{"kind": "exited", "runs": 2, "seed": 0}])
     );
 }

@@ -54,10 +54,7 @@ fn options_that_cannot_work_are_refused() {
             "--duplicate: must be a probability",
         ),
         ("test --nemesis meteor", "'meteor'"),
-        (
-            "test --nemesis partition,partition",
-            "--nemesis: lists a kind of fault twice",
-        ),
+        ("test --nemesis-interval 1/0", "expected a number such as"),
         (
             "test --nemesis-interval 0",
             "--nemesis-interval: must be from",

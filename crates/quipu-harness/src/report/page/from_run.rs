@@ -321,7 +321,8 @@ fn node_event(event: &TraceEvent, kind: PageEventKind) -> PageEvent {
     }
 }
 
-const fn loss_reason(cause: LossCause) -> &'static str {
+/// The reason for a loss, as the page and the log of messages name it.
+pub(crate) const fn loss_reason(cause: LossCause) -> &'static str {
     match cause {
         LossCause::Partition => "partition",
         LossCause::Loss => "loss",

@@ -38,9 +38,9 @@ pub use data::{
 };
 pub use diagram::{MAX_SMALL_RUN_MESSAGES, diagram_svg};
 pub use from_run::RunLabels;
-pub(crate) use from_run::from_trace;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use from_run::subject;
+pub(crate) use from_run::{from_trace, loss_reason};
 pub use list::{ListedRun, render_list};
 
 use text::escape;

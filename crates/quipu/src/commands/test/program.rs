@@ -59,6 +59,8 @@ pub(crate) struct ProgramFlags {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "bin")]
     pub nodes: Vec<String>,
     /// Name of one more node; repeatable
+    ///
+    /// `quipu test` and `quipu explore` also accept Maelstrom's `--node NAME`.
     #[arg(short = 'n', value_name = "NAME", requires = "bin")]
     pub another_node: Vec<String>,
     /// File with node names, one per line
@@ -119,11 +121,17 @@ impl ProgramFlags {
         NodeNames::new(names).map_err(Exit::usage)
     }
 
-    /// Returns the given node names if there is one for each node, and otherwise the default n0, n1, and so on.
+    /// Returns the given node names if a program has one for each node, and otherwise n0, n1, and so on.
     pub(super) fn names_for(&self, options: &Options) -> Result<NodeNames, Exit> {
         let names = self.names()?;
-        let fits = names.given().len() == usize::from(options.node_count);
+        let fits = self.bin.is_some() && names.given().len() == usize::from(options.node_count);
         Ok(if fits { names } else { NodeNames::default() })
+    }
+
+    /// True if the nodes of a test are called n0, n1, and so on, whatever names were given.
+    pub(super) fn ignores_names(&self, options: &Options) -> bool {
+        self.names_for(options)
+            .is_ok_and(|names| names.given().is_empty())
     }
 
     /// The defaults of a test, with one node for each given name.

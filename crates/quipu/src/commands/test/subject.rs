@@ -59,6 +59,11 @@ impl NodeUnderTest<'_> {
         if self.program.bin.is_none() {
             return self.node.check(workload);
         }
+        if let Some((node, _)) = self.node.kind_and_settings() {
+            return Err(Exit::usage(format!(
+                "--bin cannot be used with flags of built-in nodes: remove --node {node}, or name a node with -n {node}"
+            )));
+        }
         self.node.ensure_unset("--bin")?;
         self.program.check(workload)
     }
