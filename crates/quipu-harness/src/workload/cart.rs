@@ -374,7 +374,7 @@ mod tests {
     #[test]
     fn a_read_does_not_revisit_what_another_node_may_have_removed() {
         let round = [(0, add(1)), (1, Action::Checkout), (0, Action::Read)];
-        let operation = |(step, (node, action))| Operation {
+        let operation = |(step, (node, action)): (u64, _)| Operation {
             worker: 0,
             process: 0,
             node,
