@@ -2,8 +2,11 @@
 
 use std::hash::{Hash, Hasher};
 
-use quipu_crdt::Text;
+use quipu_crdt::{GSet, Text};
 use serde::Serialize;
+
+use crate::rng::Rng;
+use crate::value::Value;
 
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;
@@ -26,6 +29,13 @@ pub(super) fn fingerprint_of_bytes<S: Serialize>(state: &S) -> u64 {
     let mut hasher = Fnv(FNV_OFFSET_BASIS);
     hasher.write(&bytes);
     hasher.finish() >> 1
+}
+
+/// Returns the XOR of the fingerprints of a set's elements, which can be updated as the set grows.
+pub(super) fn fingerprint_of_set(set: &GSet<Value>) -> u64 {
+    // The FNV hashes of similar elements are related, and could cancel each other.
+    let mixed = |element| Rng::new(fingerprint(element)).next_u64() >> 1;
+    set.iter().map(mixed).fold(0, |all, one| all ^ one)
 }
 
 /// Returns the fingerprint of a text. The version identifies its characters, so the history need not be serialised.

@@ -63,6 +63,8 @@ const MAX_POSTPONED_ROUNDS: u32 = 4;
 pub struct Gossip<S> {
     settings: GossipSettings,
     state: S,
+    /// The number of elements and the fingerprint of the state, if it is a set that is hashed as it grows.
+    hashed: Option<(usize, u64)>,
     log: DeltaLog<S>,
     /// One link per node, in the order of all nodes. The link to the node itself is unused.
     links: Vec<Link>,
@@ -112,6 +114,7 @@ impl<S: Replicated> Gossip<S> {
         Self {
             settings,
             state: S::default(),
+            hashed: None,
             log: DeltaLog::new(settings.buffer),
             links: Vec::new(),
             indices: BTreeMap::new(),
@@ -281,9 +284,29 @@ impl<S: Replicated> Gossip<S> {
 
     /// Adds a delta to the log and requests a push. The state must already contain the delta.
     fn log_delta(&mut self, source: Option<log::Source>, delta: &S) {
+        self.update_fingerprint(delta);
         self.log.append(source, delta);
         self.rounds.has_changed = true;
         self.push_wanted = true;
+    }
+
+    /// Adds a delta to the fingerprint of a set. Hashes the whole set if not all of the delta was new.
+    fn update_fingerprint(&mut self, delta: &S) {
+        let Some((count, added)) = self.state.element_count().zip(delta.element_count()) else {
+            return;
+        };
+        let fingerprint = match self.hashed {
+            Some((known, before)) if known + added == count => before ^ delta.fingerprint(),
+            _ => self.state.fingerprint(),
+        };
+        self.hashed = Some((count, fingerprint));
+    }
+
+    fn fingerprint(&self) -> u64 {
+        match self.hashed {
+            Some((count, fingerprint)) if self.state.element_count() == Some(count) => fingerprint,
+            _ => self.state.fingerprint(),
+        }
     }
 
     /// Records the peer's incarnation. If it is a new one, the peer may have lost its state and must receive it again.
@@ -328,7 +351,7 @@ impl<S: Replicated> Gossip<S> {
     /// Answers a digest. If the fingerprints are equal, marks the whole log as acknowledged and sends `receipt`.
     /// Otherwise sends the changes that the peer may lack, and asks for its changes with `pull`.
     fn on_digest(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt, theirs: u64) {
-        if theirs == self.state.fingerprint() {
+        if theirs == self.fingerprint() {
             let head = self.log.seal();
             let link = &mut self.links[peer];
             link.acknowledge(0, head);
@@ -486,7 +509,7 @@ impl<S: Replicated> Gossip<S> {
         let message = PeerMessage::GossipDigest {
             boot: cx.boot(),
             upto: self.log.seal(),
-            fingerprint: self.state.fingerprint(),
+            fingerprint: self.fingerprint(),
         };
 
         // A digest counts as a failure until it is answered. For neighbours, retries already detect silence.

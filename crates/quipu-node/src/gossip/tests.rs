@@ -467,3 +467,18 @@ fn a_pull_is_answered_at_once_with_only_the_missing_changes() {
     assert_eq!(answers(&[1]), [elements(&[2]).into()]);
     assert_eq!(answers(&[1, 2]), []);
 }
+
+#[test]
+fn the_fingerprint_of_a_set_is_updated_by_new_and_by_redundant_deltas() {
+    let mut gossip = Fixture::with_defaults(2, 0).gossip;
+    for element in 0..20_u64 {
+        let change = |set: &mut Elements| {
+            let delta = set.insert(element.into());
+            Ok::<_, ()>(if element % 5 == 0 { set.clone() } else { delta })
+        };
+        gossip.update(change).unwrap();
+
+        let set = gossip.state();
+        assert_eq!(gossip.hashed, Some((set.len(), set.fingerprint())));
+    }
+}

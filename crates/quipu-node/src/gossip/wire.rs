@@ -8,7 +8,7 @@ use quipu_crdt::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::fingerprint::{fingerprint, fingerprint_of_text};
+use super::fingerprint::{fingerprint, fingerprint_of_set, fingerprint_of_text};
 use crate::value::Value;
 
 /// A state or delta in a message, with one variant per type that nodes gossip.
@@ -64,13 +64,19 @@ pub trait Replicated: Lattice + fmt::Debug + Send + Into<GossipState> + 'static 
     /// Returns 63 bits that are equal for equal states on all machines, and almost certainly different for different
     /// ones.
     fn fingerprint(&self) -> u64;
+
+    /// The number of elements, if the state is a grow-only set whose fingerprint is the XOR of those of its elements.
+    /// Gossip then hashes each element once, instead of in every round.
+    fn element_count(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// Implements [`Replicated`] for each type. Large states are boxed, so that messages without one stay small.
 macro_rules! replicated {
     (@open boxed $state:ident) => { *$state };
     (@open plain $state:ident) => { $state };
-    ($($variant:ident: $size:ident $type:ty, $fingerprint:path;)*) => {$(
+    ($($variant:ident: $size:ident $type:ty, $fingerprint:path $(, $count:path)?;)*) => {$(
         impl From<$type> for GossipState {
             fn from(state: $type) -> Self {
                 Self::$variant(state.into())
@@ -88,13 +94,17 @@ macro_rules! replicated {
             fn fingerprint(&self) -> u64 {
                 $fingerprint(self)
             }
+
+            $(fn element_count(&self) -> Option<usize> {
+                Some($count(self))
+            })?
         }
     )*};
 }
 
 replicated! {
     Counter: plain PnCounter, fingerprint;
-    Elements: plain GSet<Value>, fingerprint;
+    Elements: plain GSet<Value>, fingerprint_of_set, GSet::len;
     OrSet: boxed Causal<OrSet<Value>>, fingerprint;
     MvRegister: boxed Causal<MvRegister<Value>>, fingerprint;
     Cart: boxed Causal<Cart<Arc<str>>>, fingerprint;
