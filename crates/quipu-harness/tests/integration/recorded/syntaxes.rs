@@ -93,22 +93,22 @@ fn history(seed: u64, keys: &[Json; 2]) -> Vec<Json> {
             let (key, list) = (&keys[slot], &mut lists[slot]);
             let is_write = rng.chance(0.5);
             list.extend(is_write.then_some(index));
-            let seen = &list[..list.len().saturating_sub(rng.chance(0.3).into())];
+            let shown = &list[..list.len().saturating_sub(rng.chance(0.3).into())];
 
             let (function, asked, answered) = match (seed % 3, is_write) {
                 (0, true) => ("write", json!([key, index]), None),
-                (0, false) => ("read", json!([key, null]), Some(json!([key, seen.last()]))),
+                (0, false) => ("read", json!([key, null]), Some(json!([key, shown.last()]))),
                 (1, true) => ("txn", json!([["w", key, index]]), None),
                 (1, false) => (
                     "txn",
                     json!([["r", key, null]]),
-                    Some(json!([["r", key, seen.last()]])),
+                    Some(json!([["r", key, shown.last()]])),
                 ),
                 (_, true) => ("txn", json!([["append", key, index]]), None),
                 (_, false) => (
                     "txn",
                     json!([["r", key, null]]),
-                    Some(json!([["r", key, seen]])),
+                    Some(json!([["r", key, shown]])),
                 ),
             };
             open[process] = Some(if rng.chance(0.1) {
@@ -138,13 +138,13 @@ fn verdict(text: &str) -> Result<Validity, String> {
 
 #[test]
 fn one_history_gets_one_verdict() {
-    let mut seen = BTreeSet::new();
+    let mut verdicts = BTreeSet::new();
     for seed in 0..45 {
         let numbered = history(seed, &[json!(0), json!(1)]);
         let named = history(seed, &[json!("x"), json!(1)]);
         let expected =
             verdict(&printed(&numbered, "")).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-        seen.insert((seed % 3, expected));
+        verdicts.insert((seed % 3, expected));
 
         let logs = PREFIXES.map(|prefix| printed(&named, prefix));
         for text in [structured(&numbered), structured(&named), logs.into()].concat() {
@@ -152,8 +152,8 @@ fn one_history_gets_one_verdict() {
         }
     }
 
-    seen.retain(|(_, verdict)| *verdict != Validity::Unknown);
-    assert_eq!(seen.len(), 6, "each workload needs both verdicts");
+    verdicts.retain(|(_, verdict)| *verdict != Validity::Unknown);
+    assert_eq!(verdicts.len(), 6, "each workload needs both verdicts");
 }
 
 #[test]
