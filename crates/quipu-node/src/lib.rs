@@ -166,6 +166,7 @@
 //! - `gossip/`: spreads any lattice to all nodes.
 //! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
 //!   first release. `replica.rs` holds the shared part of the nodes that gossip a durable state.
+//!   `fault_model.rs` declares the faults that each node tolerates.
 //! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
 
 mod alarm;

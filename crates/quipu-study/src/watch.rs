@@ -68,7 +68,7 @@ pub(crate) struct WatchedNode {
     host: Option<NodeHost>,
     shared: SharedTally,
     extras: Extras,
-    /// The number of rejections of each of this node's operations, by operation id.
+    /// The number of rejections of each of this node's operations, by the number of its current attempt.
     rejections: BTreeMap<u64, u64>,
     /// At the home: the arrival time of each waiting lock request, by node and operation id.
     lock_requests: BTreeMap<(NodeId, u64), Time>,
@@ -157,7 +157,12 @@ impl WatchedNode {
         }
 
         match Message::of_message(message) {
-            Some(Message::Swap { .. } | Message::Lock { .. } | Message::Apply { .. }) => {
+            Some(
+                Message::Swap { .. }
+                | Message::SwapInEpoch { .. }
+                | Message::Lock { .. }
+                | Message::Apply { .. },
+            ) => {
                 tally.attempts += 1;
             }
             Some(Message::Granted { op, token, .. }) => {
@@ -202,6 +207,20 @@ impl WatchedNode {
         }
     }
 
+    /// Moves the rejections of a refused attempt to the next attempt, whose number is that of the back-off's timer.
+    fn follow_retry(&mut self, refused: u64, effects: &[Effect]) {
+        let rejections = self.rejections.remove(&refused).unwrap_or(0);
+        for effect in effects {
+            if let Effect::SetTimer {
+                timer: Timer::Retry(next),
+                ..
+            } = effect
+            {
+                self.rejections.insert(*next, rejections);
+            }
+        }
+    }
+
     /// Emits an effect of the wrapped node as this node's own, and counts it if it is a message.
     fn forward_effect(&mut self, cx: &mut Cx<'_>, effect: Effect) {
         match effect {
@@ -229,8 +248,15 @@ impl Node for WatchedNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let is_expired_write = self.record_event(cx.now(), &event);
         let should_sample = self.extras.observations && matches!(event, Event::Peer { .. });
+        let received = match &event {
+            Event::Peer { message, .. } => Message::of_message(message),
+            _ => None,
+        };
         let effects = self.step_inner(cx, event);
 
+        if let Some(Message::Refused { op }) = received {
+            self.follow_retry(op, &effects);
+        }
         if is_expired_write {
             let is_refusal = |effect: &Effect| match effect {
                 Effect::Send { message, .. } => {

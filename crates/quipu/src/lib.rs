@@ -17,7 +17,7 @@
 //! - `server.rs`, `server/`: everything that needs the default feature `server`. `without_server.rs` replaces them in a
 //!   build without it.
 //! - `exit.rs`: exit codes. `interrupt.rs`: Ctrl-C. `terminal.rs`: colour and progress. `browser.rs`: opens pages.
-//!   `version.rs`: the text of `--version`.
+//!   `version.rs`: the text of `--version`. `record_directory.rs`: the place of a durable node's records.
 
 mod browser;
 mod commands;
@@ -25,6 +25,7 @@ mod course;
 mod exit;
 mod interrupt;
 mod node_flags;
+mod record_directory;
 #[cfg_attr(not(feature = "server"), path = "without_server.rs")]
 mod server;
 mod server_flags;

@@ -10,9 +10,10 @@ use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
 use quipu_maelstrom::{ServeOptions, serve_with};
 use quipu_node::Overlay;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings, Storage};
 
 use crate::exit::{Exit, clap_message};
+use crate::record_directory;
 use crate::server;
 use crate::test_flags::push_option;
 
@@ -69,11 +70,11 @@ pub(crate) struct SettingFlags {
     /// Timeout for requests to a service, in milliseconds [default: 2200]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=4000))]
     question_timeout: Option<u64>,
-    /// gossip: write each add to disk before acknowledging it
+    /// Write each change to disk before acknowledging it; refused by nodes that keep no state of their own
     ///
-    /// In virtual time the disk is simulated, and or-set, mv-register, cart, bounded-counter and text always use it. A
-    /// node that runs as a process uses a real disk only with this flag: it writes NAME.records in its working
-    /// directory, and reads it at the next start.
+    /// In virtual time the disk is simulated, and only broadcast, g-set and gossip need this flag to use it. A node that
+    /// runs as a process uses a real disk only with this flag: it writes NAME.records in its working directory, and
+    /// reads it at the next start. Under Maelstrom, each test gets a directory of its own.
     #[arg(long)]
     durable: bool,
     /// Gossiping nodes: overlay topology for pushing changes: star, given, tree2, tree3, ... [default: star]
@@ -119,13 +120,21 @@ impl SettingFlags {
         settings
     }
 
-    /// Checks that the node is in this build, and has the safeguard that `--without` names.
+    /// Checks that the node is in this build, can honour `--durable`, and has the safeguard that `--without` names.
     pub(crate) fn check(&self, kind: BuiltIn) -> Result<(), Exit> {
         if [NodeKind::Store, NodeKind::StoreSet]
             .map(BuiltIn::from)
             .contains(&kind)
         {
             server::require(&format!("--node {kind}"))?;
+        }
+
+        if self.durable
+            && let Some(reason) = self.reason_for_no_disk(kind)
+        {
+            return Err(Exit::usage(format!(
+                "--durable: {kind} {reason}, so it writes nothing to disk; omit --durable"
+            )));
         }
 
         let Some(part) = self.without else {
@@ -144,6 +153,16 @@ impl SettingFlags {
         Err(Exit::usage(format!(
             "--without: {kind} has no part `{part}`; its parts: {parts}"
         )))
+    }
+
+    /// The reason why the node writes no records with these settings, or `None` if it writes some.
+    fn reason_for_no_disk(&self, kind: BuiltIn) -> Option<&'static str> {
+        match kind.storage(&self.settings()) {
+            Storage::Disk => None,
+            Storage::Stateless => Some("has no state"),
+            Storage::Service => Some("keeps its state in a key-value service"),
+            _ => Some("keeps its state in memory with these settings"),
+        }
     }
 
     /// A short name for a node with these settings: `cas --fence identity`.
@@ -206,7 +225,13 @@ impl NodeFlags {
     /// Parses command-line arguments such as `--node cas --fence fresh`, without a program name.
     pub(crate) fn from_args(args: &[String]) -> Result<Self, InvalidNode> {
         match SavedNodeArgs::try_parse_from(args) {
-            Ok(parsed) => Ok(parsed.flags),
+            Ok(SavedNodeArgs { mut flags }) => {
+                // Releases before 0.1.5 saved `--durable` also for nodes that ignore it.
+                if let Some(kind) = flags.node {
+                    flags.settings.durable &= flags.settings.reason_for_no_disk(kind).is_none();
+                }
+                Ok(flags)
+            }
             Err(source) => Err(InvalidNode {
                 args: args.to_vec(),
                 source,
@@ -294,16 +319,20 @@ pub(crate) struct ServeFlags {
 }
 
 impl ServeFlags {
-    /// Serves on stdin and stdout until stdin ends. A durable node keeps its records in the current directory.
-    pub(crate) fn run(&self, kind: BuiltIn, settings: &Settings) -> ExitCode {
-        let records_in = settings.durable.then(|| ".".into());
-        serve_with(
-            &ServeOptions {
-                seed: self.seed,
-                records_in,
-            },
-            |_| kind.build(settings),
-        )
+    /// Serves on stdin and stdout until stdin ends.
+    pub(crate) fn run(&self, kind: BuiltIn, settings: &Settings) -> Result<ExitCode, Exit> {
+        let records_in = settings.durable.then(record_directory::create).transpose();
+        let records_in = records_in.map_err(|error| {
+            Exit::crash(format!(
+                "--durable: cannot create a directory for the records: {error}"
+            ))
+        })?;
+
+        let options = ServeOptions {
+            seed: self.seed,
+            records_in,
+        };
+        Ok(serve_with(&options, |_| kind.build(settings)))
     }
 }
 
@@ -336,6 +365,6 @@ impl CounterFlags {
     pub fn serve(self) -> Result<ExitCode, Exit> {
         let kind = self.kind.or(self.node).unwrap_or(NodeKind::Chain.into());
         self.settings.check(kind)?;
-        Ok(self.serve.run(kind, &self.settings.settings()))
+        self.serve.run(kind, &self.settings.settings())
     }
 }

@@ -26,7 +26,14 @@ impl Broadcast {
     /// Creates a node without messages.
     pub fn new(settings: GossipSettings) -> Self {
         Self {
-            messages: Elements::new(settings),
+            messages: Elements::new(settings, false),
+        }
+    }
+
+    /// Like [`Self::new`], but each message is durable before it is acknowledged, so a crash loses none.
+    pub fn durable(settings: GossipSettings) -> Self {
+        Self {
+            messages: Elements::new(settings, true),
         }
     }
 }
@@ -41,7 +48,7 @@ impl Node for Broadcast {
                         Reply::TopologyOk
                     }
                     Request::Broadcast(message) => {
-                        self.messages.insert(message);
+                        self.messages.insert(cx, message);
                         Reply::BroadcastOk
                     }
                     Request::Read => Reply::Messages(self.messages.list()),

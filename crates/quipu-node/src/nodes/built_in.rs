@@ -104,6 +104,7 @@ impl BuiltIn {
             Self::Kind(NodeKind::BoundedCounter) => &["bounded-counter", "counters"],
             Self::Kind(kind) => kind.serves(),
             Self::ReplicatedKafka => &["kafka"],
+            Self::Versioned => &["g-counter", "pn-counter"],
             _ => &["g-counter", "pn-counter", "counters"],
         }
     }

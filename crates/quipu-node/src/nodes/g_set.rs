@@ -6,8 +6,8 @@ use crate::{Cx, Event, Node, Reply, Request};
 
 /// A grow-only set of any values, answered from local state and spread by [`crate::Gossip`].
 ///
-/// An add is acknowledged once it is in the local set, and reaches all nodes as soon as links allow. The node uses no
-/// disk, so a crash may lose elements that it had not yet pushed.
+/// An add is acknowledged once it is in the local set, and reaches all nodes as soon as links allow. Unless the node is
+/// [durable](Self::durable), a crash may lose elements that it had not yet pushed.
 #[derive(Debug)]
 pub struct GSetNode {
     elements: Elements,
@@ -17,7 +17,14 @@ impl GSetNode {
     /// Creates an empty set.
     pub fn new(settings: GossipSettings) -> Self {
         Self {
-            elements: Elements::new(settings),
+            elements: Elements::new(settings, false),
+        }
+    }
+
+    /// Like [`Self::new`], but each element is durable before it is acknowledged, so a crash loses none.
+    pub fn durable(settings: GossipSettings) -> Self {
+        Self {
+            elements: Elements::new(settings, true),
         }
     }
 }
@@ -28,7 +35,7 @@ impl Node for GSetNode {
             Event::Request { from, request } => {
                 let reply = match request {
                     Request::AddElement(element) => {
-                        self.elements.insert(element);
+                        self.elements.insert(cx, element);
                         Reply::AddOk
                     }
                     Request::Read => Reply::Elements(self.elements.list()),

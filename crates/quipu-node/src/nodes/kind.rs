@@ -305,7 +305,9 @@ impl NodeKind {
         match self {
             Self::Echo => Box::new(Echo),
             Self::UniqueIds => Box::new(UniqueIds::default()),
+            Self::Broadcast if settings.durable => Box::new(Broadcast::durable(settings.gossip)),
             Self::Broadcast => Box::new(Broadcast::new(settings.gossip)),
+            Self::GSet if settings.durable => Box::new(GSetNode::durable(settings.gossip)),
             Self::GSet => Box::new(GSetNode::new(settings.gossip)),
             Self::OrSet => Box::new(OrSetNode::new(settings)),
             Self::MvRegister => Box::new(MvRegisterNode::new(settings)),

@@ -10,6 +10,7 @@ mod counters;
 mod echo;
 mod elements;
 mod failure;
+mod fault_model;
 mod g_set;
 mod kind;
 mod logs;
@@ -37,6 +38,7 @@ pub use counters::{
     chain, locked, lossy, slots, versioned,
 };
 pub use echo::Echo;
+pub use fault_model::{FaultKind, FaultModel, Storage};
 pub use g_set::GSetNode;
 pub use kind::NodeKind;
 pub use logs::logs;

@@ -33,7 +33,7 @@ pub struct Settings {
     pub without: Option<Remedy>,
     /// The settings of gossip, for all nodes that use it.
     pub gossip: GossipSettings,
-    /// `gossip`: a node's own adds are durable before they are acknowledged. Default: off.
+    /// `gossip`, `broadcast`, `g-set`: a node's own adds are durable before they are acknowledged. Default: off.
     pub durable: bool,
 }
 

@@ -1,5 +1,6 @@
 //! `txn` and `dirty-txn`: registers in a gossiped log of transactions.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_crdt::{CounterFull, GSet, HybridClock};
@@ -23,6 +24,8 @@ use crate::{Cx, ErrorKind, Event, MicroKind, MicroOperation, Node, Reply, Reques
 #[derive(Debug)]
 pub struct TransactionLog {
     log: Replica<GSet<Value>>,
+    /// For each key, the last transaction in the log that writes it, and the value.
+    last_writes: BTreeMap<Value, (Value, Value)>,
     checks_late: bool,
 }
 
@@ -34,6 +37,7 @@ impl TransactionLog {
     pub fn new(settings: &Settings, checks_late: bool) -> Self {
         Self {
             log: Replica::new(settings, Records::Own),
+            last_writes: BTreeMap::new(),
             checks_late,
         }
     }
@@ -98,7 +102,7 @@ impl TransactionLog {
     /// Adds a transaction to the log: `[milliseconds, counter, replica, writes]`.
     fn append(&mut self, cx: &mut Cx<'_>, writes: &[MicroOperation]) -> Result<(), CounterFull> {
         let now = millis(cx.now());
-        self.log.change(cx, |log, me| {
+        let delta = self.log.change(cx, |log, me| {
             // The new timestamp must be later than every timestamp in the log.
             let newest = log.iter().next_back().and_then(timestamp_of);
             let time = HybridClock::resume(newest.unwrap_or_default().into(), 0).tick(now)?;
@@ -111,22 +115,34 @@ impl TransactionLog {
             ];
             Ok(log.insert(Value::List(transaction.into())))
         })?;
+        self.index(&delta);
         Ok(())
+    }
+
+    /// Updates `last_writes` with transactions that are new in the log.
+    fn index(&mut self, transactions: &GSet<Value>) {
+        for transaction in transactions {
+            let writes = transaction
+                .as_list()
+                .and_then(|parts| parts.last()?.as_list());
+            for write in writes.unwrap_or_default() {
+                if let Some([_, key, value]) = write.as_list()
+                    && self
+                        .last_writes
+                        .get(key)
+                        .is_none_or(|(last, _)| last <= transaction)
+                {
+                    self.last_writes
+                        .insert(key.clone(), (transaction.clone(), value.clone()));
+                }
+            }
+        }
     }
 
     /// The last write of a key: its transaction, and the value.
     fn last_write(&self, key: &Value) -> Option<(&[Value], &Value)> {
-        self.log.state().iter().rev().find_map(|transaction| {
-            let transaction = transaction.as_list()?;
-            let writes = transaction.last()?.as_list()?;
-            writes
-                .iter()
-                .rev()
-                .find_map(|write| match write.as_list()? {
-                    [_, written, value] if written == key => Some((transaction, value)),
-                    _ => None,
-                })
-        })
+        let (transaction, value) = self.last_writes.get(key)?;
+        Some((transaction.as_list()?, value))
     }
 
     /// Returns true if the last write of the key is by another replica and younger than [`RECENT`].
@@ -162,6 +178,16 @@ impl Node for TransactionLog {
                     other => Reply::not_served(&other),
                 };
                 cx.reply(from, reply);
+            }
+            Event::Peer { from, message } => {
+                if let Some(delta) = self.log.on_peer_message(cx, &from, message) {
+                    self.index(&delta);
+                }
+            }
+            Event::Start { .. } => {
+                self.log.step(cx, event);
+                let recovered = self.log.state().clone();
+                self.index(&recovered);
             }
             other => self.log.step(cx, other),
         }

@@ -16,9 +16,9 @@ use quipu_crdt::{
 };
 use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeHost, NodeId,
-    PeerMessage, PendingRpcs, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
-    Time, Timer, Value,
+    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, MicroKind,
+    MicroOperation, NodeHost, NodeId, PeerMessage, PendingRpcs, QuestionId, REPLY_WITHIN, Receipt,
+    Record, ReplyTo, Request, Rng, Time, Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -365,6 +365,13 @@ fn value(rng: &mut Rng, depth: u64) -> Value {
 
 /// A stored value with one field replaced or removed, at any depth.
 fn mutated(rng: &mut Rng, stored: &Value) -> Value {
+    if let Some(items @ [_, ..]) = stored.as_list() {
+        let mut items = items.to_vec();
+        let index = rng.index(items.len());
+        items[index] = mutated(rng, &items[index]);
+        return Value::List(items.into());
+    }
+
     let Value::Map(entries) = stored else {
         return value(rng, 2);
     };
@@ -384,7 +391,7 @@ fn mutated(rng: &mut Rng, stored: &Value) -> Value {
 }
 
 fn request(rng: &mut Rng) -> Request {
-    match rng.below(24) {
+    match rng.below(27) {
         0..=3 => Request::Add(
             i64::try_from(int(rng).clamp(i64::MIN.into(), i64::MAX.into())).expect("clamped"),
         ),
@@ -441,6 +448,19 @@ fn request(rng: &mut Rng) -> Request {
             [("a".into(), number(rng))].into(),
         )),
         22 => Request::Log(LogRequest::ListCommittedOffsets(["a".into()].into())),
+        23 => Request::Kv(KvRequest::Write {
+            key: value(rng, 0),
+            value: value(rng, 2),
+        }),
+        24 | 25 => {
+            let kinds = [MicroKind::Read, MicroKind::Write, MicroKind::Append];
+            let operations = kinds.map(|kind| MicroOperation {
+                kind,
+                key: value(rng, 0),
+                value: value(rng, 1),
+            });
+            Request::Transact(operations[..rng.index(4)].into())
+        }
         _ => rng
             .pick(&[
                 Request::Generate,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quipu_node::nodes::{BuiltIn, LeaderMessage, NodeKind, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeHost, NodeId, PendingRpcs,
-    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
+    REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
 };
 
 const OVER_A_STORE: [NodeKind; 6] = [
@@ -352,6 +352,15 @@ fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
 
 /// Starts the leader of two nodes, and delivers these messages from the other. Returns its answers.
 fn leader_answers(node: BuiltIn, messages: &[LeaderMessage]) -> Vec<LeaderMessage> {
+    leader_answers_with_disk(node, &mut Vec::new(), messages)
+}
+
+/// Like [`leader_answers`], for a leader that recovers the records on `disk`, and adds its new ones.
+fn leader_answers_with_disk(
+    node: BuiltIn,
+    disk: &mut Vec<Record>,
+    messages: &[LeaderMessage],
+) -> Vec<LeaderMessage> {
     let identity = Identity {
         me: NodeId::new("n0"),
         nodes: [NodeId::new("n0"), NodeId::new("n1")].into(),
@@ -360,7 +369,7 @@ fn leader_answers(node: BuiltIn, messages: &[LeaderMessage]) -> Vec<LeaderMessag
     let mut host = NodeHost::new(node.build(&Settings::default()), identity, Rng::new(1));
     let mut effects = Vec::new();
     let start = Event::Start {
-        recovered: Vec::new(),
+        recovered: disk.clone(),
     };
     host.step(Time::ZERO, start, &mut effects);
     for message in messages {
@@ -369,6 +378,12 @@ fn leader_answers(node: BuiltIn, messages: &[LeaderMessage]) -> Vec<LeaderMessag
             message: message.to_message(),
         };
         host.step(Time::ZERO, event, &mut effects);
+    }
+
+    for effect in &effects {
+        if let Effect::Persist(record) = effect {
+            disk.push(record.clone());
+        }
     }
 
     let answer = |effect: &Effect| match effect {
@@ -395,10 +410,13 @@ fn the_leader_neither_refuses_nor_repeats_a_duplicated_swap_or_commit() {
         [done(1, 5), done(2, 0)]
     );
 
-    // A refused operation may try again.
+    // A refused swap stays refused, even when the counter reaches its expected value.
     assert_eq!(
-        leader_answers(BuiltIn::LeaderCas, &[swap(1, 3, 8), first]),
-        [LeaderMessage::Refused { op: 1 }, done(1, 5)]
+        leader_answers(
+            BuiltIn::LeaderCas,
+            &[swap(1, 3, 8), swap(2, 0, 3), swap(1, 3, 8)]
+        ),
+        [LeaderMessage::Refused { op: 1 }, done(2, 3)]
     );
 
     let lock = LeaderMessage::Lock { op: 1, key: 0 };
@@ -414,7 +432,101 @@ fn the_leader_neither_refuses_nor_repeats_a_duplicated_swap_or_commit() {
         value: 5,
     };
     assert_eq!(
-        leader_answers(BuiltIn::LeaderLock, &[lock, commit, commit]),
+        leader_answers(BuiltIn::LeaderLock, &[lock, lock, commit, commit]),
         [granted, done(1, 5)]
     );
+}
+
+#[test]
+fn a_restarted_leader_ignores_duplicates_of_accepted_and_rejected_adds() {
+    let add = |op, delta| LeaderMessage::Apply { op, key: 0, delta };
+    let messages = [add(1, -2), add(2, 5), LeaderMessage::Read { op: 3, key: 0 }];
+
+    for node in [BuiltIn::Leader, BuiltIn::Quorum] {
+        let mut disk = Vec::new();
+        leader_answers_with_disk(node, &mut disk, &messages);
+
+        let answers = leader_answers_with_disk(node, &mut disk, &messages);
+        let answers: Vec<_> = answers.iter().map(ToString::to_string).collect();
+        assert_eq!(answers, ["value 5"], "{node}");
+    }
+}
+
+#[test]
+fn a_restarted_leader_changes_no_decision_about_a_swap_or_commit() {
+    let swap = |op, from, to| LeaderMessage::Swap {
+        op,
+        key: 0,
+        from,
+        to,
+    };
+    let lock = LeaderMessage::Lock { op: 1, key: 0 };
+    let commit = LeaderMessage::Commit {
+        op: 1,
+        key: 0,
+        token: 1,
+        value: 5,
+    };
+
+    let mut disk = Vec::new();
+    let swaps = [swap(1, 3, 8), swap(2, 0, 3)];
+    leader_answers_with_disk(BuiltIn::LeaderCas, &mut disk, &swaps);
+    assert_eq!(
+        leader_answers_with_disk(BuiltIn::LeaderCas, &mut disk, &swaps),
+        [LeaderMessage::Refused { op: 1 }]
+    );
+
+    let fresh = LeaderMessage::SwapInEpoch {
+        op: 3,
+        epoch: 2,
+        key: 0,
+        from: 3,
+        to: 4,
+    };
+    assert_eq!(
+        leader_answers_with_disk(BuiltIn::LeaderCas, &mut disk, &[fresh]),
+        [LeaderMessage::Done { op: 3, value: 4 }]
+    );
+
+    let mut disk = Vec::new();
+    leader_answers_with_disk(BuiltIn::LeaderLock, &mut disk, &[lock, commit]);
+    assert_eq!(
+        leader_answers_with_disk(BuiltIn::LeaderLock, &mut disk, &[commit]),
+        []
+    );
+}
+
+#[test]
+fn a_leader_recovers_records_that_name_no_operation() {
+    for node in [BuiltIn::Leader, BuiltIn::Quorum] {
+        let mut disk = vec![Record([3_u64.to_le_bytes(), 5_u64.to_le_bytes()].concat())];
+        assert_eq!(
+            leader_answers_with_disk(node, &mut disk, &[LeaderMessage::Read { op: 1, key: 3 }]),
+            [LeaderMessage::Value { op: 1, value: 5 }]
+        );
+    }
+}
+
+#[test]
+fn an_add_that_timed_out_reaches_the_store_without_a_further_request() {
+    let settings = Settings {
+        attempts: 2,
+        ..Settings::default()
+    };
+    for (kind, key) in [(NodeKind::Chain, "chain"), (NodeKind::Slots, "slot-n0")] {
+        let mut world = World::in_cluster("n0", &["n0"], kind, &settings);
+        world.key = key;
+        world.behaviour = Behaviour::Silent;
+        world.request(Request::Add(3));
+        world.pass_time(Time::from_millis(60_000));
+
+        world.behaviour = Behaviour::Reliable;
+        world.pass_time(Time::from_millis(65_000));
+        let link = world.store.get(&Value::text(key));
+        assert_eq!(
+            link.and_then(|link| link.get("sum")),
+            Some(&Value::Int(3)),
+            "{kind}"
+        );
+    }
 }

@@ -32,6 +32,6 @@ Examples:
 impl NodeCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         self.settings.check(self.kind)?;
-        Ok(self.serve.run(self.kind, &self.settings.settings()))
+        self.serve.run(self.kind, &self.settings.settings())
     }
 }

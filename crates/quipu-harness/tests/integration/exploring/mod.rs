@@ -3,10 +3,12 @@
 //! `QUIPU_TIMES=30` runs 30 times as many seeds for the correct nodes, as `cargo xtask test --all` does.
 
 mod counters;
+mod fault_models;
 mod linearizable;
 mod logs;
 mod replicated;
 mod safeguards;
+mod services;
 mod shrinking;
 mod versioned;
 

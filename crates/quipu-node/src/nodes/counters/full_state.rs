@@ -10,6 +10,7 @@ use quipu_crdt::{Lattice, NodeName, PnCounter};
 
 use super::counts::{Count, Outcome, slot, value_of};
 use super::gossip_counter::{decode, encode};
+use super::read_floor::ReadFloor;
 use crate::gossip::GossipState;
 use crate::{Cx, Event, Node, NodeId, PeerMessage, Request, Timer};
 
@@ -19,6 +20,7 @@ pub struct FullState {
     interval: Duration,
     fanout: usize,
     state: PnCounter,
+    floor: ReadFloor,
     /// The number of the scheduled round. Timers with another number are stale.
     rounds: u64,
 }
@@ -32,6 +34,7 @@ impl FullState {
             interval,
             fanout,
             state: PnCounter::default(),
+            floor: ReadFloor::default(),
             rounds: 0,
         }
     }
@@ -91,9 +94,14 @@ impl Node for FullState {
                 for own in recovered.iter().filter_map(|record| decode(me, record)) {
                     self.state.join(&own);
                 }
+                self.floor = ReadFloor::recover(&recovered, &mut self.state);
                 self.schedule_round(cx);
             }
             Event::Request { from, request } => {
+                if request == Request::Read {
+                    self.floor.raise(cx, &self.state);
+                }
+
                 let is_unkeyed_add = matches!(request, Request::Add(_));
                 let reply = match Count::of_any(&request) {
                     Ok(count) => self.serve(cx, count).to_reply(is_unkeyed_add),

@@ -3,6 +3,7 @@
 use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
 
 use super::counts::{Count, Outcome, slot, value_of};
+use super::read_floor::ReadFloor;
 use crate::gossip::{Gossip, GossipSettings};
 use crate::message::ErrorKind;
 use crate::node::Record;
@@ -14,7 +15,7 @@ pub struct GossipCounterSettings {
     /// The settings of gossip.
     pub gossip: GossipSettings,
     /// If true, an add is durable before it is acknowledged or sent to a peer, so a killed node loses no acknowledged
-    /// add. If false (the default), a killed node loses the adds that it had not yet pushed.
+    /// add, and its reads never go back. If false (the default), a killed node loses the adds that it had not yet pushed.
     pub durable: bool,
 }
 
@@ -33,6 +34,7 @@ pub struct GossipCounter {
     settings: GossipCounterSettings,
     gossip: Gossip<PnCounter>,
     replica: ReplicaId,
+    floor: ReadFloor,
 }
 
 impl GossipCounter {
@@ -44,6 +46,7 @@ impl GossipCounter {
             settings,
             gossip: Gossip::new(settings.gossip),
             replica,
+            floor: ReadFloor::default(),
         }
     }
 
@@ -55,6 +58,7 @@ impl GossipCounter {
         for slot in recovered.iter().filter_map(|record| decode(node, record)) {
             counter.join(&slot);
         }
+        self.floor = ReadFloor::recover(recovered, &mut counter);
 
         self.gossip.start(cx, &counter);
     }
@@ -62,7 +66,12 @@ impl GossipCounter {
     fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         let reply = match request {
             Request::Add(change) => self.add(cx, *change),
-            Request::Read => Reply::Counter(self.gossip.state().value()),
+            Request::Read => {
+                if self.settings.durable {
+                    self.floor.raise(cx, self.gossip.state());
+                }
+                Reply::Counter(self.gossip.state().value())
+            }
             other => match Count::of_request(other) {
                 Some(Ok(count)) => self.serve_count(cx, count).to_reply(false),
                 Some(Err(reply)) => reply,

@@ -27,7 +27,7 @@
 //!
 //! # Shared parts
 //! `fence.rs` has the usual attempts to avoid stale reads, `batch.rs` combines waiting requests, and `counts.rs`
-//! decodes requests to many counters by key.
+//! decodes requests to many counters by key. `read_floor.rs` keeps reads monotonic across restarts.
 
 mod batch;
 mod bounded_counter;
@@ -42,6 +42,7 @@ mod leader;
 pub mod locked;
 mod lossy;
 mod quorum;
+mod read_floor;
 pub mod slots;
 pub mod versioned;
 

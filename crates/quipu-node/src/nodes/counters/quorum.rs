@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::counts::{Count, Outcome};
-use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, record_start};
+use super::leader::{CounterRecord, Deduplicator, LeaderMessage as Message, record_start};
 use crate::nodes::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
@@ -27,9 +27,9 @@ pub struct Quorum {
     pending: BTreeMap<u64, Entry>,
     /// At the leader: the position of the newest change.
     position: u64,
-    /// At the leader: the operations that it has received, so that it ignores their duplicates.
+    /// At the leader: the operations that it has received, so that it ignores their duplicates, also after a restart.
     applied: Deduplicator,
-    /// At the leader: the number of records written since the start.
+    /// The number of records written since the start.
     records_written: u64,
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
@@ -80,9 +80,12 @@ impl Quorum {
     /// Recovers all changes on this node's disk, including changes that were never acknowledged. Persists a record of
     /// this start, so that operation numbers and log positions begin above those of all earlier starts.
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
-        for (key, delta) in recovered.iter().filter_map(decode) {
-            let value = self.values.entry(key).or_default();
-            *value = value.saturating_add(delta);
+        for record in recovered.iter().filter_map(CounterRecord::decode) {
+            let value = self.values.entry(record.key).or_default();
+            *value = value.saturating_add(record.number);
+            if let Some((from, op)) = record.origin {
+                self.applied.insert(&from, op);
+            }
         }
 
         self.last_op = record_start(cx, recovered);
@@ -138,7 +141,7 @@ impl Quorum {
                 self.replicate(cx, from, op, Count { key, delta });
             }
             Message::Keep { op, key, delta } if !is_leader => {
-                cx.persist(encode(key, delta));
+                self.persist(cx, key, delta, None);
                 self.send(cx, from, Message::Kept { op });
             }
             Message::Kept { op } => self.on_stored(cx, op, from.clone()),
@@ -156,6 +159,8 @@ impl Quorum {
         let Count { key, delta } = count;
         let before = self.values.get(&key).copied().unwrap_or(0);
         let Some(value) = count.applied_to(before) else {
+            // A rejection is recorded too. Otherwise a duplicate could succeed after a restart.
+            self.persist(cx, key, 0, Some((origin.clone(), op)));
             return self.send(cx, origin, Message::Empty { op });
         };
 
@@ -183,9 +188,18 @@ impl Quorum {
             cx.send(peer, keep.to_message());
         }
 
-        cx.persist(encode(key, delta));
-        self.records_written += 1;
+        self.persist(cx, key, delta, Some((origin.clone(), op)));
         self.unsynced.insert(self.records_written, position);
+    }
+
+    fn persist(&mut self, cx: &mut Cx<'_>, key: u64, delta: i64, origin: Option<(NodeId, u64)>) {
+        let record = CounterRecord {
+            key,
+            number: delta,
+            origin,
+        };
+        cx.persist(record.encode());
+        self.records_written += 1;
     }
 
     /// Records that a node has a change durably, and acknowledges the change once a majority has it.

@@ -76,11 +76,9 @@ impl Slots {
             self.start_scan(cx, readers);
         }
 
-        let now = cx.now();
-        self.clients
-            .give_up(cx, now, &"no answer from the store in time".into());
+        self.clients.on_time(cx);
 
-        let mut due = self.clients.give_up_at();
+        let mut due = self.clients.next_due();
         if let Some(proposal) = self.clients.proposal().copied() {
             let me = cx.me().to_text();
             match self.writer.advance(cx, [(&me, &proposal)].into_iter()) {

@@ -165,9 +165,12 @@ impl World {
         self.requests
     }
 
-    /// Sends a request to a node that answers at once, and returns the reply.
+    /// Sends a request to a node that waits for nothing but its disk, and returns the reply.
     pub(crate) fn ask(&mut self, node: usize, request: Request) -> Reply {
         let number = self.request(node, request);
+        if !self.machines[node].waiting_effects.is_empty() {
+            self.run(self.sync_latency);
+        }
         self.replies
             .get(&number)
             .expect("an answer at once")

@@ -13,6 +13,9 @@ use crate::{Cx, REPLY_WITHIN, Reply, ReplyTo, Request, Time};
 /// A request that has no result this long before its deadline is answered with an error.
 pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(100);
 
+/// The pause after the store was found unavailable, before adds with an unknown outcome are proposed again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 /// The waiting requests, and the tally of all requests of this incarnation.
 #[derive(Debug)]
 pub(in crate::nodes::counters) struct Clients {
@@ -24,8 +27,10 @@ pub(in crate::nodes::counters) struct Clients {
     sent: u64,
     /// The number of the last operation that is known to be in the chain.
     confirmed: u64,
-    /// True from the time at which the store is found unavailable until the next request.
-    is_store_unavailable: bool,
+    /// The number of the last add whose client was told that the outcome is unknown.
+    last_unknown_add: u64,
+    /// The end of the pause that began when the store was found unavailable. A request ends it early.
+    paused_until: Option<Time>,
     waiting: VecDeque<Waiting>,
 }
 
@@ -55,7 +60,8 @@ impl Clients {
             proposal,
             sent: 0,
             confirmed: 0,
-            is_store_unavailable: false,
+            last_unknown_add: 0,
+            paused_until: None,
             waiting: VecDeque::new(),
         }
     }
@@ -77,7 +83,7 @@ impl Clients {
 
         self.proposal.tally.count += u64::from(delta.is_some() || is_counted);
         self.proposal.tally.sum += i128::from(delta.unwrap_or(0));
-        self.is_store_unavailable = false;
+        self.paused_until = None;
 
         self.waiting.push_back(Waiting {
             number: self.proposal.tally.count,
@@ -89,9 +95,9 @@ impl Clients {
     /// The tally to put into the chain, or `None` if no operation is outstanding.
     ///
     /// An add that was sent and has timed out stays outstanding, so that it does not take effect only with the next
-    /// request, which may come much later. After `give_up_all`, nothing is outstanding until that request.
+    /// request, which may come much later. After `give_up_all`, nothing is outstanding during the pause.
     pub(in crate::nodes::counters) fn proposal(&self) -> Option<&Proposal> {
-        let has_unconfirmed = self.confirmed < self.sent && !self.is_store_unavailable;
+        let has_unconfirmed = self.confirmed < self.sent && self.paused_until.is_none();
         if has_unconfirmed || !self.waiting.is_empty() {
             Some(&self.proposal)
         } else {
@@ -111,8 +117,20 @@ impl Clients {
             .map(|first| first.from.deadline - REPLY_WITHIN)
     }
 
+    /// The time at which [`Self::on_time`] must be called.
+    pub(in crate::nodes::counters) fn next_due(&self) -> Option<Time> {
+        // No request waits during a pause.
+        self.give_up_at().or_else(|| self.resume_at())
+    }
+
+    /// The end of the pause, if an add may still have to be put into the chain.
+    fn resume_at(&self) -> Option<Time> {
+        self.paused_until
+            .filter(|_| self.confirmed < self.last_unknown_add)
+    }
+
     /// The time at which the first waiting request must be answered.
-    pub(in crate::nodes::counters) fn give_up_at(&self) -> Option<Time> {
+    fn give_up_at(&self) -> Option<Time> {
         self.waiting
             .front()
             .map(|first| first.from.deadline - MARGIN)
@@ -145,22 +163,25 @@ impl Clients {
         reads
     }
 
-    /// Fails all waiting requests because the store is unavailable, and proposes nothing until the next request.
+    /// Fails all waiting requests because the store is unavailable, and proposes nothing for a while.
     /// `reason` is the text of the errors.
     pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
         // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
         self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
-        self.is_store_unavailable = true;
+        self.paused_until = Some(cx.now() + RETRY_PAUSE);
+    }
+
+    /// Fails the requests that have timed out, and ends a pause that is over.
+    pub(in crate::nodes::counters) fn on_time(&mut self, cx: &mut Cx<'_>) {
+        self.give_up(cx, cx.now(), &"no answer from the store in time".into());
+        if self.resume_at().is_some_and(|at| at <= cx.now()) {
+            self.paused_until = None;
+        }
     }
 
     /// Fails the requests that time out at or before `until`. An add that was not sent yet is withdrawn from the tally.
     /// `reason` is the text of the errors.
-    pub(in crate::nodes::counters) fn give_up(
-        &mut self,
-        cx: &mut Cx<'_>,
-        until: Time,
-        reason: &Arc<str>,
-    ) {
+    fn give_up(&mut self, cx: &mut Cx<'_>, until: Time, reason: &Arc<str>) {
         while self.give_up_at().is_some_and(|at| at <= until) {
             let Some(request) = self.waiting.pop_front() else {
                 return;
@@ -168,6 +189,7 @@ impl Clients {
 
             let failure = if request.delta.is_some() && request.number <= self.sent {
                 // The add has left the node, so it may still get into the chain.
+                self.last_unknown_add = request.number;
                 Failure::Unknown(Arc::clone(reason))
             } else {
                 // No other node has seen the add, so it can be withdrawn. A read changes nothing.

@@ -44,6 +44,9 @@
 //! states forever. On Maelstrom's store, writing a new value moves the caller to the newest state, so a node writes
 //! before it reads.
 //!
+//! A node keeps proposing an add whose outcome is unknown until the chain contains it, however long the store is away.
+//! Otherwise a much later read would publish the add, and the counter would change although nobody is adding.
+//!
 //! Timeouts adapt to the store's round-trip time (`timeout.rs`). A request that goes through a helper needs two round
 //! trips within its deadline of 4.5 s. The writer therefore pipelines its swaps: it sends the next swap before the
 //! previous swap is answered (`writer.rs`).
@@ -182,8 +185,7 @@ impl Chain {
     /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
     fn advance(&mut self, cx: &mut Cx<'_>) {
         self.answer_confirmed(cx);
-        self.clients
-            .give_up(cx, cx.now(), &"no answer from the store in time".into());
+        self.clients.on_time(cx);
 
         // A node that has proposals from peers swaps at once. Any other node waits for its helper first.
         let help_deadline = if self.peers.proposals().is_empty() {
@@ -196,7 +198,7 @@ impl Chain {
             None => self.drive_writer(cx),
         };
 
-        if let Some(due) = self.clients.give_up_at().into_iter().chain(wake_at).min() {
+        if let Some(due) = self.clients.next_due().into_iter().chain(wake_at).min() {
             self.alarm.set(cx, due, Timer::Retry);
         }
     }

@@ -1,7 +1,7 @@
 //! Messages between a leader and the other nodes, as short lists of numbers.
 //!
 //! Every message may be lost. An unanswered request times out with its operation and is never resent. If the network
-//! duplicates a request, the leader detects that for `Apply`, and for a `Swap` or fenced `Commit` that has succeeded.
+//! duplicates a request, the leader detects that for `Apply`, `Swap`, `Lock` and a fenced `Commit`.
 
 use std::fmt;
 
@@ -121,6 +121,28 @@ pub enum LeaderMessage {
         /// The change's position in the leader's log.
         op: u64,
     },
+    /// From a leader that has restarted, in place of `Value`.
+    ValueInEpoch {
+        /// The operation.
+        op: u64,
+        /// The number of the leader's restarts.
+        epoch: u64,
+        /// The value.
+        value: i64,
+    },
+    /// To the leader, in place of `Swap` after `ValueInEpoch`. It is refused in any other epoch; `Swap` has epoch 0.
+    SwapInEpoch {
+        /// The operation.
+        op: u64,
+        /// The epoch in which the value was read.
+        epoch: u64,
+        /// The counter.
+        key: u64,
+        /// The value that was read.
+        from: i64,
+        /// The new value.
+        to: i64,
+    },
 }
 
 /// The first tag; each kind of message adds its index to it. Custom messages of other nodes rarely begin with a number
@@ -150,6 +172,14 @@ impl LeaderMessage {
             Self::Granted { op, token, value } => (11, op, &[token.into(), value.into()]),
             Self::Keep { op, key, delta } => (12, op, &[key.into(), delta.into()]),
             Self::Kept { op } => (13, op, &[]),
+            Self::ValueInEpoch { op, epoch, value } => (14, op, &[epoch.into(), value.into()]),
+            Self::SwapInEpoch {
+                op,
+                epoch,
+                key,
+                from,
+                to,
+            } => (15, op, &[epoch.into(), key.into(), from.into(), to.into()]),
         };
 
         let content = [Value::from(FIRST_TAG + kind), Value::from(op)]
@@ -232,6 +262,18 @@ impl LeaderMessage {
                 delta: signed(3)?,
             },
             13 => Self::Kept { op },
+            14 => Self::ValueInEpoch {
+                op,
+                epoch: unsigned(2)?,
+                value: signed(3)?,
+            },
+            15 => Self::SwapInEpoch {
+                op,
+                epoch: unsigned(2)?,
+                key: unsigned(3)?,
+                from: signed(4)?,
+                to: signed(5)?,
+            },
             _ => return None,
         })
     }
@@ -242,13 +284,17 @@ impl fmt::Display for LeaderMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Read { .. } => f.write_str("read"),
-            Self::Swap { from, to, .. } => write!(f, "cas {from} -> {to}"),
+            Self::Swap { from, to, .. } | Self::SwapInEpoch { from, to, .. } => {
+                write!(f, "cas {from} -> {to}")
+            }
             Self::Write { value, .. } => write!(f, "write {value}"),
             Self::Apply { delta, .. } => write!(f, "add {delta}"),
             Self::Lock { .. } => f.write_str("lock"),
             Self::Commit { token, value, .. } => write!(f, "write {value}, unlock {token}"),
             Self::Leave { .. } => f.write_str("unlock"),
-            Self::Value { value, .. } => write!(f, "value {value}"),
+            Self::Value { value, .. } | Self::ValueInEpoch { value, .. } => {
+                write!(f, "value {value}")
+            }
             Self::Done { value, .. } => write!(f, "done {value}"),
             Self::Refused { .. } => f.write_str("refused"),
             Self::Empty { .. } => f.write_str("out of range"),

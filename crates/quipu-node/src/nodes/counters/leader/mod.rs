@@ -4,19 +4,20 @@
 //! the leader. The leader serves its own clients with the same protocol, without the network.
 
 mod messages;
+mod records;
 mod store;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub use messages::LeaderMessage;
-pub(super) use store::{Deduplicator, decode, encode};
+pub(super) use records::{CounterRecord, Deduplicator};
 
 use store::LeaderStore;
 
 use super::counts::{Count, Outcome};
 use crate::nodes::settings::Settings;
-use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
+use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Time, Timer};
 
 /// The protocol by which a node performs an add at the leader.
 #[doc(alias = "Protocol")]
@@ -84,9 +85,8 @@ impl LeaderSettings {
 /// tokens above those of its earlier incarnations. A late answer to an earlier incarnation therefore has no effect.
 /// Without a disk, a killed leader loses everything.
 ///
-/// *Duplicates.* The leader ignores an add, a swap or a fenced commit whose operation has already taken effect. It
-/// remembers each node's last 256 operations, and only in memory. A duplicate that arrives after its restart may count
-/// twice. So may the duplicate of an older swap or commit; an older add is ignored.
+/// *Duplicates.* Each attempt of an operation has its own number, and the leader decides each number once, also across
+/// its restarts. It remembers each node's last 256 numbers, and treats older ones as duplicates.
 #[derive(Debug)]
 pub struct Leader {
     settings: LeaderSettings,
@@ -108,6 +108,7 @@ struct Op {
     is_unkeyed_add: bool,
     /// The number of rejections so far. The back-off doubles with each.
     rejections: u32,
+    give_up_at: Time,
     stage: Stage,
 }
 
@@ -116,7 +117,7 @@ struct Op {
 enum Stage {
     /// Waiting for the value or for the lock.
     AwaitingValue,
-    /// Computing the new value from `value`. `token` is the lock's fencing token, or 0 without a lock.
+    /// Computing the new value from `value`. `token` is the lock's fencing token, or else the leader's epoch.
     Computing { value: i64, token: u64 },
     /// Waiting for the end of a back-off.
     BackingOff,
@@ -157,6 +158,7 @@ impl Leader {
                 count,
                 is_unkeyed_add,
                 rejections: 0,
+                give_up_at: cx.now() + self.settings.answer_within,
                 stage: Stage::AwaitingValue,
             },
         );
@@ -203,6 +205,7 @@ impl Leader {
     fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: LeaderMessage) {
         match message {
             LeaderMessage::Value { op, value } => self.on_value(cx, op, value, 0),
+            LeaderMessage::ValueInEpoch { op, epoch, value } => self.on_value(cx, op, value, epoch),
             // If the operation has timed out, its `Leave` is already on the way and will release the lock.
             LeaderMessage::Granted { op, token, value } => self.on_value(cx, op, value, token),
             LeaderMessage::Done { op, value } => self.finish(cx, op, Outcome::Done(value)),
@@ -217,7 +220,7 @@ impl Leader {
         }
     }
 
-    /// Handles the value that an operation has read. `token` is 0 unless the value came with a lock.
+    /// Handles the value that an operation has read. `token` is the lock's fencing token, or else the leader's epoch.
     fn on_value(&mut self, cx: &mut Cx<'_>, op: u64, value: i64, token: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
@@ -255,7 +258,14 @@ impl Leader {
 
         operation.stage = Stage::AwaitingResult;
         let message = match self.settings.conversation {
-            Conversation::Swap => LeaderMessage::Swap { op, key, from, to },
+            Conversation::Swap if token == 0 => LeaderMessage::Swap { op, key, from, to },
+            Conversation::Swap => LeaderMessage::SwapInEpoch {
+                op,
+                epoch: token,
+                key,
+                from,
+                to,
+            },
             Conversation::Lock => LeaderMessage::Commit {
                 op,
                 key,
@@ -287,7 +297,17 @@ impl Leader {
         let pause = cx
             .rng()
             .uniform(max_backoff.min(self.settings.backoff_at_most) / 2);
-        cx.set_timer(pause, Timer::Retry(op));
+
+        // The next attempt has a new number, so late messages about this one do not affect it.
+        self.last_op += 1;
+        cx.set_timer(
+            operation.give_up_at.since(cx.now()),
+            Timer::Deadline(self.last_op),
+        );
+        cx.set_timer(pause, Timer::Retry(self.last_op));
+        if let Some(operation) = self.ops.remove(&op) {
+            self.ops.insert(self.last_op, operation);
+        }
     }
 
     /// Answers the client and removes the operation, so that later messages for it are ignored.

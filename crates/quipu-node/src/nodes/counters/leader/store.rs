@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::LeaderMessage as Message;
+use super::records::{CounterRecord, Deduplicator};
 use crate::nodes::counters::counts::Count;
 use crate::{Cx, NodeId, Record, Timer};
 
@@ -22,11 +23,12 @@ pub(super) struct LeaderStore {
     lease: Duration,
     /// True if a commit is refused once its lease has ended.
     fencing: bool,
-    /// The operations whose atomic add (`Apply`) has been carried out.
-    applied: Deduplicator,
-    /// Each node's last [`WINDOW`] operations whose swap or commit succeeded. A [`Deduplicator`] does not fit here:
-    /// it treats all old numbers as duplicates, and an operation with many retries can succeed after many later ones.
-    written: BTreeMap<NodeId, VecDeque<u64>>,
+    /// The number of this start of the leader, counted from 0.
+    epoch: u64,
+    /// The operations whose add, swap or commit has been carried out or refused.
+    decided: Deduplicator,
+    /// The operations that have asked for a lock. A duplicate would block the lock for a whole lease.
+    queued: Deduplicator,
 }
 
 /// One counter's lock.
@@ -53,19 +55,27 @@ impl LeaderStore {
             last_token: 0,
             lease,
             fencing,
-            applied: Deduplicator::default(),
-            written: BTreeMap::new(),
+            epoch: 0,
+            decided: Deduplicator::default(),
+            queued: Deduplicator::default(),
         }
     }
 
-    /// Recovers the values from the durable records, and grants tokens above `token_base`.
+    /// Recovers the values and the decided operations from the durable records, and grants tokens above `token_base`,
+    /// the result of [`super::record_start`].
     pub(super) fn start(&mut self, recovered: &[Record], token_base: u64) {
-        self.values.extend(recovered.iter().filter_map(decode));
+        for record in recovered.iter().filter_map(CounterRecord::decode) {
+            self.values.insert(record.key, record.number);
+            if let Some((from, op)) = record.origin {
+                self.decided.insert(&from, op);
+            }
+        }
         self.last_token = token_base;
+        self.epoch = token_base >> 32;
     }
 
-    /// Carries out a message and returns the answers, which the caller sends. A duplicate of an atomic add, or of a
-    /// successful swap or fenced commit, gets no answer.
+    /// Carries out a message and returns the answers, which the caller sends. A duplicate of an atomic add, a swap, a
+    /// request for a lock or a fenced commit gets no answer.
     pub(super) fn on_message(
         &mut self,
         cx: &mut Cx<'_>,
@@ -73,42 +83,44 @@ impl LeaderStore {
         message: Message,
     ) -> Vec<Answer> {
         let mut answers = Vec::new();
-        // A refusal would make the sender retry an add that has taken effect.
-        if self.is_written(from, message) {
-            return answers;
-        }
-
         let mut answer = |message| answers.push((from.clone(), message));
         match message {
-            Message::Read { op, key } => answer(Message::Value {
-                op,
-                value: self.value(key),
-            }),
+            Message::Read { op, key } => {
+                let value = self.value(key);
+                answer(match self.epoch {
+                    0 => Message::Value { op, value },
+                    epoch => Message::ValueInEpoch { op, epoch, value },
+                });
+            }
             Message::Swap {
                 op,
                 key,
                 from: expected,
                 to,
-            } if self.value(key) == expected => {
-                self.put(cx, key, to);
-                self.record_write(from, op);
-                answer(Message::Done { op, value: to });
+            } if self.decided.insert(from, op) => {
+                answer(self.swap(cx, (from, op), key, (0, expected), to));
             }
-            Message::Swap { op, .. } => answer(Message::Refused { op }),
+            Message::SwapInEpoch {
+                op,
+                epoch,
+                key,
+                from: expected,
+                to,
+            } if self.decided.insert(from, op) => {
+                answer(self.swap(cx, (from, op), key, (epoch, expected), to));
+            }
             Message::Write { op, key, value } => {
-                self.put(cx, key, value);
+                self.put(cx, (from, op), key, value);
                 answer(Message::Done { op, value });
             }
-            Message::Apply { op, key, delta } if self.applied.insert(from, op) => {
-                match (Count { key, delta }).applied_to(self.value(key)) {
-                    Some(value) => {
-                        self.put(cx, key, value);
-                        answer(Message::Done { op, value });
-                    }
-                    None => answer(Message::Empty { op }),
-                }
+            Message::Apply { op, key, delta } if self.decided.insert(from, op) => {
+                let before = self.value(key);
+                let after = Count { key, delta }.applied_to(before);
+                // A rejection is recorded too. Otherwise a duplicate could succeed after a restart.
+                self.put(cx, (from, op), key, after.unwrap_or(before));
+                answer(after.map_or(Message::Empty { op }, |value| Message::Done { op, value }));
             }
-            Message::Lock { op, key } => {
+            Message::Lock { op, key } if self.queued.insert(from, op) => {
                 self.locks.entry(key).or_default().waiting.push_back(Claim {
                     node: from.clone(),
                     op,
@@ -159,37 +171,38 @@ impl LeaderStore {
         (op, key, token, value): (u64, u64, u64, i64),
         answers: &mut Vec<Answer>,
     ) {
+        let is_new = self.decided.insert(from, op);
         let lock = self.locks.entry(key).or_default();
         if lock.token == token && lock.holder.is_some() {
             lock.holder = None;
         } else if self.fencing {
-            answers.push((from.clone(), Message::Refused { op }));
+            // Refusing a duplicate would make the sender repeat an add that has taken effect.
+            if is_new {
+                answers.push((from.clone(), Message::Refused { op }));
+            }
             return;
         }
 
-        self.put(cx, key, value);
-        self.record_write(from, op);
+        self.put(cx, (from, op), key, value);
         answers.push((from.clone(), Message::Done { op, value }));
         self.grant(cx, key, answers);
     }
 
-    /// True for a swap or a commit whose operation has already taken effect. Without fencing, every commit is applied.
-    fn is_written(&self, from: &NodeId, message: Message) -> bool {
-        let op = match message {
-            Message::Swap { op, .. } => op,
-            Message::Commit { op, .. } if self.fencing => op,
-            _ => return false,
-        };
-        self.written.get(from).is_some_and(|ops| ops.contains(&op))
-    }
-
-    /// Remembers that the swap or the commit of an operation has succeeded.
-    fn record_write(&mut self, from: &NodeId, op: u64) {
-        let ops = self.written.entry(from.clone()).or_default();
-        if ops.len() == WINDOW {
-            ops.pop_front();
+    /// Carries out a swap if the epoch and the value are the `expected` ones, and returns the answer. A refusal needs no
+    /// record: after a restart, a duplicate is refused because of its epoch.
+    fn swap(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (from, op): (&NodeId, u64),
+        key: u64,
+        expected: (u64, i64),
+        value: i64,
+    ) -> Message {
+        if expected != (self.epoch, self.value(key)) {
+            return Message::Refused { op };
         }
-        ops.push_back(op);
+        self.put(cx, (from, op), key, value);
+        Message::Done { op, value }
     }
 
     /// Grants the lock to the node that has waited longest, if it is free, and starts the timer of its lease.
@@ -220,57 +233,14 @@ impl LeaderStore {
         self.values.get(&key).copied().unwrap_or(0)
     }
 
-    /// Stores a value. Effects that follow are delayed until it is durable.
-    fn put(&mut self, cx: &mut Cx<'_>, key: u64, value: i64) {
+    /// Stores the value after an operation. Effects that follow are delayed until both are durable.
+    fn put(&mut self, cx: &mut Cx<'_>, (from, op): (&NodeId, u64), key: u64, value: i64) {
         self.values.insert(key, value);
-        cx.persist(encode(key, value));
-    }
-}
-
-/// Encodes a counter's key and a number as a record, 8 bytes each.
-pub(in crate::nodes::counters) fn encode(key: u64, number: i64) -> Record {
-    Record(
-        key.to_le_bytes()
-            .into_iter()
-            .chain(number.to_le_bytes())
-            .collect(),
-    )
-}
-
-/// Decodes a record. `None` if [`encode`] did not create it.
-pub(in crate::nodes::counters) fn decode(record: &Record) -> Option<(u64, i64)> {
-    let (key, number) = record.0.split_first_chunk()?;
-    Some((
-        u64::from_le_bytes(*key),
-        i64::from_le_bytes(number.try_into().ok()?),
-    ))
-}
-
-/// Detects duplicate messages by remembering each node's most recent operation numbers.
-#[derive(Debug, Default)]
-pub(in crate::nodes::counters) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64>>);
-
-/// The number of operations that are remembered for each node.
-const WINDOW: usize = 256;
-
-impl Deduplicator {
-    /// Records an operation, and returns true if it is new. Returns false for a duplicate, and for an operation that is
-    /// older than the window.
-    pub(in crate::nodes::counters) fn insert(&mut self, from: &NodeId, op: u64) -> bool {
-        let seen = self.0.entry(from.clone()).or_default();
-        if seen.len() == WINDOW && seen.front().is_some_and(|first| op < *first) {
-            return false;
-        }
-
-        // The numbers are in ascending order.
-        let Err(at) = seen.binary_search(&op) else {
-            return false;
+        let record = CounterRecord {
+            key,
+            number: value,
+            origin: Some((from.clone(), op)),
         };
-
-        seen.insert(at, op);
-        if seen.len() > WINDOW {
-            seen.pop_front();
-        }
-        true
+        cx.persist(record.encode());
     }
 }
