@@ -209,6 +209,11 @@ impl Line {
         self.lock().rng.below(bound)
     }
 
+    /// Draws a random number by which a coroutine recognises its own change in a store. Every JSON reader keeps it exact.
+    pub(crate) fn draw_tag(&self) -> u64 {
+        self.random_below(1 << 53)
+    }
+
     fn new(now: Time, rng: Rng) -> Self {
         let exchange = Exchange {
             now,

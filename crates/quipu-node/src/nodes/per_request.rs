@@ -19,13 +19,6 @@ pub struct Call {
     pub deadline: Time,
 }
 
-impl Call {
-    /// Draws a random number by which a request recognises its own change in a store. Every JSON reader keeps it exact.
-    pub(super) fn draw_tag(&self) -> u64 {
-        self.line.random_below(1 << 53)
-    }
-}
-
 /// Runs `handler` once per request, all requests concurrently, and replies with its result.
 ///
 /// This is the simplest way to write a stateless node on top of a key-value service.

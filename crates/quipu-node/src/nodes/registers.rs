@@ -8,84 +8,178 @@
 //! first. So `lin-kv` stores a version with each value, and makes every change by a read and a compare-and-swap:
 //!
 //! - Versions never repeat, so a late copy of a swap fails.
-//! - A register lists the random tags of its last changes. After a rejection or a timeout, the node reads it again, and
+//! - A register lists the random tags of its last swaps. After a rejection or a timeout, the node reads it again, and
 //!   retries only if its own tag is not there. If the list no longer reaches back that far, the outcome is unknown.
+//!
+//! Only one swap of a register succeeds per round trip. A node therefore has one in flight per register, and batches the
+//! changes that arrive meanwhile.
+
+use std::collections::BTreeMap;
 
 use super::failure::{Failure, retry_read};
-use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
-use crate::{Answer, KvClient, KvError, KvRequest, Node, Reply, Request, Service, Value};
+use crate::{
+    Answer, Coroutines, Cx, Event, KvClient, KvError, KvRequest, Node, Reply, ReplyTo, Request,
+    Service, Value,
+};
 
-/// The number of changes whose tags a register keeps.
+/// The number of swaps whose tags a register keeps.
 const TAGS_KEPT: usize = 8;
 
 /// Creates a node that keeps registers in `service`. They are linearizable in [`Service::LinKv`]. Any other service
 /// receives the requests unchanged.
 pub fn registers(settings: &Settings, service: Service) -> impl Node + use<> {
-    let settings = settings.clone();
-    PerRequest::new(move |call: Call, request| {
-        let kv = settings.client(service, &call);
-        let attempts = settings.attempts;
-        async move {
-            match request {
-                Request::Kv(request) if service == Service::LinKv => {
-                    serve(&kv, &request, call.draw_tag(), attempts)
-                        .await
-                        .unwrap_or_else(Reply::from)
-                }
-                Request::Kv(request) => kv.ask(request).await.map_or_else(Reply::from, Reply::Kv),
-                other => Reply::not_served(&other),
-            }
-        }
-    })
+    Registers {
+        settings: settings.clone(),
+        service,
+        queues: BTreeMap::new(),
+        coroutines: Coroutines::new(),
+    }
 }
 
-/// Executes a request on a versioned register, at most once.
+struct Registers {
+    settings: Settings,
+    service: Service,
+    /// The waiting changes of each register that is being changed.
+    queues: BTreeMap<Value, Batch>,
+    coroutines: Coroutines<Ended>,
+}
+
+/// Requests to one register, in the order of their arrival.
+type Batch = Vec<(ReplyTo, KvRequest)>;
+
+/// The result of a batch.
+struct Ended {
+    replies: Vec<(ReplyTo, Reply)>,
+    /// The key whose queue has waited for the batch.
+    queue: Option<Value>,
+}
+
+impl Node for Registers {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        let mut ended = match event {
+            Event::Request {
+                from,
+                request: Request::Kv(request),
+            } => self.on_request(cx, from, request),
+            Event::Request { from, request } => return cx.reply(from, Reply::not_served(&request)),
+            Event::Answer { question, result } => self.coroutines.answer(cx, question, result),
+            Event::Start { .. } | Event::Peer { .. } | Event::Timer(_) | Event::Durable { .. } => {
+                None
+            }
+        };
+
+        while let Some(Ended { replies, queue }) = ended {
+            for (to, reply) in replies {
+                cx.reply(to, reply);
+            }
+            ended = queue.and_then(|key| {
+                let batch = self.queues.remove(&key)?;
+                self.start(cx, batch, Some(key))
+            });
+        }
+    }
+}
+
+impl Registers {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: KvRequest) -> Option<Ended> {
+        let queue = match &request {
+            KvRequest::Write { key, .. } | KvRequest::CompareAndSwap { key, .. }
+                if self.service == Service::LinKv =>
+            {
+                Some(key.clone())
+            }
+            _ => None,
+        };
+
+        if let Some(waiting) = queue.as_ref().and_then(|key| self.queues.get_mut(key)) {
+            waiting.push((from, request));
+            return None;
+        }
+        self.start(cx, vec![(from, request)], queue)
+    }
+
+    /// Starts a batch unless it is empty. Later changes of the key `queue` wait for its end.
+    fn start(&mut self, cx: &mut Cx<'_>, batch: Batch, queue: Option<Value>) -> Option<Ended> {
+        let (clients, requests): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let give_up_at = self.settings.give_up_at(clients.first()?.deadline);
+        let Settings {
+            question_timeout,
+            attempts,
+            ..
+        } = self.settings;
+        let service = self.service;
+        if let Some(key) = &queue {
+            self.queues.insert(key.clone(), Batch::new());
+        }
+
+        self.coroutines.start(cx, |line| async move {
+            let tag = line.draw_tag();
+            let kv = KvClient::new(line, service, question_timeout).until(give_up_at);
+            let replies = match &requests[0] {
+                KvRequest::Read { key }
+                | KvRequest::Write { key, .. }
+                | KvRequest::CompareAndSwap { key, .. }
+                    if service == Service::LinKv =>
+                {
+                    let served = serve(&kv, key, &requests, tag, attempts).await;
+                    served.unwrap_or_else(|failure| vec![failure.into(); requests.len()])
+                }
+                other => vec![
+                    kv.ask(other.clone())
+                        .await
+                        .map_or_else(Reply::from, Reply::Kv),
+                ],
+            };
+            Ended {
+                replies: clients.into_iter().zip(replies).collect(),
+                queue,
+            }
+        })
+    }
+}
+
+/// Executes requests on a versioned register, atomically and at most once.
 async fn serve(
     kv: &KvClient,
-    request: &KvRequest,
+    key: &Value,
+    requests: &[KvRequest],
     tag: u64,
     attempts: u32,
-) -> Result<Reply, Failure> {
-    let (key, to, success) = match request {
-        KvRequest::Read { key } => {
-            let register = read(kv, key, attempts)
-                .await
-                .map_err(Failure::before_change)?;
-            let answer = register
-                .value
-                .map(Answer::Value)
-                .ok_or(KvError::KeyDoesNotExist);
-            return Ok(answer.map_or_else(Reply::from, Reply::Kv));
-        }
-        KvRequest::Write { key, value } => (key, value, Answer::Written),
-        KvRequest::CompareAndSwap { key, to, .. } => (key, to, Answer::Swapped),
-        KvRequest::Timestamp => return Ok(Reply::not_served(&Request::Kv(KvRequest::Timestamp))),
-    };
-    let is_write = success == Answer::Written;
-    // The version that a swap with an unknown outcome would create.
-    let mut in_doubt: Option<u64> = None;
+) -> Result<Vec<Reply>, Failure> {
+    let only_writes = requests
+        .iter()
+        .all(|request| matches!(request, KvRequest::Write { .. }));
+    // The version and the replies of a swap whose outcome is unknown.
+    let mut in_doubt: Option<(u64, Vec<Reply>)> = None;
 
     for _ in 0..attempts {
         let register = read(kv, key, attempts).await;
         let register = register.map_err(|error| Failure::new(error, in_doubt.is_some()))?;
 
-        if let Some(version) = in_doubt.take_if(|version| *version <= register.version) {
-            // A write that lost to a concurrent write is ordered just before it, so writes do not starve each other.
-            let is_overwritten = is_write && register.last_write >= version;
+        if let Some((version, replies)) =
+            in_doubt.take_if(|(version, _)| *version <= register.version)
+        {
+            // Writes that lost to a concurrent write are ordered just before it, so they need no retry.
+            let is_overwritten = only_writes && register.last_write >= version;
             if is_overwritten || register.tags.contains(&tag) {
-                return Ok(Reply::Kv(success));
+                return Ok(replies);
             }
             if register.version - version >= register.tags.len() as u64 {
                 return Err(Failure::Unknown("later changes hide the outcome".into()));
             }
         }
 
-        if let Err(error) = register.check_precondition(request) {
-            return Ok(error.into());
+        let mut next = register.next_version(tag);
+        let replies: Vec<_> = requests
+            .iter()
+            .map(|request| next.execute(request).map_or_else(Reply::from, Reply::Kv))
+            .collect();
+        if next.value == register.value {
+            // The requests took effect at the moment of the read.
+            return Ok(replies);
         }
 
-        let next = register.changed(to.clone(), tag, is_write);
         let swap = KvRequest::CompareAndSwap {
             key: key.clone(),
             from: register.to_value(),
@@ -93,11 +187,11 @@ async fn serve(
             create_if_not_exists: register.value.is_none(),
         };
         match kv.ask(swap).await {
-            Ok(Answer::Swapped) => return Ok(Reply::Kv(success)),
+            Ok(Answer::Swapped) => return Ok(replies),
             Err(error @ KvError::Refused(_)) => {
                 return Err(Failure::new(error, in_doubt.is_some()));
             }
-            _ => in_doubt = Some(next.version),
+            _ => in_doubt = Some((next.version, replies)),
         }
     }
 
@@ -117,11 +211,11 @@ async fn read(kv: &KvClient, key: &Value, attempts: u32) -> Result<Register, KvE
 #[derive(Debug, Default)]
 struct Register {
     value: Option<Value>,
-    /// The number of changes so far.
+    /// The number of swaps so far.
     version: u64,
     /// The version that the last unconditional write created.
     last_write: u64,
-    /// The tags of the last changes, newest first.
+    /// The tags of the last swaps, newest first.
     tags: Vec<u64>,
 }
 
@@ -149,36 +243,48 @@ impl Register {
         Value::List([value, self.version.into(), self.last_write.into(), tags].into())
     }
 
-    /// Fails for a client's compare-and-swap that does not match the value.
-    fn check_precondition(&self, request: &KvRequest) -> Result<(), KvError> {
-        let KvRequest::CompareAndSwap {
-            from,
-            create_if_not_exists,
-            ..
-        } = request
-        else {
-            return Ok(());
-        };
-        match &self.value {
-            Some(value) if value != from => Err(KvError::PreconditionFailed),
-            None if !create_if_not_exists => Err(KvError::KeyDoesNotExist),
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns the next version.
-    fn changed(&self, value: Value, tag: u64, is_write: bool) -> Self {
-        let version = self.version.saturating_add(1);
+    /// Returns the next version, with the same value.
+    fn next_version(&self, tag: u64) -> Self {
         Self {
-            value: Some(value),
-            version,
-            last_write: if is_write { version } else { self.last_write },
+            value: self.value.clone(),
+            version: self.version.saturating_add(1),
+            last_write: self.last_write,
             tags: [tag]
                 .iter()
                 .chain(&self.tags)
                 .copied()
                 .take(TAGS_KEPT)
                 .collect(),
+        }
+    }
+
+    /// Executes a client's request on this version.
+    fn execute(&mut self, request: &KvRequest) -> Result<Answer, KvError> {
+        match request {
+            KvRequest::Read { .. } => self
+                .value
+                .clone()
+                .map(Answer::Value)
+                .ok_or(KvError::KeyDoesNotExist),
+            KvRequest::Write { value, .. } => {
+                self.value = Some(value.clone());
+                self.last_write = self.version;
+                Ok(Answer::Written)
+            }
+            KvRequest::CompareAndSwap {
+                from,
+                to,
+                create_if_not_exists,
+                ..
+            } => match &self.value {
+                Some(value) if value != from => Err(KvError::PreconditionFailed),
+                None if !create_if_not_exists => Err(KvError::KeyDoesNotExist),
+                _ => {
+                    self.value = Some(to.clone());
+                    Ok(Answer::Swapped)
+                }
+            },
+            KvRequest::Timestamp => Err(KvError::Refused("a register has no timestamps".into())),
         }
     }
 }

@@ -45,7 +45,7 @@ pub fn transactions(settings: &Settings, service: Service) -> impl Node + use<> 
         async move {
             match request {
                 Request::Transact(operations) => transactor
-                    .transact(&operations, call.draw_tag())
+                    .transact(&operations, call.line.draw_tag())
                     .await
                     .unwrap_or_else(Reply::from),
                 other => Reply::not_served(&other),
