@@ -220,11 +220,13 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
             .filter(|(index, _)| self.history[**index].is_ok())
         {
             let op = &self.history[*index];
-            let reaches = |key: &K| match &intent.removes {
-                Removes::Under(own) => key == own,
-                Removes::Everything => true,
-                Removes::Merged(_) | Removes::These(_) => false,
+            survivors.advance(*index);
+            let reached = match &intent.removes {
+                Removes::Under(own) => survivors.keys.range::<K, _>(own..=own),
+                Removes::Everything => survivors.keys.range::<K, _>(..),
+                Removes::Merged(_) | Removes::These(_) => continue,
             };
+
             let read = reads[*index].map(|read| &self.history[read]);
             let remembers = |made: &Contribution| {
                 incarnations.is_same_incarnation(
@@ -234,8 +236,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                 )
             };
 
-            survivors.advance(*index);
-            for (key, made) in survivors.keys.iter().filter(|(key, _)| reaches(key)) {
+            for (key, made) in reached {
                 let had = if made
                     .iter()
                     .any(|made| self.must_show(made, op) && remembers(made))
