@@ -19,6 +19,9 @@ pub struct Settings {
     pub answer_within: Duration,
     /// The maximum number of attempts of a retry loop, however much time is left. Default: 256, which is enough to
     /// catch up with a stale store that advances by only one change per request.
+    ///
+    /// After that many, `chain` and `slots` pause, and then resume adds whose outcome is unknown. With less than the
+    /// default, they wait for the next request instead, so that an exhaustive search stays within its bound.
     pub attempts: u32,
     /// `lossy`, `cas`, `keys`: the fence before reads. Default: none.
     pub fence: Fence,
@@ -65,6 +68,11 @@ impl Settings {
     pub(super) fn client(&self, service: Service, call: &Call) -> KvClient {
         KvClient::new(call.line.clone(), service, self.question_timeout)
             .until(self.give_up_at(call.deadline))
+    }
+
+    /// Returns true if work may resume without a request after its attempts are used up.
+    pub(super) fn resumes_after_attempts(&self) -> bool {
+        self.attempts >= Self::default().attempts
     }
 
     /// Returns true unless the safeguard is switched off.

@@ -509,19 +509,16 @@ fn a_leader_recovers_records_that_name_no_operation() {
 
 #[test]
 fn an_add_that_timed_out_reaches_the_store_without_a_further_request() {
-    let settings = Settings {
-        attempts: 2,
-        ..Settings::default()
-    };
     for (kind, key) in [(NodeKind::Chain, "chain"), (NodeKind::Slots, "slot-n0")] {
-        let mut world = World::in_cluster("n0", &["n0"], kind, &settings);
+        let mut world = World::new(kind);
         world.key = key;
         world.behaviour = Behaviour::Silent;
         world.request(Request::Add(3));
-        world.pass_time(Time::from_millis(60_000));
+        // The outage outlasts all attempts.
+        world.pass_time(Time::from_millis(700_000));
 
         world.behaviour = Behaviour::Reliable;
-        world.pass_time(Time::from_millis(65_000));
+        world.pass_time(Time::from_millis(705_000));
         let link = world.store.get(&Value::text(key));
         assert_eq!(
             link.and_then(|link| link.get("sum")),

@@ -169,7 +169,9 @@ impl Node for Slots {
                             self.clients.count_again();
                         }
                     }
-                    Outcome::Unavailable(reason) => self.clients.give_up_all(cx, &reason),
+                    Outcome::Unavailable(reason) => {
+                        self.clients.give_up_all(cx, &reason, &self.settings);
+                    }
                 }
             }
             Event::Timer(Timer::Retry(number)) => self.alarm.on_timer(number),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::link::{Link, Proposal, Tally};
 use crate::nodes::failure::Failure;
+use crate::nodes::settings::Settings;
 use crate::{Cx, REPLY_WITHIN, Reply, ReplyTo, Request, Time};
 
 /// A request that has no result this long before its deadline is answered with an error.
@@ -165,10 +166,18 @@ impl Clients {
 
     /// Fails all waiting requests because the store is unavailable, and proposes nothing for a while.
     /// `reason` is the text of the errors.
-    pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
+    pub(in crate::nodes::counters) fn give_up_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reason: &Arc<str>,
+        settings: &Settings,
+    ) {
         // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
         self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
         self.paused_until = Some(cx.now() + RETRY_PAUSE);
+        if !settings.resumes_after_attempts() {
+            self.last_unknown_add = 0;
+        }
     }
 
     /// Fails the requests that have timed out, and ends a pause that is over.

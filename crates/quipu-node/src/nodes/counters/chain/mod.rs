@@ -271,7 +271,7 @@ impl Node for Chain {
                     Outcome::Indeterminate => self.clients.count_again(),
                     Outcome::Unavailable(reason) => {
                         self.peers.clear_proposals();
-                        self.clients.give_up_all(cx, &reason);
+                        self.clients.give_up_all(cx, &reason, &self.settings);
                     }
                 }
             }
