@@ -35,6 +35,20 @@ pub struct ScriptedRun {
     pub kind: &'static str,
 }
 
+impl ScriptedRun {
+    /// True for at most two operations and a final read, on two nodes without faults. A smaller run seldom fails.
+    fn is_tiny(&self) -> bool {
+        let Self {
+            options, script, ..
+        } = self;
+        script.operations.len() <= 2
+            && script.final_reads.len() <= 1
+            && script.faults.is_empty()
+            && options.node_count <= 2
+            && options.loss + options.duplicate <= 0.0
+    }
+}
+
 /// The effort spent on shrinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Effort {
@@ -56,7 +70,7 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// The budget for a program whose author is waiting.
+    /// The budget for a program whose author is waiting. With it, shrinking also ends at a run of two operations.
     pub const QUICK: Self = Self {
         runs: 150,
         starts: 250,
@@ -126,6 +140,9 @@ pub fn shrink_program(
         search.tries = tries;
         search.draw_shorter(&original);
         search.minimize();
+        if budget == Budget::QUICK && search.best.is_tiny() {
+            break;
+        }
     }
 
     let exhausted = search.is_exhausted();
