@@ -22,6 +22,9 @@ import (
 // callTimeout is the time that Call waits for an answer.
 const callTimeout = time.Second
 
+// startTimeout is the time after which the handler of "start" counts as waiting, for example for a channel.
+const startTimeout = 100 * time.Millisecond
+
 // A Body is a message to send: its "type" and its other fields.
 type Body map[string]any
 
@@ -62,7 +65,7 @@ type Context struct {
 // Run calls handle for each event, each time in a new goroutine. Protect shared variables with a mutex.
 //
 // The events are {"type": "start"}, {"type": "timer", "name": ...} and the bodies of messages, decoded into E.
-// The others are held back until the handler of "start" returns, or waits in a method of its Context.
+// The others are held back until the handler of "start" returns or waits.
 // If the handler of a request returns an error, the sender learns that the outcome is unknown.
 func Run[E any](handle func(*Context, E) error) {
 	log.SetFlags(0)
@@ -237,6 +240,7 @@ func (node *runtimeNode) initialize(from string, message received) {
 	cx.onWait = sync.OnceFunc(func() { close(node.started) })
 	node.identity = cx
 	go func() {
+		defer time.AfterFunc(startTimeout, cx.onWait).Stop()
 		node.run(&cx, []byte(`{"type":"start"}`))
 		cx.onWait()
 	}()
