@@ -340,7 +340,7 @@ fn lost_after(
 /// Describes the messages of a node whose change did not arrive. The trace cannot tell a slow timer from a missing one.
 fn describe_delay(timeline: &Timeline<'_>, change: &AckedChange, seconds_left: f64) -> String {
     let node = change.node;
-    let within = format!("within the {seconds_left:.1} s between the last of them and the read");
+    let within = format!("in the {seconds_left:.1} s before the read");
     if timeline.uses_service(node) {
         return format!("nothing that n{node} stored or sent {within} reached it");
     }

@@ -119,7 +119,8 @@ fn explain_lost_decrements(
 
     let sentence = format!(
         "Decrement lost: n{reader}'s read lacks {} (sum {}), although a later message from {} arrived; \
-         the messages or the merge leave decrements out, or the merge takes the maximum of a count that went down",
+         the messages or the merge leave decrements out, or the merge takes the maximum of a count that went down or \
+         that several nodes change",
         counted(missing.len(), "decrement"),
         sum(&missing),
         transmission.from

@@ -122,6 +122,10 @@ pub(super) fn explain_missing_adds(
         return explain_dropped_swaps(timeline, fits);
     };
 
+    if let Some(cause) = explain_wrong_retry(timeline, &attempts, *first, &fits) {
+        return Some(cause);
+    }
+
     // If two concurrent adds have the same delta, the rejected swaps of both may have been attributed to one.
     let request = |operation: usize| (history[operation].node, delta(operation));
     let refused: BTreeSet<_> = ignored.iter().copied().map(request).collect();
@@ -137,6 +141,46 @@ pub(super) fn explain_missing_adds(
     Some(Cause {
         support: Support::Sum.provided(is_exact),
         ..cause
+    })
+}
+
+/// Finds a retry of an add that was accepted but has another amount, if that difference explains the wrong read.
+fn explain_wrong_retry(
+    timeline: &Timeline<'_>,
+    attempts: &[Attempts<'_>],
+    operation: usize,
+    fits: impl Fn(i128) -> bool,
+) -> Option<Cause> {
+    let op = &timeline.run.history[operation];
+    let refused = attempts[operation].refused.last()?;
+    let (_, replied) = timeline.operations[operation].reply?;
+    let attributed: BTreeSet<_> = attempts
+        .iter()
+        .filter_map(|it| Some(it.success?.request_id))
+        .collect();
+    let retry = timeline.rpcs.iter().find(|rpc| {
+        (rpc.node, key_of(rpc)) == (op.node, key_of(refused))
+            && (refused.served_at..replied).contains(&rpc.served_at)
+            && rpc.observation.changed
+            && !attributed.contains(&rpc.request_id)
+    })?;
+
+    let delta = i128::from(op.delta()?);
+    let amount = increase(retry)?;
+    let sentence = format!(
+        "Wrong retry: after {} had refused {}, n{} sent {}, which adds {amount} instead of {delta}. A retry must \
+         compute its new value from the value that it has just read",
+        refused.service,
+        quoted(&refused.observation.request),
+        op.node,
+        quoted(&retry.observation.request),
+    );
+    fits(delta.checked_sub(amount)?).then(|| Cause {
+        support: Support::Sum,
+        operation: Some(operation),
+        message: Some(retry.request_id),
+        evidence: refused.messages().chain(retry.messages()).collect(),
+        ..Cause::possible(CauseKind::WrongAmount, "compare-and-swap", sentence)
     })
 }
 
@@ -287,7 +331,12 @@ pub(super) fn explain_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
             .iter()
             .filter(|rpc| increase(rpc).is_some_and(|by| by != 0))
     };
-    let pairs = || swaps().filter_map(|second| Some((in_flight(timeline, second).next()?, second)));
+    let pairs = || {
+        swaps().filter_map(|second| {
+            let first = in_flight(timeline, second).find(|first| increase(first) != Some(0))?;
+            Some((first, second))
+        })
+    };
     let (first, second) = pairs()
         .find(|(_, second)| second.is_rejected())
         .or_else(|| pairs().next())?;

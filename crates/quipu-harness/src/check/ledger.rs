@@ -250,7 +250,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                     continue;
                 };
                 let text = format!(
-                    "n{} acknowledged \"{}\" but kept something that it had {had} before",
+                    "n{} acknowledged \"{}\", but its list `removed` lacks a change that it had {had} before",
                     op.node, op.action
                 );
                 anomalies.push(Anomaly {

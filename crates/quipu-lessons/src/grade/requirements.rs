@@ -267,7 +267,7 @@ fn unrepeated_message(stage: &Stage<'_>) -> Reason {
     };
     Ok(find_missing_update(stage, &partition, PARTITION, |_| true)?.map(|Observation { reader, writer, .. }| {
         format!(
-            "Nothing repeats a lost message. n{writer} received an update during a partition of {PARTITION} seconds, and \
+            "Nothing repeats a lost message until it arrives. n{writer} received an update during a partition of {PARTITION} seconds, and \
              {} minutes after it had healed, n{reader} still did not show that update.",
             SLOW_RECOVERY / 60.0
         )

@@ -56,7 +56,7 @@ impl Inspector {
             .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
         Some(
             if statuses.any(|status| field(&status, "State:") == Some("R")) {
-                "an endless loop, a spin loop on `try_recv` or an atomic that needs a sleep or a blocking call, or an \
+                "an endless loop, a spin loop that polls a channel or an atomic without sleeping, or an \
              overloaded machine"
             } else {
                 "it is blocked in a system call that Quipu does not simulate, such as the raw ones of rustix and smol"

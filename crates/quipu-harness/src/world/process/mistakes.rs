@@ -69,7 +69,12 @@ pub(crate) fn hint(line: &str) -> &'static str {
 
 /// Prepares arbitrary text for use in a sentence: shortens it and escapes control characters.
 pub(crate) fn quoted(text: &str) -> String {
-    printable(text.trim_end_matches(['\n', '\r']), QUOTED_CHARS)
+    let text = text.trim_end_matches(['\n', '\r']);
+    // Stack traces of Go and Java are indented with a tab.
+    match text.strip_prefix('\t') {
+        Some(indented) => format!("    {}", printable(indented, QUOTED_CHARS)),
+        None => printable(text, QUOTED_CHARS),
+    }
 }
 
 #[cfg(test)]
@@ -95,6 +100,7 @@ mod tests {
     #[test]
     fn quoted_text_is_short_and_harmless() {
         assert_eq!(quoted("a\u{1b}[2Jb\n"), "a\\u{1b}[2Jb");
+        assert_eq!(quoted("\tmain.go:29"), "    main.go:29");
         assert_eq!(quoted(&"é".repeat(400)).chars().count(), QUOTED_CHARS + 3);
     }
 }
