@@ -1,6 +1,7 @@
 //! The plan of a short run with a placed fault, and the places at which a fault can strike.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quipu_sim::{Endpoint, PlacedFault, PlacedKind, Recipient, TraceEvent, TraceKind};
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,10 @@ use super::{ExtraRun, Options, Run, first_client};
 pub struct ShortRun {
     /// True if only the first update is sent.
     pub is_minimal: bool,
+    /// The time after the only update at which a second client sends another one to the same node. That client also
+    /// takes part in the final reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_client: Option<Duration>,
     /// True if the nodes are read during the quiet time, so that the run ends as soon as they are correct.
     pub ends_early: bool,
     /// The fault. Messages are counted from the first update on.

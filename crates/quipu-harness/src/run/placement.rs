@@ -3,8 +3,11 @@
 //! A run without faults lists the messages. Each further run repeats it with one [`PlacedFault`]. A kill follows a
 //! message, because a step that sends nothing leaves no trace of a node that restarts empty. Runs of a single update
 //! come first, so the first failure is short without shrinking.
+//!
+//! A request can come at a bad moment too. So a second update is also placed at each message that the first one causes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quipu_node::Rng;
 use quipu_sim::{PlacedFault, PlacedKind, Recipient};
@@ -18,6 +21,9 @@ use crate::workload::short_run;
 
 /// The latency in milliseconds. A request that a node sends just before a reply is still in transit at the kill.
 const LATENCY: u64 = 10;
+
+/// The number of moments at which a second update is tried at most.
+const MAX_INTERLEAVINGS: usize = 4;
 
 /// The seconds that the nodes of a challenge get to recover from a fault, enough for a long lease to expire.
 const CHALLENGE_QUIET_TIME: f64 = 30.0;
@@ -164,9 +170,11 @@ impl FaultSearch {
 
     fn run_on<E>(&self, node_count: u16, execute: Execute<'_, E>) -> Result<Searched, E> {
         let mut searched = Searched::default();
+        let mut delays = Vec::new();
         for is_minimal in [true, false] {
             let plan = ShortRun {
                 is_minimal,
+                second_client: None,
                 ends_early: true,
                 fault: None,
             };
@@ -197,8 +205,46 @@ impl FaultSearch {
                     return Ok(searched);
                 }
             }
+            if is_minimal {
+                delays = interleavings(&baseline);
+            }
+        }
+
+        for delay in delays {
+            if searched.failure.is_none() {
+                searched.failure = self.interleave(node_count, delay, execute)?;
+            }
         }
         Ok(searched)
+    }
+
+    /// Sends a second update `delay` after the first. If kills are promised, repeats that with a kill after the last
+    /// acknowledgement. Returns the run that fails.
+    fn interleave<E>(
+        &self,
+        node_count: u16,
+        delay: Duration,
+        execute: Execute<'_, E>,
+    ) -> Result<Option<Trial>, E> {
+        let mut plan = ShortRun {
+            is_minimal: true,
+            second_client: Some(delay),
+            ends_early: true,
+            fault: None,
+        };
+        let mut trial = self.trial(node_count, plan, execute)?;
+
+        if !trial.has_failed() && self.promises.contains(&Promise::Kills) {
+            let second_acknowledgement = places(&trial.run, node_count)
+                .filter(acknowledges_add)
+                .nth(1);
+            plan.fault = second_acknowledgement.map(|place| place.fault(PlacedKind::KillAll));
+            trial = self.trial(node_count, plan, execute)?;
+        }
+        trial
+            .has_failed()
+            .then(|| self.simplify(trial, plan, execute))
+            .transpose()
     }
 
     /// Selects up to `limit` faults at the messages of a run, and counts the others. The kills after acknowledgements
@@ -299,6 +345,22 @@ fn distinct_places(trial: &Trial) -> impl Iterator<Item = Place<'_>> {
         seen.insert((earlier_updates, sent.from, sent.to, &sent.label, length))
             || acknowledges_add(place)
     })
+}
+
+/// The times after a run's only update at which a message of its node is on the way to a peer or a store.
+fn interleavings(minimal: &Trial) -> Vec<Duration> {
+    let Some(update) = minimal.run.history.first() else {
+        return Vec::new();
+    };
+
+    let halfway = Duration::from_millis(LATENCY / 2);
+    let mut delays: Vec<_> = distinct_places(minimal)
+        .filter(|place| place.from == update.node && place.to != Recipient::Client)
+        .map(|place| place.sent.at.since(update.invoked) + halfway)
+        .collect();
+    delays.dedup_by(|later, earlier| *later < *earlier + halfway);
+    delays.truncate(MAX_INTERLEAVINGS);
+    delays
 }
 
 fn acknowledges_add(place: &Place<'_>) -> bool {

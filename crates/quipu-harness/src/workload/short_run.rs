@@ -20,6 +20,9 @@ pub(crate) enum Writer {
 /// The add that a counter must accept after a restart.
 pub(crate) const ADD_AFTER_RESTART: Action = Action::Add(32);
 
+/// The number of rounds in which clients ask for IDs.
+const ID_ROUNDS: usize = 12;
+
 /// The number of registers that the updates of transactions write.
 const REGISTERS: u64 = 5;
 
@@ -43,7 +46,11 @@ pub(crate) fn rounds(workload: Workload) -> Vec<Vec<(Writer, Action)>> {
         Workload::PnCounter => [1, 2, -4, -16].map(Action::Add),
         Workload::Broadcast => [1, 3, 6, 8].map(Action::Broadcast),
         Workload::GSet => [1, 3, 6, 8].map(Action::AddElement),
-        Workload::UniqueIds => [const { Action::Generate }; 4],
+        Workload::UniqueIds => {
+            // IDs that come from a clock collide only if two requests arrive within one tick.
+            let writers = [Writer::First, Writer::Overlapping, Writer::Last];
+            return vec![writers.map(|writer| (writer, Action::Generate)).to_vec(); ID_ROUNDS];
+        }
         Workload::MvRegister => [1, 2, 3, 4].map(|value| Action::Write {
             value,
             blind: false,

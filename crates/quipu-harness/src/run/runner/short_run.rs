@@ -8,7 +8,7 @@ use quipu_node::Time;
 use quipu_sim::{Fault, PlacedFault, PlacedKind, Recipient};
 
 use super::Runner;
-use crate::history::{Challenge, NemesisKind, Outcome, Phase, ShortRun, Workload};
+use crate::history::{Action, Challenge, NemesisKind, Outcome, Phase, ShortRun, Workload};
 use crate::workload::check;
 use crate::workload::short_run::{self, ADD_AFTER_RESTART, Writer};
 
@@ -67,7 +67,8 @@ impl Player<'_, '_> {
                 self.read([0, node_count - 1]);
             }
 
-            for (writer, action) in round.into_iter().take(limit) {
+            let mut updates = round.into_iter();
+            for (writer, action) in updates.by_ref().take(limit) {
                 let worker = match writer {
                     Writer::First => 0,
                     Writer::Overlapping => node_count,
@@ -77,13 +78,32 @@ impl Player<'_, '_> {
                     self.runner.invoke(worker, action, false);
                 }
             }
+            if let (Some(delay), Some((_, action))) = (self.plan.second_client, updates.next()) {
+                self.interleave(delay, action);
+            }
             self.wait(Duration::ZERO);
             self.runner.healed = self.now();
 
-            // The counters of challenge 4 need no gossip, and their many runs may be in real time.
-            if options.challenge != Some(Challenge::Counter) {
+            // The counters of challenge 4 and IDs need no gossip, and their many runs may be in real time.
+            if options.challenge != Some(Challenge::Counter)
+                && options.workload != Workload::UniqueIds
+            {
                 self.wait(PAUSE);
             }
+        }
+    }
+
+    /// Lets the spare worker of the first node send an update after a delay, even if other operations are still open.
+    fn interleave(&mut self, delay: Duration, action: Action) {
+        let at = self.now() + delay;
+        while self.now() < at && !self.runner.interrupted {
+            self.runner.time_out_due(self.now());
+            self.runner.advance([Some(at), None, None]);
+        }
+
+        let worker = self.runner.options.node_count.into();
+        if self.is_ready(worker) {
+            self.runner.invoke(worker, action, false);
         }
     }
 
@@ -97,10 +117,11 @@ impl Player<'_, '_> {
             self.wait(options.quiet_span());
         }
 
+        let readers = u32::from(options.node_count) + u32::from(self.plan.second_client.is_some());
         let mut interval = PAUSE;
         loop {
             let read_at = self.now();
-            let reads = self.read(0..options.node_count.into());
+            let reads = self.read(0..readers);
             let Runner {
                 history,
                 injected_faults,

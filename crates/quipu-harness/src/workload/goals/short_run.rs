@@ -27,9 +27,16 @@ impl Meter<'_> {
             || checks.any(|check| check.name == REPLICATION && check.violations > 0);
 
         let result = if is_wrong { "wrong" } else { "right" };
+        let (name, demand) = match self.options.placed_fault() {
+            Some(_) => ("single-fault", "no single fault changes the result"),
+            None => (
+                "timing",
+                "the timing of requests does not change the result",
+            ),
+        };
         Goal::new(
-            "single-fault",
-            "no single fault changes the result",
+            name,
+            demand,
             format!("{result} {when}"),
             Some(Validity::of(!is_wrong)),
         )

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_harness::check::{Checked, Validity};
-use quipu_harness::history::{Challenge, Options, Plan, Run, SetupError};
+use quipu_harness::history::{Challenge, Operation, Options, Plan, Run, SetupError};
 use quipu_harness::run::placement::{FaultSearch, Promise, Trial};
 use quipu_harness::run::reliance::Reliance;
 use quipu_harness::run::{simulate, world_seed};
@@ -65,6 +65,7 @@ fn every_early_acknowledgement_is_found_whatever_the_limit() {
     for ack in [
         Ack::AtOnce,
         Ack::AtOnceIfBusy,
+        Ack::AtOnceDuringSwap,
         Ack::WhenSwapIsSent,
         Ack::WhenSwapIsAnswered,
     ] {
@@ -219,6 +220,77 @@ fn an_overwritten_total_is_read_before_the_next_gossip_repairs_it() {
     assert!(
         fatal_fault(&task(Promise::Delays), &make).is_some_and(|fault| fault.ends_with("late"))
     );
+}
+
+#[test]
+fn an_update_arrives_between_a_message_and_its_acknowledgement() {
+    // The acknowledgement of an old total stops the retransmission of a newer one.
+    let make = node(
+        |(own, other, is_unsent): &mut (i128, i128, bool), cx, event| match event {
+            Event::Request {
+                from,
+                request: Request::Add(delta),
+            } => {
+                *own += i128::from(delta);
+                *is_unsent = true;
+                cx.reply(from, Reply::AddOk);
+            }
+            Event::Request { from, .. } => cx.reply(from, Reply::Counter(*own + *other)),
+            Event::Peer {
+                from,
+                message:
+                    PeerMessage::Custom {
+                        content: Value::Int(total),
+                    },
+            } => {
+                *other = total.max(*other);
+                cx.send(
+                    &from,
+                    PeerMessage::Custom {
+                        content: Value::Null,
+                    },
+                );
+            }
+            Event::Peer { .. } => *is_unsent = false,
+            _ => {
+                if *is_unsent {
+                    let content = Value::Int(*own);
+                    cx.send(&log::every_peer(cx)[0], PeerMessage::Custom { content });
+                }
+                cx.set_timer(Duration::from_millis(190), Timer::Round(0));
+            }
+        },
+    );
+
+    let mut search = task(Promise::Drops);
+    search.options.node_count = 2;
+    let trial = failure(&search, &make).expect("a failure");
+    assert_eq!(trial.options.placed_fault(), None);
+    assert_eq!(
+        trial
+            .run
+            .history
+            .iter()
+            .filter_map(Operation::delta)
+            .collect::<Vec<_>>(),
+        [1, 2]
+    );
+}
+
+#[test]
+fn ids_from_a_clock_in_milliseconds_collide() {
+    let make = node(|(): &mut (), cx, event| {
+        if let Event::Request { from, .. } = event {
+            let id = format!("{}-{}", cx.me(), cx.now().as_nanos() / 1_000_000);
+            cx.reply(from, Reply::Id(id.as_str().into()));
+        }
+    });
+
+    for seed in 0..10 {
+        let search = FaultSearch::of_challenge(&Challenge::UniqueIds.runs(seed), false)
+            .expect("it has faults");
+        assert!(failure(&search, &make).is_some(), "seed {seed}");
+    }
 }
 
 #[test]

@@ -17,6 +17,8 @@ pub(crate) enum Ack {
     AtOnce,
     /// At once if another request is under way, and otherwise when stored.
     AtOnceIfBusy,
+    /// At once if the add arrives while a swap is under way, and otherwise when stored.
+    AtOnceDuringSwap,
     WhenSwapIsSent,
     /// When the first swap is answered, even by a refusal.
     WhenSwapIsAnswered,
@@ -84,6 +86,10 @@ impl SwapCounter {
         let is_due = match (self.ack, step) {
             (Ack::AtOnce, Step::ReadForAdd(_)) | (Ack::WhenSwapIsSent, Step::Swap(_)) => true,
             (Ack::AtOnceIfBusy, Step::ReadForAdd(_)) => !self.open.is_empty(),
+            (Ack::AtOnceDuringSwap, Step::ReadForAdd(_)) => self
+                .open
+                .values()
+                .any(|(open, _)| matches!(open, Step::Swap(_))),
             _ => false,
         };
         reply(cx, client.take_if(|_| is_due), Reply::AddOk);

@@ -389,6 +389,9 @@ fn advice(goal: &str) -> Option<&'static str> {
         "single-fault" => {
             "Repeat a message until it is acknowledged, and make a repeated or late message harmless."
         }
+        "timing" => {
+            "Two requests can arrive at the same moment, and a request can arrive while the node waits for an answer."
+        }
         "recovery" => {
             "Never wait without a timeout: an answer may be lost, and a killed node releases no lock."
         }

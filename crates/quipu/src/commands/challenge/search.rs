@@ -54,7 +54,9 @@ pub(super) fn run(
         if output == Output::Summary {
             print_line(format!(
                 "fails when   {}",
-                fault.as_deref().unwrap_or("no fault strikes")
+                fault
+                    .as_deref()
+                    .unwrap_or("requests have this timing, without any fault")
             ));
             story::print(&tested);
             print_line("");
