@@ -171,10 +171,7 @@ async fn serve(
         }
 
         let mut next = register.next_version(tag);
-        let replies: Vec<_> = requests
-            .iter()
-            .map(|request| next.execute(request).map_or_else(Reply::from, Reply::Kv))
-            .collect();
+        let replies = next.execute_batch(requests);
         if next.value == register.value {
             // The requests took effect at the moment of the read.
             return Ok(replies);
@@ -255,6 +252,31 @@ impl Register {
                 .copied()
                 .take(TAGS_KEPT)
                 .collect(),
+        }
+    }
+
+    /// Executes concurrent requests, and returns their replies in the same order. Any order of execution is
+    /// linearizable, so a compare-and-swap goes first if it matches, and otherwise waits for the writes.
+    fn execute_batch(&mut self, requests: &[KvRequest]) -> Vec<Reply> {
+        let mut waiting: BTreeMap<usize, &KvRequest> = requests.iter().enumerate().collect();
+        let mut replies = BTreeMap::new();
+        while let Some((&index, &request)) =
+            waiting.iter().min_by_key(|(_, request)| self.rank(request))
+        {
+            waiting.remove(&index);
+            replies.insert(
+                index,
+                self.execute(request).map_or_else(Reply::from, Reply::Kv),
+            );
+        }
+        replies.into_values().collect()
+    }
+
+    fn rank(&self, request: &KvRequest) -> u8 {
+        match request {
+            KvRequest::CompareAndSwap { from, .. } if self.value.as_ref() == Some(from) => 0,
+            KvRequest::CompareAndSwap { .. } => 2,
+            _ => 1,
         }
     }
 
