@@ -14,7 +14,7 @@ use quipu_lessons::{Block, Lab, Lesson, Report, outline, plain};
 use quipu_node::nodes::{NodeKind, Settings};
 
 fn text(lesson: &Lesson, report: &Report) -> String {
-    let topic = outline::find(lesson.name).unwrap();
+    let topic = outline::find(lesson.name).expect("a topic");
     plain::report(topic, Some(report), 80, &str::to_owned, "quipu").join("\n")
 }
 
@@ -204,10 +204,10 @@ fn limits_of(challenge: Challenge, options: Options) -> Vec<String> {
     };
     let kind = match challenge {
         Challenge::EfficientLog => NodeKind::Kafka,
-        _ => challenge.solution().parse().unwrap(),
+        _ => challenge.solution().parse().expect("a node"),
     };
     let make: MakeNode = Arc::new(move || kind.build(&Settings::default()));
-    let (_, checked) = simulate(&options, &Plan::Random, 0, &make, false).unwrap();
+    let (_, checked) = simulate(&options, &Plan::Random, 0, &make, false).expect("it runs");
     let demands = checked.goals.into_iter().map(|goal| goal.demand);
     demands
         .filter(|demand| demand.contains(" below "))

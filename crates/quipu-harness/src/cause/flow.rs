@@ -233,7 +233,7 @@ pub(super) fn explain(
 
     let support = match (kind, message) {
         (CauseKind::Forgotten, _) => Support::Suspected(Suspect::Kills),
-        (_, Some(lost)) => Support::Suspected(timeline.transmissions[&lost].suspect()),
+        (_, Some(id)) => Support::Suspected(timeline.transmissions[&id].suspect()),
         // A reader that was killed may have received the changes before.
         _ => Support::Trace.provided(timeline.crash_after(reader, last.received).is_none()),
     };

@@ -91,10 +91,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
 
     // Only counters have `acceptable`, and `explain_wrong_sums` has already looked at their refused swaps.
     let is_wrong = checked.workload().validity == Validity::Invalid;
-    if is_wrong
-        && checked.workload().acceptable.is_none()
-        && !causes.iter().any(|cause| cause.is_sure())
-    {
+    if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(Cause::is_sure) {
         causes.splice(0..0, swaps::explain_ignored_refusal(&timeline));
     }
 
@@ -271,7 +268,7 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
     if causes.is_empty() {
         causes = peer_counter::find(timeline, acceptable, &wrong_finals);
     }
-    if !causes.iter().any(|cause| cause.is_sure()) {
+    if !causes.iter().any(Cause::is_sure) {
         let first = wrong_finals[0];
         let rounded = rounding::explain_final_read(timeline, acceptable, first);
         let value = history[first].counter().unwrap_or_default();

@@ -132,7 +132,7 @@ struct Writes<'a> {
     /// The writes that may have taken effect, each with its index in the history and its value.
     all: Vec<(usize, u64)>,
     /// The index of the first write of each value.
-    first_writes: BTreeMap<u64, usize>,
+    first_by_value: BTreeMap<u64, usize>,
     replacements: Replacements,
 }
 
@@ -196,7 +196,7 @@ impl<'a> Writes<'a> {
         let ledger = Ledger::new(incarnations, history, intent, shows);
         Self {
             history,
-            first_writes: writes
+            first_by_value: writes
                 .iter()
                 .rev()
                 .map(|(op, value)| (*value, *op))
@@ -296,7 +296,7 @@ impl<'a> Writes<'a> {
     fn remove_explained(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
         let write_of = |value: &u64| self.ledger.contributions(value).first().map(|made| made.op);
         let writes: Vec<usize> = shown.iter().filter_map(write_of).collect();
-        let first_write = |value: &u64| self.first_writes.get(value).copied();
+        let first_write = |value: &u64| self.first_by_value.get(value).copied();
 
         let covered = self.replacements.covered_by(&writes);
         let is_shown = |value: &u64| shown.contains(value) && write_of(value).is_some();

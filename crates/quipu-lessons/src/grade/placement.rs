@@ -47,8 +47,8 @@ pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Option<String> {
 
 /// The faults that a task's requirements and its network imply.
 fn promises(stage: &Stage<'_>, rules: &Rules) -> Vec<Promise> {
-    let required = requirements::of_task(stage, rules);
-    let requires = |requirement| required.contains(&requirement);
+    let all = requirements::of_task(stage, rules);
+    let requires = |requirement| all.contains(&requirement);
     let reorders = rules.options.latency_dist != LatencyDistribution::Constant
         || requires(Requirement::Reordering);
 

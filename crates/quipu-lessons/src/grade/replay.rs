@@ -72,13 +72,13 @@ impl Replay {
 
         let shape = read_shape(self.options.workload)
             .filter(|_| !uses_store(&run) && Steps::can_analyze(&run));
-        let probed = shape.and_then(|shape| {
+        let rerun = shape.and_then(|shape| {
             let probed =
                 subject.run_probed(&self.options, &plan, self.world_seed, true, Some(shape));
             probed.inspect_err(|_| subject.forget_error()).ok()
         });
 
-        let (run, checked, probes) = probed
+        let (run, checked, probes) = rerun
             .filter(|(again, rechecked, _)| {
                 rechecked.kinds == checked.kinds && are_alike(&run, again)
             })

@@ -257,10 +257,10 @@ impl<'a> Wait<'_, 'a> {
         if seconds >= STALL_SECONDS {
             // A lost message explains the pause better.
             let me = Endpoint::Node(node);
-            let mut lost = self.timeline.transmissions.values().filter(|it| {
+            let mut losses = self.timeline.transmissions.values().filter(|it| {
                 it.lost.is_some() && (it.from == me || it.to == me && !it.is_between_nodes())
             });
-            if lost.any(|it| (before_pause.served_at..self.end).contains(&it.sent)) {
+            if losses.any(|it| (before_pause.served_at..self.end).contains(&it.sent)) {
                 return None;
             }
 

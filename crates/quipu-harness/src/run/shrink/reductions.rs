@@ -113,7 +113,7 @@ impl Search<'_> {
         self.try_script_change(|script| {
             script
                 .final_reads
-                .retain(|reader| nodes.insert(options.node_of(*reader)))
+                .retain(|reader| nodes.insert(options.node_of(*reader)));
         });
 
         if matches!(

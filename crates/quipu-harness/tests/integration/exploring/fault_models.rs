@@ -73,7 +73,7 @@ impl Variant {
 
         self.node.serves().iter().find_map(|workload| {
             let mut options = Options {
-                workload: workload.parse().unwrap(),
+                workload: workload.parse().expect("a workload"),
                 concurrency: 6,
                 rate: 20.0,
                 time_limit: 10,
@@ -83,7 +83,7 @@ impl Variant {
                 ..challenge_options()
             };
             if let Some(model) = self.node.consistency_model() {
-                options.consistency_models = model.parse().unwrap();
+                options.consistency_models = model.parse().expect("a model");
             }
             for fault in faults {
                 inject(&mut options, *fault);
