@@ -25,6 +25,7 @@ for (const task of /** @type {any[]} */ (readTasks())) {
       const shortest = await calls.shrink(starter, options);
       assert.ok(shortest.story.some((/** @type {any} */ { guilty }) => guilty), "no line of the shortest story is marked");
       assert.doesNotMatch(shortest.story.at(-1).text, /from its own memory/, "the cause only restates the wrong reply");
+      if (task.name === "floats") assert.ok(shortest.story.length < 10, "one add shows the rounding error");
       assert.match(shortest.page, /^<!doctype html>/i);
     });
 

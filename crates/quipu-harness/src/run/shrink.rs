@@ -136,6 +136,7 @@ pub fn shrink_program(
         watch,
     };
 
+    search.isolate_large_amount();
     for tries in TRIES {
         search.tries = tries;
         search.draw_shorter(&original);

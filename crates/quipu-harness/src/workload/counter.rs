@@ -250,6 +250,13 @@ impl Adds {
 
     /// The kind of failure, determined by whether missing or repeated adds explain the wrong final reads.
     pub(super) fn kind(&self, finals: &[i128], node_count: u16) -> &'static str {
+        if finals
+            .iter()
+            .any(|value| self.is_off_by_less_than_an_add(*value))
+        {
+            return INVENTED;
+        }
+
         let acceptable = self.acceptable();
         let all = [&self.acknowledged[..], &self.unanswered, &self.refused].concat();
         let if_lost = AcceptableSums::new(0, &all);
@@ -273,6 +280,17 @@ impl Adds {
             (true, true, false) => STALE_OR_TWICE,
             (false, false, _) => INVENTED,
         }
+    }
+
+    /// True if a value is wrong by less than the smallest increment, as after rounding. The subset sums of many large
+    /// adds are approximate, and would not show that.
+    fn is_off_by_less_than_an_add(&self, value: i128) -> bool {
+        let smallest = self.acknowledged.iter().filter(|delta| **delta != 0).min();
+        let smallest = smallest.and_then(|delta| u128::try_from(*delta).ok());
+        let error = value.abs_diff(sum(&self.acknowledged));
+        self.unanswered.is_empty()
+            && self.refused.is_empty()
+            && (1..smallest.unwrap_or(0)).contains(&error)
     }
 }
 

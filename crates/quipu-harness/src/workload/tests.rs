@@ -214,6 +214,9 @@ fn a_wrong_sum_is_named_after_the_adds_that_explain_it() {
     assert!(kind(Workload::GCounter, &[3, 4], &[7, 4]).contains("stale"));
     assert!(kind(Workload::GCounter, &[3, 4], &[11]).contains("counted twice"));
     assert!(kind(Workload::GCounter, &[3, 4], &[5]).contains("neither"));
+    let large: Vec<i64> = (1..60).map(|index: i64| index.pow(7) + 1000).collect();
+    let rounded = i128::from(large.iter().sum::<i64>()) - 1;
+    assert!(kind(Workload::GCounter, &large, &[rounded]).contains("neither"));
     let either = kind(Workload::PnCounter, &[3, -3], &[3, 3]);
     assert!(either.contains("lost or counted twice"), "{either}");
     for narrower in [

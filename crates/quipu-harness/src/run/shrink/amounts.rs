@@ -1,14 +1,48 @@
 //! Replaces the amounts of a failing run by 1, 2, 4 and so on, so that a wrong sum shows which adds it contains.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Search;
-use crate::history::Action;
+use crate::history::{Action, Options, Script};
 
 /// The preferred amounts. No two subsets have the same sum.
 const SIMPLE: [i64; 6] = [1, 2, 4, 8, 16, 32];
 
+/// An amount of at least this size may cause a failure by itself, through rounding or overflow.
+const LARGE: u64 = 1 << 24;
+
+/// The number of large amounts that are tried alone.
+const MAX_LARGE: usize = 80;
+
 impl Search<'_> {
+    /// Tries each large amount alone on one node. Dropping operations seldom finds such a run, because each change of
+    /// the sum rounds differently.
+    pub(super) fn isolate_large_amount(&mut self) {
+        let is_large = |amount: i64| amount.unsigned_abs() >= LARGE;
+        let mut large = self.best.script.operations.clone();
+        large.retain(|op| amount(&op.action).is_some_and(is_large));
+
+        let options = Options {
+            node_count: 1,
+            idle_nodes: 0,
+            concurrency: 1,
+            ..self.best.options.clone()
+        };
+        for mut operation in large.into_iter().take(MAX_LARGE) {
+            operation.at = Duration::ZERO;
+            operation.worker = 0;
+            let script = Script {
+                operations: vec![operation],
+                faults: Vec::new(),
+                final_reads: vec![0],
+            };
+            if self.try_candidate(options.clone(), script) {
+                return;
+            }
+        }
+    }
+
     /// Tries simple amounts for all operations at once, and then for each one.
     pub(super) fn simplify_amounts(&mut self) {
         let old = self.amounts();
