@@ -5,7 +5,7 @@
 //! - It answers `init` and creates the node.
 //! - It delays [`Event::Start`] until the first valid message after `init`. Only such a message proves that all other
 //!   nodes have been initialised. Under Maelstrom, a message to a node that has not been initialised has an unknown
-//!   destination, and silences the sender for good.
+//!   destination, and silences the sender for good. A node that has recovered records starts after a second at most.
 //! - It times out every unanswered RPC and drops late answers.
 //! - It drops the node's messages to unknown nodes, and its replies after their deadlines.
 //!
@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_node::{
     Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, QuestionId,
@@ -150,12 +151,12 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
             Some(running) => {
                 running.handle_message(arrived, now, &envelope, &mut self.output, &mut self.log)
             }
-            None => self.init(&envelope),
+            None => self.init(now, &envelope),
         }
     }
 
     /// Handles a message that arrives before the node exists. Only `init` is accepted.
-    fn init(&mut self, envelope: &RawEnvelope<'_>) -> Result<(), InputError> {
+    fn init(&mut self, now: Time, envelope: &RawEnvelope<'_>) -> Result<(), InputError> {
         let body = envelope.body.get();
         let incoming = decode_request(body);
         if !matches!(&incoming.request, Ok(request) if request.kind() == "init") {
@@ -167,6 +168,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
                 let make = self.make.take().ok_or(InputError::InitAfterFailure)?;
                 let mut running = Running::new(make, init, self.seed, self.mix_name);
                 running.keeps_records = self.keeps_records;
+                running.initialized_at = now;
 
                 let ok = Reply::Custom {
                     kind: "init_ok".into(),
@@ -197,11 +199,15 @@ impl<M> std::fmt::Debug for Session<M> {
     }
 }
 
+/// The time that a restarted node leaves its peers to receive their own `init`.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+
 /// A node after `init`.
 struct Running {
     host: NodeHost,
     /// True once the node has received [`Event::Start`].
     started: bool,
+    initialized_at: Time,
     /// The beginning of every line that the node writes: `{"src":"n1","dest":`.
     prefix: Vec<u8>,
     /// All nodes by name, including this one.
@@ -259,6 +265,7 @@ impl Running {
         Self {
             host: NodeHost::new(node, identity, rng),
             started: false,
+            initialized_at: Time::ZERO,
             prefix,
             peers,
             rpcs: PendingRpcs::default(),
@@ -284,15 +291,26 @@ impl Running {
         log: &mut String,
     ) -> Result<(), InputError> {
         let event = self.decode_event(arrived, now, envelope, out)?;
+        self.start();
+        self.events.extend(event);
+        self.run_events(now, out, log);
+        Ok(())
+    }
+
+    /// Queues [`Event::Start`], unless the node has received it.
+    fn start(&mut self) {
         if !self.started {
             self.started = true;
             let recovered = std::mem::take(&mut self.recovered);
             self.events.push_back(Event::Start { recovered });
         }
+    }
 
-        self.events.extend(event);
-        self.run_events(now, out, log);
-        Ok(())
+    /// The time at which a node with recovered records starts even without a message. After a restart of all nodes,
+    /// none may come, and the records would never reach the peers.
+    fn restart_due(&self) -> Option<Time> {
+        let has_restarted = !self.started && !self.recovered.is_empty();
+        has_restarted.then(|| self.initialized_at + RESTART_DELAY)
     }
 
     /// Converts a message to an event, and closes the RPC that it answers, if any. Returns `None` for an answer to no
@@ -364,6 +382,11 @@ impl Running {
 
     /// Fires due timers and expires RPCs in the order of their times. At equal times, timers come first.
     fn advance(&mut self, now: Time, out: &mut Vec<u8>, log: &mut String) {
+        if self.restart_due().is_some_and(|at| at <= now) {
+            self.start();
+            self.run_events(now, out, log);
+        }
+
         loop {
             let timer_at = self.timers.first_key_value().map(|(&(at, _), _)| at);
             let expiry_at = self.rpcs.next_deadline();
@@ -386,7 +409,10 @@ impl Running {
 
     fn next_due(&self) -> Option<Time> {
         let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-        timer.into_iter().chain(self.rpcs.next_deadline()).min()
+        [timer, self.rpcs.next_deadline(), self.restart_due()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Passes the waiting events to the node and carries out its effects, until no event is left.

@@ -487,3 +487,23 @@ fn an_unknown_type_is_error_10_and_a_malformed_body_error_12() {
         );
     }
 }
+
+#[test]
+fn only_a_node_with_recovered_records_starts_without_a_message() {
+    let seen = Arc::new(Mutex::new(Vec::new()));
+    let node = Scripted {
+        seen: Arc::clone(&seen),
+        act: Box::new(|_, _| {}),
+    };
+    let mut world = World::initialised(|_| Box::new(node));
+    assert_eq!(world.session.next_due(), None);
+
+    world.session.recover(vec![quipu_node::Record(vec![7])]);
+    let due = world.session.next_due().unwrap();
+    world.session.advance(due);
+
+    assert!(
+        matches!(&seen.lock().unwrap()[..], [Event::Start { recovered }] if recovered.len() == 1)
+    );
+    assert_eq!(world.session.next_due(), None);
+}

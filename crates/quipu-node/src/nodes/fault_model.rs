@@ -141,7 +141,7 @@ fn fault_model(kind: NodeKind, settings: &Settings) -> FaultModel {
     match kind {
         NodeKind::Echo => AllExcept(vec![(Kill, unanswered), (Pause, unanswered)]),
         NodeKind::Broadcast | NodeKind::GSet | NodeKind::Gossip if !settings.durable => {
-            AllExcept(vec![(Kill, "loses changes that it has not yet sent")])
+            AllExcept(vec![(Kill, "loses changes that only killed nodes had")])
         }
         NodeKind::Cas if is_fenced => {
             AllExcept(vec![(Duplicate, "counts an add twice"), (Adversary, stale)])
