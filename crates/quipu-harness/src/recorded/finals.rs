@@ -11,7 +11,7 @@ use crate::history::{Action, Operation};
 const QUIET: Duration = Duration::from_secs(9);
 
 /// The note about a counter without final reads.
-pub(super) const MISSING_FOR_COUNTER: &str = "Quipu has no checker for Jepsen's model `counter`; like Maelstrom, it \
+pub(super) const MISSING_FOR_COUNTER: &str = "unlike Jepsen's model `counter`, Quipu allows stale reads, so it \
     needs final reads, which have `:final? true` or follow 9 quiet seconds";
 
 /// Marks the final reads, unless some are marked already. With times, they are recognized by the quiet time before
@@ -32,6 +32,20 @@ pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_complete: bool)
         history[first..]
             .iter_mut()
             .for_each(|op| op.is_final = true);
+    }
+}
+
+/// Marks the final reads of a set. If the history does not end as Maelstrom's runs do, with a quiet time or a read by
+/// every worker, only the last read is final, as for Jepsen's model `set`.
+pub(super) fn mark_for_set(history: &mut [Operation], is_timed: bool, is_complete: bool) {
+    let workers: BTreeSet<_> = history.iter().map(|op| op.worker).collect();
+    let closing_reads = first_closing_read(history).map_or(0, |first| history.len() - first);
+    if is_timed || closing_reads == workers.len() {
+        mark(history, is_timed, is_complete);
+    }
+
+    if is_complete && closing_reads > 0 && !history.iter().any(|op| op.is_final) {
+        history[history.len() - 1].is_final = true;
     }
 }
 

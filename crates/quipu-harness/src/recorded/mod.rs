@@ -343,7 +343,9 @@ fn from_jepsen(
     } = read;
     let normalized_value = |event: &Event| maelstrom::normalized_value(options.workload, event);
     let mut history = pairs::operations(&events, &options, normalized_value)?;
-    if rules(options.workload).has_final_reads() {
+    if options.workload == Workload::GSet {
+        finals::mark_for_set(&mut history, is_timed, is_complete);
+    } else if rules(options.workload).has_final_reads() {
         finals::mark(&mut history, is_timed, is_complete);
     }
 

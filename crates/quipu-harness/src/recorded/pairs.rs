@@ -155,6 +155,8 @@ fn parse_completion(
     };
     Some(match event.kind {
         EventKind::Info if event.is_malformed => (Answer::Malformed, Outcome::Info(error())),
+        // Jepsen records a refused compare-and-swap without an error.
+        EventKind::Fail if event.error == Value::Null => (Answer::Given, Outcome::Fail(error())),
         EventKind::Fail => (classify_error(&event.error), Outcome::Fail(error())),
         EventKind::Info => (classify_error(&event.error), Outcome::Info(error())),
         EventKind::Invoke => return None,

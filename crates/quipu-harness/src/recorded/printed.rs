@@ -19,9 +19,9 @@ const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 /// The texts between a logger's name and its message, in the log formats of Jepsen's versions.
 const SEPARATORS: [&str; 4] = [": ", " - ", " ", "\t"];
 
-/// True if this is the log of a run that ended early.
+/// True if this is the log of a run that ended early. Old logs, which do not name a thread, have no mark of their end.
 pub(super) fn is_unfinished(text: &str) -> bool {
-    is_log(text) && !text.contains(COMPLETE)
+    is_log(text) && text.contains("jepsen worker") && !text.contains(COMPLETE)
 }
 
 /// The text with which Jepsen's log ends a run, before the analysis.

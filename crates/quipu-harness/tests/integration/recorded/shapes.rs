@@ -356,3 +356,30 @@ fn a_converted_history_keeps_its_summary() {
     }
     std::fs::remove_dir_all(&dir).unwrap();
 }
+
+#[test]
+fn the_last_read_of_a_set_decides_in_edn_and_in_an_old_log() {
+    let added = "0 invoke add 1; 0 ok add 1; 1 invoke read nil";
+    for (reads, expected) in [
+        ("1 ok read [1 9]", Invalid),
+        ("1 ok read []; 2 invoke read nil; 2 ok read [1]", Valid),
+    ] {
+        let events = format!("{added}; {reads}");
+        let line = |event: &str| {
+            let fields = event.replacen(' ', "\t:", 2).replacen(' ', "\t", 1);
+            format!("INFO  jepsen.util - {fields}")
+        };
+        let log: Vec<_> = events.split("; ").map(line).collect();
+
+        assert_eq!(verdict(&events), expected, "{events}");
+        assert_eq!(load(&log.join("\n")).check().verdict, expected, "{events}");
+    }
+}
+
+#[test]
+fn a_failure_without_an_error_is_an_answer() {
+    let summary = summary_of(&load(&edn(
+        "0 invoke write 1; 0 ok write 1; 1 invoke cas [3 4]; 1 fail cas [3 4]",
+    )));
+    assert!(!summary.contains("never answered"), "{summary}");
+}
