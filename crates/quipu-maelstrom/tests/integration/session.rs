@@ -490,12 +490,7 @@ fn an_unknown_type_is_error_10_and_a_malformed_body_error_12() {
 
 #[test]
 fn only_a_node_with_recovered_records_starts_without_a_message() {
-    let seen = Arc::new(Mutex::new(Vec::new()));
-    let node = Scripted {
-        seen: Arc::clone(&seen),
-        act: Box::new(|_, _| {}),
-    };
-    let mut world = World::initialised(|_| Box::new(node));
+    let (mut world, seen) = scripted(|_, _| ());
     assert_eq!(world.session.next_due(), None);
 
     world.session.recover(vec![quipu_node::Record(vec![7])]);
