@@ -87,7 +87,7 @@ const WASI_PATCHES: [Patch; 3] = [
     },
 ];
 
-const NATIVE_PATCHES: [Patch; 14] = [
+const NATIVE_PATCHES: [Patch; 15] = [
     // The process has one thread, as under WASI, so only the seed decides the order of goroutines.
     Patch::required(
         "runtime/proc.go",
@@ -157,9 +157,14 @@ const NATIVE_PATCHES: [Patch; 14] = [
         Change::Prepend("syscall.HostEscape(\"it opened a socket (package net)\")"),
     ),
     Patch::required(
+        "os/exec/exec.go",
+        "func (c *Cmd) Start(",
+        Change::Prepend("syscall.HostEscape(\"it started a child process (os/exec)\")"),
+    ),
+    Patch::required(
         "syscall/exec_unix.go",
         "func forkExec(",
-        Change::Prepend("HostEscape(\"it started a child process (os/exec)\")"),
+        Change::Prepend("HostEscape(\"it started a child process (syscall.ForkExec)\")"),
     ),
 ];
 

@@ -44,7 +44,7 @@ fn node_undoes_the_changes_of_a_program() {
         "++variable",
         "undeclared = (globalThis.undeclared ?? 0) + 1",
         "Array.prototype.extra = ([].extra ?? 0) + 1",
-        "Math.max(1, 2), (Math.max = Math.min).name",
+        "Math.sin(0), (Math.sin = Math.cos).name",
         "typeof [].flat, delete Array.prototype.flat",
         "process.env.EXTRA += 'x'",
         "process.argv.push('x')",
