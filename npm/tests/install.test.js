@@ -11,9 +11,10 @@ const built = fileURLToPath(new URL("..", import.meta.url));
 const root = mkdtempSync(join(tmpdir(), "quipu-install-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** Runs npm without the network, and returns its exit status and output. */
+/** Runs npm without the network, and returns its exit status and output. Its cache is empty, so the machine's cannot matter. */
 function npm(cwd, ...args) {
-  const { status, stdout, stderr } = spawnSync("npm", [...args, "--offline", "--no-audit", "--no-fund"], { cwd, encoding: "utf8" });
+  const options = ["--offline", "--no-audit", "--no-fund", "--cache", join(root, "cache")];
+  const { status, stdout, stderr } = spawnSync("npm", [...args, ...options], { cwd, encoding: "utf8" });
   return { status, output: stdout + stderr };
 }
 
@@ -24,9 +25,10 @@ function project(manifest = { private: true }) {
   return directory;
 }
 
-/** Creates the package as a fresh clone has it. The development dependencies are left out, because they need the network. */
+/** Creates the package as a fresh clone has it. Its dependencies are left out, because they need the network. */
 function unbuilt() {
-  const directory = project({ ...JSON.parse(readFileSync(join(built, "package.json"), "utf8")), devDependencies: {} });
+  const manifest = JSON.parse(readFileSync(join(built, "package.json"), "utf8"));
+  const directory = project({ ...manifest, devDependencies: {}, optionalDependencies: {} });
   copyFileSync(join(built, "prepare.js"), join(directory, "prepare.js"));
   return directory;
 }
