@@ -1,17 +1,20 @@
 //! `kafka` and `lossy-kafka`: logs in the linearizable store.
 //!
-//! A log is a list under one key. A send swaps the list for one with a further message, whose index is its offset. So
-//! offsets have no gaps, and a poll never skips a message. Committed offsets have keys of their own, and only grow.
+//! A log is a sequence of *segments*: short lists, each under its own key. A send swaps the first segment that is not
+//! full for one with a further message, whose position is its offset. So offsets have no gaps, and a poll never skips a
+//! message. Committed offsets have keys of their own, and only grow.
 //!
 //! If the answer to a swap is lost, the swap may have succeeded, or may still do so. Each message has a random tag, so
 //! the node reads the list again and looks for the tag. A message is therefore never appended twice.
 //!
-//! Each send and each poll transfers a whole log. This suits logs of some hundred messages.
+//! A poll returns the rest of one segment, so no message grows with the log. A restarted node reads the full segments
+//! of a log once, to find its end.
 //!
 //! `lossy-kafka` writes the longer list instead of swapping it. If two nodes do this at the same time, both messages get
 //! the same offset, and one of them is lost. A committed offset can go back in the same way. It uses no tags.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::failure::{Failure, read_with_retries};
 use super::per_request::{Call, PerRequest};
@@ -21,15 +24,21 @@ use crate::{
     Service, Value, all,
 };
 
+/// The number of messages in a full segment.
+const SEGMENT_LENGTH: u64 = 32;
+
 /// Creates a node that keeps logs in the linearizable store. With `swaps`, it changes them by compare-and-swap;
 /// otherwise it overwrites changes of other nodes.
 pub fn logs(settings: &Settings, swaps: bool) -> impl Node + use<> {
     let settings = settings.clone();
+    let full_segments = Arc::default();
+
     PerRequest::new(move |call: Call, request| {
         let store = Store {
             kv: settings.client(Service::LinKv, &call),
             attempts: settings.attempts,
             swaps,
+            full_segments: Arc::clone(&full_segments),
         };
         let tag = call.line.random_below(u64::MAX);
 
@@ -62,6 +71,8 @@ struct Store {
     attempts: u32,
     /// True for compare-and-swap, false for plain writes.
     swaps: bool,
+    /// The number of segments of each log that the node has seen full. Its concurrent requests share the map.
+    full_segments: Arc<Mutex<BTreeMap<String, u64>>>,
 }
 
 impl Store {
@@ -72,23 +83,38 @@ impl Store {
         let entry = Value::List([message].into_iter().chain(tag).collect());
 
         let append = |stored: Option<&Value>| {
-            let log = list(stored);
+            let segment = list(stored);
             // An earlier attempt may have succeeded unnoticed.
-            if let Some(offset) = log.iter().rposition(|known| *known == entry) {
-                return (None, offset as u64);
+            if let Some(index) = segment.iter().rposition(|known| *known == entry) {
+                return (None, Some(index as u64));
             }
-            let longer = log.iter().chain([&entry]).cloned().collect();
-            (Some(Value::List(longer)), log.len() as u64)
+            if segment.len() as u64 >= SEGMENT_LENGTH {
+                return (None, None);
+            }
+            let longer = segment.iter().chain([&entry]).cloned().collect();
+            (Some(Value::List(longer)), Some(segment.len() as u64))
         };
-        self.change(&log_key(key), append).await
+
+        // A full segment never changes, so a late swap cannot add the entry to one that the loop has left.
+        loop {
+            let number = self.full_segments().get(key).copied().unwrap_or(0);
+            if let Some(index) = self.change(&segment_key(key, number), append).await? {
+                return Ok(number * SEGMENT_LENGTH + index);
+            }
+
+            let mut full_segments = self.full_segments();
+            let count = full_segments.entry(key.to_owned()).or_default();
+            *count = (*count).max(number + 1);
+        }
     }
 
-    /// Reads each log from its offset on. Fails only if all reads fail.
+    /// Reads each log from its offset to the end of that segment. Fails only if all reads fail.
     async fn poll(&self, offsets: &LogOffsets) -> Result<LogMessages, Failure> {
         let read = offsets.iter().map(|(key, from)| async move {
-            let stored = self.read(&log_key(key)).await?;
+            let number = from / SEGMENT_LENGTH;
+            let stored = self.read(&segment_key(key, number)).await?;
             let mut messages = Vec::new();
-            for (offset, entry) in (0..).zip(list(stored.as_ref())) {
+            for (entry, offset) in list(stored.as_ref()).iter().zip(number * SEGMENT_LENGTH..) {
                 if offset >= *from {
                     // An entry is the message, followed by its tag.
                     let message = list(Some(entry)).first().cloned().unwrap_or(Value::Null);
@@ -151,6 +177,13 @@ impl Store {
         Ok(committed)
     }
 
+    fn full_segments(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        // Only one thread runs a node. The mutex makes the futures `Send`.
+        self.full_segments
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn read(&self, key: &str) -> Result<Option<Value>, Failure> {
         read_with_retries(&self.kv, key, self.attempts)
             .await
@@ -198,8 +231,12 @@ impl Store {
     }
 }
 
-fn log_key(key: &str) -> String {
-    format!("log-{key}")
+/// The store's key for a segment of the log `key`. The number precedes the log's name, which may contain anything.
+fn segment_key(key: &str, number: u64) -> String {
+    match number {
+        0 => format!("log-{key}"),
+        _ => format!("log{number}-{key}"),
+    }
 }
 
 fn commit_key(key: &str) -> String {

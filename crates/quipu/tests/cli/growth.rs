@@ -21,10 +21,11 @@ fn bytes_per_history_byte(workload: &str, seconds: u64) -> f64 {
 
 #[test]
 fn at_ten_times_the_operations_no_workload_grows_faster_than_its_history() {
-    for (name, _) in Workload::NAMES
+    let names = Workload::NAMES
         .iter()
         .filter(|(_, workload)| !workload.needs_servers())
-    {
+        .map(|(name, _)| *name);
+    for name in names.chain(["kafka --key-count 1 --max-writes-per-key 1000"]) {
         let short = bytes_per_history_byte(name, 2);
         let long = bytes_per_history_byte(name, 20);
         assert!(

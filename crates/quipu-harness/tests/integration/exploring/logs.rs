@@ -18,6 +18,13 @@ fn logs_survive_partitions_crashes_and_lost_messages() {
     for kind in [NodeKind::Kafka, NodeKind::OwnedKafka] {
         assert_right(&rough, kind, 4);
     }
+
+    let long_logs = Options {
+        key_count: 1,
+        max_writes_per_key: 1000,
+        ..rough
+    };
+    assert_right(&long_logs, NodeKind::Kafka, 4);
 }
 
 #[test]
