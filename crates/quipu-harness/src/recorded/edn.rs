@@ -52,9 +52,10 @@ pub(super) fn read_first(text: &str) -> Option<Value> {
 }
 
 /// Rewrites syntax that Clojure writes but `clojure_reader` rejects: the escapes `\b`, `\f` and `\u00e9` in strings,
-/// and the numbers `##Inf`, `##-Inf` and `##NaN`. Invalid escapes stay, so that the parser reports them.
+/// the numbers `##Inf`, `##-Inf` and `##NaN`, and regular expressions, which become strings. Invalid escapes stay, so
+/// that the parser reports them.
 pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
-    if !["\\b", "\\f", "\\u", "##"]
+    if !["\\b", "\\f", "\\u", "##", "#\""]
         .iter()
         .any(|escape| text.contains(escape))
     {
@@ -80,6 +81,10 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
                 rest = &special[2..];
                 continue;
             }
+            b'#' if !in_string && special.starts_with("#\"") => {
+                rest = quote_regex(&special[2..], &mut normalized);
+                continue;
+            }
             b'#' => 1,
             // Skip a comment whole, because it may contain an unbalanced quote.
             b';' => special.find('\n').unwrap_or(special.len()),
@@ -102,6 +107,25 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
 
     normalized.push_str(rest);
     Cow::Owned(normalized)
+}
+
+/// Appends a regular expression to `out` as a string. `text` follows its opening quote. Returns the text after it.
+fn quote_regex<'a>(text: &'a str, out: &mut String) -> &'a str {
+    out.push_str(" \"");
+    let mut is_escaped = false;
+    for (at, character) in text.char_indices() {
+        if character == '"' && !is_escaped {
+            out.push('"');
+            return &text[at + 1..];
+        }
+
+        if matches!(character, '"' | '\\') {
+            out.push('\\');
+        }
+        out.push(character);
+        is_escaped = character == '\\' && !is_escaped;
+    }
+    ""
 }
 
 /// Decodes `\b`, `\f` or `\uXXXX` from the text after the backslash. Returns the character and the bytes consumed.
@@ -221,6 +245,15 @@ mod tests {
             "line 1, column 3: this is not EDN"
         );
         assert!(read(r#""\ud83d""#).is_err());
+    }
+
+    #[test]
+    fn a_regular_expression_is_text() {
+        assert_eq!(
+            read(r##"[#"a\d\"\\" "#" 1]"##).unwrap(),
+            r##"1:"a\\d\\\"\\\\" 1:"#" 1:1"##
+        );
+        assert!(read(r#"#"a\"#).is_err());
     }
 
     #[test]

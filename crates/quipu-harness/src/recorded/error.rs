@@ -15,8 +15,7 @@ use crate::text_file::NotText;
 const MAX_LISTED: usize = 20;
 
 /// The end of a message that refuses a model.
-const SUPPORTED: &str =
-    "it checks Jepsen's cas-register, list-append, rw-register and set, and Maelstrom's workloads";
+const SUPPORTED: &str = "it checks Jepsen's cas-register, list-append, rw-register, set and counter, and Maelstrom's workloads";
 
 /// A path that does not lead to the text of exactly one history.
 #[derive(Debug, thiserror::Error)]

@@ -12,23 +12,22 @@ const QUIET: Duration = Duration::from_secs(9);
 
 /// The note about a counter without final reads.
 pub(super) const MISSING_FOR_COUNTER: &str = "unlike Jepsen's model `counter`, Quipu allows stale reads, so it \
-    needs final reads, which have `:final? true` or follow 9 quiet seconds";
+    needs final reads, which have `:final? true` or begin after all adds have ended";
 
-/// Marks the final reads, unless some are marked already. With times, they are recognized by the quiet time before
-/// them. Without times, they are recognized only if the history is complete, by their position at its end.
+/// The note about a set whose final reads were guessed.
+pub(super) const ASSUMED_FOR_SET: &str = "the history has no times and ends with a read by every worker, so all these \
+    reads count as final, as after Maelstrom's quiet time; check `history.edn` if there was none";
+
+/// Marks the final reads, unless some are marked already. They are recognized by the quiet time before them, or else,
+/// if the history is complete, by their position at its end.
 pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_complete: bool) {
     if history.iter().any(|op| op.is_final) {
         return;
     }
 
-    let first = if is_timed {
-        first_read_after_quiet(history)
-    } else if is_complete {
-        first_closing_read(history)
-    } else {
-        None
-    };
-    if let Some(first) = first {
+    let after_quiet = first_read_after_quiet(history).filter(|_| is_timed);
+    let closing = first_closing_read(history).filter(|_| is_complete);
+    if let Some(first) = after_quiet.or(closing) {
         history[first..]
             .iter_mut()
             .for_each(|op| op.is_final = true);
@@ -40,9 +39,9 @@ pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_complete: bool)
 pub(super) fn mark_for_set(history: &mut [Operation], is_timed: bool, is_complete: bool) {
     let workers: BTreeSet<_> = history.iter().map(|op| op.worker).collect();
     let closing_reads = first_closing_read(history).map_or(0, |first| history.len() - first);
-    if is_timed || closing_reads == workers.len() {
-        mark(history, is_timed, is_complete);
-    }
+    // Times would show a quiet time, so only a history without them is judged by its reads.
+    let ends_like_maelstrom = is_complete && !is_timed && closing_reads == workers.len();
+    mark(history, is_timed, ends_like_maelstrom);
 
     if is_complete && closing_reads > 0 && !history.iter().any(|op| op.is_final) {
         history[history.len() - 1].is_final = true;

@@ -344,7 +344,11 @@ fn from_jepsen(
     let normalized_value = |event: &Event| maelstrom::normalized_value(options.workload, event);
     let mut history = pairs::operations(&events, &options, normalized_value)?;
     if options.workload == Workload::GSet {
+        let is_marked = history.iter().any(|op| op.is_final);
         finals::mark_for_set(&mut history, is_timed, is_complete);
+        if !is_timed && !is_marked && history.iter().filter(|op| op.is_final).count() > 1 {
+            import.notes.push(finals::ASSUMED_FOR_SET.into());
+        }
     } else if rules(options.workload).has_final_reads() {
         finals::mark(&mut history, is_timed, is_complete);
     }

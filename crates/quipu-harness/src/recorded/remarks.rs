@@ -71,6 +71,9 @@ pub(super) fn add_legends(run: &Run, checked: &mut Checked) {
             |operations| legend(run, operations),
         );
         sentence.push_str(&legend);
+        if run.lacks_times && !finding.proofs.is_empty() {
+            sentence.push_str(" (the history has no times, so each event counts as 0.001 ms)");
+        }
     }
     for proof in &mut finding.proofs {
         proof.sentence.push_str(&legend(run, &proof.operations));

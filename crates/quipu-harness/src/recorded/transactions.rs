@@ -22,12 +22,9 @@ pub(super) fn is_transaction(value: &Value) -> bool {
 pub(super) fn normalize(events: &mut [Event], named: Option<Workload>) {
     let transactions = of_clients(events).filter(|event| is_transaction(&event.value));
     let functions: BTreeSet<_> = transactions.map(|event| event.function.clone()).collect();
-    let is_long_fork = functions
-        .iter()
-        .all(|function| function == "read" || function == "write")
-        && !of_clients(events)
-            .flat_map(steps)
-            .any(|(name, ..)| name == "append");
+    let is_long_fork = of_clients(events)
+        .filter(|event| is_transaction(&event.value))
+        .all(fits_long_fork);
     if !named.map_or(!is_long_fork, Workload::has_transactions) {
         return;
     }
@@ -43,6 +40,17 @@ pub(super) fn normalize(events: &mut [Event], named: Option<Workload>) {
             event.value = Value::List(steps.collect());
         }
     }
+}
+
+/// True for a transaction that `long-fork` generates: a `write` of 1 to one numbered key, or a `read` of such keys.
+fn fits_long_fork(event: &Event) -> bool {
+    let steps: Vec<_> = steps(event).collect();
+    let has_shape = match (&*event.function, &steps[..]) {
+        ("write", [("w", _, value)]) => value.as_int() == Some(1),
+        ("read", _) => steps.iter().all(|(name, ..)| *name == "r"),
+        _ => false,
+    };
+    has_shape && steps.iter().all(|(_, key, _)| key.as_int().is_some())
 }
 
 /// Tells lists from registers by the writes, or else by the results of reads.

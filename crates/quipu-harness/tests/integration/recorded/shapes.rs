@@ -98,6 +98,11 @@ fn each_shape_is_checked() {
             "nil",
         ),
         (
+            "0 invoke write [[:w :x 1]]; 0 ok write [[:w :x 1]]; 1 invoke read nil; 1 ok read [[:r :x ?]]",
+            "1",
+            "nil",
+        ),
+        (
             "4000000000 invoke _ [[:r :x nil]]; 4000000000 ok _ [[:r :x ?]]",
             "[]",
             "[1]",
@@ -382,4 +387,29 @@ fn a_failure_without_an_error_is_an_answer() {
         "0 invoke write 1; 0 ok write 1; 1 invoke cas [3 4]; 1 fail cas [3 4]",
     )));
     assert!(!summary.contains("never answered"), "{summary}");
+}
+
+#[test]
+fn the_closing_read_of_a_counter_decides_with_and_without_times() {
+    for (result, expected) in [(1, Valid), (5, Invalid)] {
+        let events = format!("0 invoke add 1; 0 ok add 1; 0 invoke read nil; 0 ok read {result}");
+        let timed: Vec<_> = (events.split(';').zip(1..))
+            .map(|(event, time)| format!("{event} :time {time}"))
+            .collect();
+
+        assert_eq!(verdict(&events), expected, "{events}");
+        assert_eq!(verdict(&timed.join(";")), expected, "{events}");
+    }
+}
+
+#[test]
+fn a_history_without_times_says_what_is_assumed() {
+    assert_says(
+        "0 invoke add 1; 0 ok add 1; 0 invoke read nil; 0 ok read []; 1 invoke read nil; 1 ok read [1]",
+        "all these reads count as final",
+    );
+    assert_says(
+        "0 invoke write 1; 0 ok write 1; 0 invoke read nil; 0 ok read 2",
+        "each event counts as 0.001 ms",
+    );
 }
