@@ -185,7 +185,7 @@ export class Workbench {
       const assessment = isCorrect ? await engine.assess(program, this.task) : null;
       runs.finish(found, assessment?.unmet.length === 0);
       if (found.firstFailure !== null) this.seed = found.firstFailure;
-      if (assessment) this.showFindings(findings(assessment, [h("b", {}, "Not solved yet."), " The runs found no wrong result, but the task asks for more."]));
+      if (assessment) this.showFindings(findings(assessment, [h("b", {}, "Not solved yet."), " The node passes the runs with random requests, but not the further checks."]));
       else await this.examine(engine, program, found.problem);
       this.explain(found);
       if (assessment?.unmet.length === 0 && found.failed === 0) this.celebrate(assessment.techniques);

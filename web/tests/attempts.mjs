@@ -340,6 +340,9 @@ function node(event, cx) {
 }`],
   ["stale-reads", "reads ten times, and takes the largest sum", changed("stale-reads/start",
     ['value: await cx.read("sum", 0) }', 'value: Math.max(...await Promise.all(Array.from({ length: 10 }, () => cx.read("sum", 0)))) }'])],
+  ["stale-reads", "lets a read join a fence that is under way", changed("stale-reads/start",
+    ['value: await cx.read("sum", 0) }', `value: await (cx.state.fence ??= cx.write("fresh", [cx.me, cx.now])
+      .finally(() => delete cx.state.fence)).then(() => cx.read("sum", 0)) }`])],
   ["stale-reads", "gossips instead", changed("tick-only/solution")],
   ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
   ["one-per-node", "stops sending after ten seconds", changed("one-per-node/solution", ['case "timer":', 'case "timer":\n      if (cx.now > 10_000) break;'])],

@@ -122,6 +122,13 @@ test("a fence without await is refused", async () => {
   for (const name of ["stale-reads", "official"]) assert.match((await assess(name, source)).unmet.join("\n"), /overtook each other/, name);
 });
 
+test("a fence that another node has already written is named", async () => {
+  const source = mutated("stale-reads", "`${cx.me} ${s.reads}`", "s.reads");
+  const reasons = (await assess("stale-reads", source)).unmet.join("\n");
+  assert.match(reasons, /had already stored that value/);
+  assert.doesNotMatch(reasons, /overtook each other/);
+});
+
 test("an add that is acknowledged before the store has it is refused", async () => {
   const { unmet } = await assess("compare-and-swap", mutated("compare-and-swap", "await add(", "add("));
   assert.match(unmet.join("\n"), /wait until the store has accepted it/);

@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 
 use quipu_harness::history::{NemesisKind, SeqKv};
-use quipu_sim::Distribution;
+use quipu_harness::text::printable;
+use quipu_sim::{Distribution, Endpoint};
 use serde::Deserialize;
 
 use super::SubjectError;
 use super::redelivery::{Redelivery, find_changed_read};
 use super::rules::Rules;
-use super::scene::{Action, Link, Player};
+use super::scene::{Action, Link, Message, Player, Recording};
 use super::stage::{LATENCY, Stage, add, read};
 use super::subject::Cluster;
 use super::techniques::{replicated, stored};
@@ -296,11 +297,10 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
         is_cut: false,
         expected: Expected::Own,
     };
-    if let Some(read) = load.missed_add(stage, stage.cluster(5.0))? {
-        return Ok(Some(format!(
-            "{read}. In this run, twelve adds arrived at once. Acknowledge an add only when every later read on this \
-             node will include it: wait until the store has accepted it."
-        )));
+    let advice = "In this run, twelve adds arrived at once. Acknowledge an add only when every later read on this node \
+                  will include it: wait until the store has accepted it.";
+    if let Some(reason) = load.missed_add(stage, stage.cluster(5.0), advice)? {
+        return Ok(Some(reason));
     }
 
     // The second read comes 10 s later than the task's quiet time requires.
@@ -313,12 +313,9 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
         is_cut: false,
         expected: Expected::All,
     };
-    Ok(load.missed_add(stage, cluster)?.map(|read| {
-        format!(
-            "{read}. In this run, requests overtook each other on their way to the store. Wait for the answer to a \
-             write before you send a request that depends on it."
-        )
-    }))
+    let advice = "In this run, requests overtook each other on their way to the store. Check that the node waits for \
+                  the answer to a write before it sends a request that depends on it.";
+    load.missed_add(stage, cluster, advice)
 }
 
 /// Fails a node whose reads miss an acknowledged add of any node.
@@ -336,11 +333,10 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
             seq_kv: SeqKv::Lazy,
             ..stage.cluster(1.0)
         };
-        if let Some(read) = load.missed_add(stage, cluster)? {
-            return Ok(Some(format!(
-                "{read}. A read must also include the adds of other nodes. In this run, the store showed a node \
-                 nothing new until that node changed something, so reading again does not help."
-            )));
+        let advice = "A read must also include the adds of other nodes. In this run, the store showed a node nothing \
+                      new until that node changed something, so reading again does not help.";
+        if let Some(reason) = load.missed_add(stage, cluster, advice)? {
+            return Ok(Some(reason));
         }
     }
 
@@ -353,12 +349,22 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
         is_cut: false,
         expected: Expected::All,
     };
-    Ok(load.missed_add(stage, cluster)?.map(|read| {
-        format!(
-            "{read}. In this run, requests overtook each other on their way to the store. A write makes a read current \
-             only if the node waits for the write's answer before it reads."
-        )
-    }))
+    let advice = "In this run, requests overtook each other on their way to the store. A write makes a read current only \
+                  if the node sends it after the read has arrived, and waits for its answer.";
+    if let Some(reason) = load.missed_add(stage, cluster, advice)? {
+        return Ok(Some(reason));
+    }
+
+    // Reads that share a fence fail if its answer is slower than that of another node's later add.
+    cluster = stage.cluster(20.0);
+    cluster.network.latency.distribution = Distribution::Exponential;
+    cluster.seq_kv = SeqKv::Lazy;
+    let load = Load {
+        adds: (30, 80.0),
+        reads: (400, 6.0),
+        ..load
+    };
+    load.missed_add(stage, cluster, advice)
 }
 
 /// A series of adds and a concurrent series of reads, each sent to the nodes in turn.
@@ -382,12 +388,9 @@ enum Expected {
 }
 
 impl Load {
-    /// Plays the load, and describes the first read that misses an acknowledged add.
-    fn missed_add(
-        &self,
-        stage: &Stage<'_>,
-        cluster: Cluster,
-    ) -> Result<Option<String>, SubjectError> {
+    /// Plays the load, and describes the first read that misses an acknowledged add. The `advice` follows, unless the
+    /// messages show a better explanation.
+    fn missed_add(&self, stage: &Stage<'_>, cluster: Cluster, advice: &str) -> Reason {
         let ((adds, reads), recording) = stage.play(cluster, |player| {
             if self.is_cut {
                 stage.set_all_links(player, 0.0, Action::Cut);
@@ -424,13 +427,44 @@ impl Load {
             let is_expected = |node| self.expected == Expected::All || node == request.to;
             let expected = acknowledged.iter().filter(|(node, at)| is_expected(*node) && *at < request.sent).count();
             (value < expected as f64).then(|| {
+                let seen = (self.expected == Expected::All).then(|| idle_fence(&recording, client));
                 format!(
-                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {expected}",
-                    request.to
+                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {expected}. {}",
+                    request.to,
+                    seen.flatten().as_deref().unwrap_or(advice)
                 )
             })
         }))
     }
+}
+
+/// Describes the first write of a node during the request of `client`, if its key already held that value.
+fn idle_fence(recording: &Recording, client: u32) -> Option<String> {
+    let request = recording.request(client)?;
+    let during = request.arrived?..recording.reply(client)?.sent;
+    let changes = || {
+        let is_change = |it: &&Message| it.body["type"] == "write" || it.body["type"] == "cas";
+        let messages = recording.messages.iter();
+        messages
+            .filter(|it| matches!(it.to, Endpoint::Service(_)))
+            .filter(is_change)
+    };
+
+    let fence = changes().find(|it| it.from == request.to && during.contains(&it.sent))?;
+    let arrived = fence.arrived?;
+    let (previous, _) = changes()
+        .filter(|it| it.to == fence.to && it.body["key"] == fence.body["key"])
+        .filter_map(|it| Some((it, it.arrived.filter(|at| *at < arrived)?)))
+        .max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+
+    (fence.body["type"] == "write" && previous.body == fence.body).then(|| {
+        let [key, value] = ["key", "value"].map(|name| printable(&fence.body[name].to_string(), 80));
+        format!(
+            "Before it, {} wrote `{value}` to the key `{key}`, but {} had already stored that value there. A write that \
+             changes nothing does not bring a node up to date.",
+            fence.from, previous.from
+        )
+    })
 }
 
 /// The period of the starting code's timer, in seconds.

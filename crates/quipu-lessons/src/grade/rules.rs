@@ -180,7 +180,7 @@ pub fn conditions(options: &Options) -> String {
         ""
     };
     format!(
-        "{}, {} requests per second for {about}{}. {faults}. Deadline: {} after the load, every node must show all updates.",
+        "{}, {} requests per second for {about}{}. {faults}. Deadline: {} after the last request, every node must show all updates.",
         counted(options.node_count, "node"),
         options.rate,
         counted(options.time_limit, "second"),
@@ -228,8 +228,8 @@ mod tests {
         assert_eq!(
             conditions(&parse_options(given).unwrap()),
             "3 nodes, 100 requests per second for 3 seconds. Meanwhile, links between nodes are cut, 10 % of \
-             messages arrive twice and 5 % of messages are lost. Deadline: 0.1 seconds after the load, every node \
-             must show all updates."
+             messages arrive twice and 5 % of messages are lost. Deadline: 0.1 seconds after the last request, every \
+             node must show all updates."
         );
     }
 }

@@ -71,7 +71,7 @@ impl Grade {
             Verdict::Unmet(reasons) => (
                 bullets(reasons),
                 format!(
-                    "Not solved yet: {runs} found no wrong result, but the task asks for more."
+                    "Not solved yet: the node passes {runs} with random requests, but not the checks above."
                 ),
             ),
             Verdict::TooSlow(late) => (
