@@ -19,6 +19,9 @@ const ENDINGS: [&str; 6] = [
     " \u{1F426}",
 ];
 
+/// The kind of failure if a request got an error or no reply. It is only unavailability.
+pub(super) const MISSING_ECHO: &str = "an echo is missing";
+
 pub(super) struct Echo;
 
 impl Rules for Echo {
@@ -41,7 +44,25 @@ impl Rules for Echo {
     }
 
     fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
-        let errors: Vec<_> = history.iter().filter_map(error).collect();
+        // Wrong replies come first, so that timeouts cannot hide them.
+        let mut failed: Vec<_> = (0..history.len())
+            .filter(|index| error(&history[*index]).is_some())
+            .collect();
+        failed.sort_by_key(|index| !history[*index].is_ok());
+
+        let operations = || failed.iter().map(|index| &history[*index]);
+        let errors: Vec<_> = operations().filter_map(error).collect();
+        let mut kinds: Vec<_> = operations()
+            .map(|op| {
+                if op.is_ok() {
+                    "wrong echo"
+                } else {
+                    MISSING_ECHO
+                }
+            })
+            .collect();
+        kinds.dedup();
+
         let sentence = match errors.first() {
             Some(first) => {
                 let echoes = counted(errors.len(), "echo");
@@ -59,12 +80,8 @@ impl Rules for Echo {
         let details = json!({ "error-count": errors.len(), "errors": errors.iter().take(32).collect::<Vec<_>>() });
         Finding {
             maelstrom: Validity::of(errors.is_empty()),
-            wrong_reply: history.iter().position(|op| error(op).is_some()),
-            kinds: if errors.is_empty() {
-                vec![]
-            } else {
-                vec!["wrong echo"]
-            },
+            wrong_reply: failed.first().copied(),
+            kinds,
             ..Finding::new("workload", validity, details, sentence)
         }
     }

@@ -8,7 +8,7 @@ mod short_run;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
-use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES};
+use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES, WRITES_KEPT};
 use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Goal, Validity};
 use crate::history::{Challenge, ExtraRun, Options, Run, Workload};
@@ -212,6 +212,11 @@ impl Meter<'_> {
                         "wrong read",
                     ),
                     self.own_writes(),
+                    self.goal_from_violations(
+                        WRITES_KEPT,
+                        "reads show the writes of finished transactions",
+                        "wrong read",
+                    ),
                     self.write_cycles(),
                 ]
             }

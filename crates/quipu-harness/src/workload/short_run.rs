@@ -2,7 +2,7 @@
 
 use quipu_node::{MicroKind, MicroOperation, Value};
 
-use super::transactions::REPLICATION;
+use super::transactions::{REPLICATION, WRITE_CYCLES};
 use crate::check::{Checked, Validity};
 use crate::history::{Action, Workload};
 
@@ -24,7 +24,7 @@ pub(crate) const ADD_AFTER_RESTART: Action = Action::Add(32);
 const ID_ROUNDS: usize = 12;
 
 /// The number of registers that the updates of transactions write.
-const REGISTERS: u64 = 5;
+const REGISTERS: u64 = 7;
 
 /// The updates of a short run, in rounds of concurrent ones. Two nodes update concurrently, the first revises its
 /// update, and the other builds on that. Empty for a workload without short runs.
@@ -95,6 +95,27 @@ pub(crate) fn rounds(workload: Workload) -> Vec<Vec<(Writer, Action)>> {
     ]
 }
 
+/// The last rounds of a short run, which follow each other before a message can arrive. Two nodes each write one
+/// register, and then both. If each register ranks its writes separately, each node wins one: a write cycle.
+pub(crate) fn conflicts(workload: Workload) -> Vec<[(Writer, Action); 2]> {
+    if workload != Workload::TxnRwRegister {
+        return Vec::new();
+    }
+
+    let [one, other] = [REGISTERS - 2, REGISTERS - 1];
+    let round = |first, last| {
+        [
+            (Writer::First, Action::Transact(first)),
+            (Writer::Last, Action::Transact(last)),
+        ]
+    };
+    let write_both = |value| vec![write(one, value), write(other, value)];
+    vec![
+        round(vec![write(one, 1)], vec![write(other, 1)]),
+        round(write_both(2), write_both(3)),
+    ]
+}
+
 /// The operation that shows a node's state. `index` is its position in the history.
 pub(crate) fn read(workload: Workload, index: usize) -> Action {
     match workload {
@@ -125,5 +146,6 @@ fn write(key: u64, value: u64) -> MicroOperation {
 pub(crate) fn has_converged(checked: &Checked) -> bool {
     let mut failed = checked.reads.iter().filter(|check| check.violations > 0);
     checked.workload().validity != Validity::Invalid
-        && !failed.any(|check| matches!(check.name, REPLICATION | "final-reads-agree"))
+        && !failed
+            .any(|check| matches!(check.name, REPLICATION | WRITE_CYCLES | "final-reads-agree"))
 }

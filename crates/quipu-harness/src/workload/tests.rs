@@ -348,6 +348,70 @@ fn a_node_must_show_what_it_acknowledged_itself_but_not_what_others_did() {
 }
 
 #[test]
+fn a_read_that_is_too_high_lacks_no_write() {
+    let history = [
+        op(0, Action::Add(2), 0, 1, done()),
+        op(0, Action::Read, 5, 6, counter(4)),
+    ];
+    let found =
+        ["bounds", "read-your-writes"].map(|name| violations(Workload::GCounter, &history, name));
+    assert_eq!(found, [1, 0]);
+}
+
+#[test]
+fn a_stale_final_transaction_counts_only_after_the_final_write_of_its_node() {
+    let step = |kind, key: u64, value| MicroOperation {
+        kind,
+        key: key.into(),
+        value,
+    };
+    let write = |node, key, at| {
+        let steps = vec![step(MicroKind::Write, key, 1_u64.into())];
+        let reply = Reply::Transacted(steps.clone().into());
+        op(
+            node,
+            Action::Transact(steps),
+            at,
+            at + 1,
+            Outcome::Ok(reply),
+        )
+    };
+    let final_read = |node, value| {
+        let asked = Action::Transact(vec![step(MicroKind::Read, 0, Value::Null)]);
+        let reply = Reply::Transacted([step(MicroKind::Read, 0, value)].into());
+        as_final(op(node, asked, 30, 31, Outcome::Ok(reply)))
+    };
+
+    let mut history = [
+        write(0, 0, 0),
+        as_final(write(1, 2, 20)),
+        final_read(0, 1_u64.into()),
+        final_read(1, Value::Null),
+    ];
+    assert_eq!(
+        violations(Workload::TxnRwRegister, &history, "replication"),
+        1
+    );
+    history[1].outcome = timed_out();
+    assert_eq!(
+        violations(Workload::TxnRwRegister, &history, "replication"),
+        0
+    );
+}
+
+#[test]
+fn a_missing_echo_does_not_hide_a_wrong_one() {
+    let echo = |outcome| op(0, Action::Echo("hello".into()), 0, 1, outcome);
+    let wrong = Outcome::Ok(Reply::Echo(Value::text("hullo")));
+    let history = [echo(timed_out()), echo(wrong)];
+
+    let checked = check(&options(Workload::Echo, false), &history, &[]);
+    assert_eq!(checked.kinds, ["wrong echo", "an echo is missing"]);
+    assert_eq!(checked.workload().wrong_reply, Some(1));
+    assert!(super::is_unavailability(checked.kinds[1]));
+}
+
+#[test]
 fn a_grow_only_counter_never_goes_back_on_one_node() {
     let reads = |second_node, second_invoked| {
         [

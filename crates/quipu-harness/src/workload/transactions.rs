@@ -1,5 +1,6 @@
 //! `txn-list-append` and `txn-rw-register`: transactions over lists or registers, checked against consistency models.
 
+mod finished;
 mod maelstrom;
 mod own_writes;
 mod replication;
@@ -16,7 +17,9 @@ use serde_json::json;
 use super::{ClientView, Generator, Rules, with_type_mismatch};
 use crate::check::reads::MIN_ANSWERS;
 use crate::check::{Finding, Incarnations, Link, Proof, ReadCheck, Validity};
-use crate::history::{Action, Operation, Options, Outcome};
+use crate::history::{Action, Challenge, Operation, Options, Outcome};
+pub(super) use finished::WRITES_KEPT;
+use finished::Writes;
 pub(super) use own_writes::OWN_WRITES;
 pub(super) use replication::REPLICATION;
 
@@ -153,12 +156,16 @@ impl Rules for Transactions {
                 check.record(index, (*value != Value::Null).then(text));
             }
         }
+
+        let options = incarnations.options();
+        let is_alone = options.challenge == Some(Challenge::SingleNodeTransactions);
         [
             check,
-            self.write_cycles(incarnations.options(), history),
+            self.write_cycles(options, history),
             own_writes::check(history),
         ]
         .into_iter()
+        .chain(is_alone.then(|| Writes::of(history).check_kept(history)))
         .filter(|check| check.violations > 0)
         .chain(replication::check(incarnations, history))
         .collect()
@@ -186,8 +193,8 @@ impl Rules for Transactions {
 }
 
 impl Transactions {
-    /// Finds G0 cycles among register transactions that read another transaction's value after their own write. Finds
-    /// none for lists, or if no model forbids G0.
+    /// Finds G0 cycles among register transactions that read another transaction's value after their own write, and
+    /// those that a final read shows. Finds none for lists, or if no model forbids G0.
     fn write_cycles(&self, options: &Options, history: &[Operation]) -> ReadCheck {
         let mut check = ReadCheck::new(WRITE_CYCLES);
         let forbids =
@@ -207,6 +214,13 @@ impl Transactions {
         // The error is a repeated write, which the workload's own check reports.
         for cycle in find_write_cycles(&transactions).unwrap_or_default() {
             check.record(cycle.transactions()[0], Some(sentence(&cycle, history)));
+        }
+
+        let writes = Writes::of(history);
+        for (index, last) in history.iter().enumerate().filter(|(_, op)| op.is_final) {
+            if let Some(cycle) = writes.cycle_shown_by(last) {
+                check.record(index, Some(cycle));
+            }
         }
         check
     }

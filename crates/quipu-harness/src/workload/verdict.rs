@@ -6,9 +6,10 @@ use quipu_node::Time;
 use quipu_sim::Fault;
 
 use super::bounded_counter::UNSOLD;
+use super::echo::MISSING_ECHO;
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
 use super::lin_kv::CAS_REFUSALS;
-use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES};
+use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES, WRITES_KEPT};
 use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
 use crate::check::{Checked, Finding, Incarnations, ReadCheck, Stats, Validity, reads, stats};
 use crate::history::{Operation, Options};
@@ -95,6 +96,7 @@ pub(crate) fn failure_kinds(
                 ABSENT_REGISTERS => "an absent register has a value",
                 OWN_WRITES => "a transaction does not see its own operations",
                 WRITE_CYCLES => "transactions mixed their writes (G0)",
+                WRITES_KEPT => "a read misses the write of a finished transaction",
                 "well-formed-replies" => "a reply has the wrong form",
                 "requests-served" => REFUSES,
                 _ => NO_FINAL_READ,
@@ -109,7 +111,8 @@ pub(crate) fn failure_kinds(
 
 /// True if a kind of failure means only that requests were not served. Faults can cause that in a correct node.
 pub fn is_unavailability(kind: &str) -> bool {
-    stats::KINDS.contains(&kind) || [NEVER_ANSWERS, REFUSES, NO_FINAL_READ, UNSOLD].contains(&kind)
+    stats::KINDS.contains(&kind)
+        || [NEVER_ANSWERS, REFUSES, NO_FINAL_READ, MISSING_ECHO, UNSOLD].contains(&kind)
 }
 
 /// Returns the first kind of failure that is more than unavailability, or else the first one.

@@ -130,16 +130,14 @@ impl BuiltIn {
 }
 
 fn fault_model(kind: NodeKind, settings: &Settings) -> FaultModel {
-    use FaultKind::{Adversary, Delay, Duplicate, Kill, Pause};
+    use FaultKind::{Adversary, Delay, Duplicate, Kill};
     use FaultModel::{AllExcept, Broken};
 
     let stale = "reads are stale";
     let undone = "a late write undoes adds";
-    let unanswered = "the workload requires a reply to every request";
     let is_fenced = settings.fence == Fence::Fresh;
 
     match kind {
-        NodeKind::Echo => AllExcept(vec![(Kill, unanswered), (Pause, unanswered)]),
         NodeKind::Broadcast | NodeKind::GSet | NodeKind::Gossip if !settings.durable => {
             AllExcept(vec![(Kill, "loses changes that only killed nodes had")])
         }
@@ -161,7 +159,8 @@ fn fault_model(kind: NodeKind, settings: &Settings) -> FaultModel {
         }
         NodeKind::DirtyTxn => Broken("shows the writes of aborted transactions"),
 
-        NodeKind::UniqueIds
+        NodeKind::Echo
+        | NodeKind::UniqueIds
         | NodeKind::Broadcast
         | NodeKind::GSet
         | NodeKind::OrSet

@@ -33,6 +33,10 @@ const READ_EVERY: Duration = Duration::from_millis(250);
 /// On Maelstrom's store, the usual flaky counters are wrong in more than half of the readings, however long they wait.
 const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
 
+/// The further rounds at each wait, in which the nodes are also read before the adds. A fence whose value comes from
+/// the last read changes nothing after two equal reads.
+const REREAD_ROUNDS: u32 = 5;
+
 /// The adds of one round of stale reads: the number of changes by which the other nodes fall behind.
 ///
 /// A node that polls the store halves its lag with each request. It is about 30 changes behind when the official load
@@ -42,7 +46,7 @@ const BURST: u32 = 4;
 /// The rounds of [`ExtraRun::IdleReader`]: the worker that adds, the one that reads, and the obstacle between them.
 ///
 /// The first pair repeats, because a fence with a constant value works once.
-const IDLE_READER_ROUNDS: [(u32, u32, Obstacle); 9] = [
+const IDLE_READER_ROUNDS: [(u32, u32, Obstacle); 10] = [
     (0, 1, Obstacle::None),
     (0, 1, Obstacle::None),
     (0, 1, Obstacle::None),
@@ -52,9 +56,10 @@ const IDLE_READER_ROUNDS: [(u32, u32, Obstacle); 9] = [
     (2, 1, Obstacle::None),
     (0, 2, Obstacle::Partition),
     (0, 1, Obstacle::Restart),
+    (0, 1, Obstacle::Reread),
 ];
 
-/// A fault that keeps a reader from learning of an add from its peers, so that it may have to ask the store.
+/// A circumstance that keeps a reader from learning of an add: from its peers, or by a fence.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
     None,
@@ -62,6 +67,8 @@ enum Obstacle {
     Partition,
     /// All nodes restart after the add.
     Restart,
+    /// The reader is read once more before the add, as in [`REREAD_ROUNDS`].
+    Reread,
 }
 
 /// The reads of all nodes at one time, as indices into the history.
@@ -119,8 +126,14 @@ impl Runner<'_> {
         }
 
         let mut writers = self.readers().into_iter().cycle();
+        let mut rereads = false;
         'waits: for (share, rounds) in WAITS {
-            for writer in writers.by_ref().take(rounds as usize) {
+            for (round, writer) in (0..rounds + REREAD_ROUNDS).zip(&mut writers) {
+                rereads |= round == rounds;
+                if rereads {
+                    self.read_all();
+                }
+
                 // A node that does not answer would take a client timeout for each add.
                 let _ = (0..BURST).all(|_| self.add(writer, rng));
                 self.wait(Phase::Quiet, self.options.quiet_span().mul_f64(share));
@@ -174,11 +187,13 @@ impl Runner<'_> {
             let node = self.options.node_of(reader);
             let partition = Partition::isolating(&[node], self.options.node_count);
             self.inject(Fault::Partition(partition));
+        } else if obstacle == Obstacle::Reread {
+            self.read(&[reader]);
         }
         self.add(writer, rng);
 
         match obstacle {
-            Obstacle::None => {}
+            Obstacle::None | Obstacle::Reread => {}
             Obstacle::Partition => {
                 self.wait(Phase::Load, DOWNTIME);
                 self.inject(Fault::Heal);

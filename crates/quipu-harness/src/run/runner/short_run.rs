@@ -39,6 +39,9 @@ impl Runner<'_> {
             pending: plan.fault,
         };
         player.update();
+        if !plan.is_minimal {
+            player.conflict();
+        }
         if player.settle() && player.follow_up() {
             player.settle();
         }
@@ -69,14 +72,7 @@ impl Player<'_, '_> {
 
             let mut updates = round.into_iter();
             for (writer, action) in updates.by_ref().take(limit) {
-                let worker = match writer {
-                    Writer::First => 0,
-                    Writer::Overlapping => node_count,
-                    Writer::Last => node_count - 1,
-                };
-                if self.is_ready(worker) {
-                    self.runner.invoke(worker, action, false);
-                }
+                self.send(writer, action);
             }
             if let (Some(delay), Some((_, action))) = (self.plan.second_client, updates.next()) {
                 self.interleave(delay, action);
@@ -101,7 +97,28 @@ impl Player<'_, '_> {
             self.runner.advance([Some(at), None, None]);
         }
 
-        let worker = self.runner.options.node_count.into();
+        self.send(Writer::Overlapping, action);
+    }
+
+    /// Sends the rounds of conflicting updates, without a pause.
+    fn conflict(&mut self) {
+        for round in short_run::conflicts(self.runner.options.workload) {
+            for (writer, action) in round {
+                self.send(writer, action);
+            }
+            self.wait(Duration::ZERO);
+            self.runner.healed = self.now();
+        }
+    }
+
+    /// Sends an update, unless its worker is busy.
+    fn send(&mut self, writer: Writer, action: Action) {
+        let node_count = u32::from(self.runner.options.node_count);
+        let worker = match writer {
+            Writer::First => 0,
+            Writer::Overlapping => node_count,
+            Writer::Last => node_count - 1,
+        };
         if self.is_ready(worker) {
             self.runner.invoke(worker, action, false);
         }

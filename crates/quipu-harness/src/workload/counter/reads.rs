@@ -95,10 +95,11 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
 
         let (own_plus, own_minus) =
             acknowledged[usize::from(read.node)].before(read.invoked, false);
-        // Adds of other nodes may be missing; the node's own acknowledged ones may not.
+        // Adds of other nodes may be missing; the node's own acknowledged ones may not. Missing adds do not explain a
+        // value outside of the bounds.
         let low = own_plus + min;
         let high = own_minus + max;
-        let missing = value < low || value > high;
+        let missing = !outside && (value < low || value > high);
         own_writes.record(
             index,
             missing.then(|| {

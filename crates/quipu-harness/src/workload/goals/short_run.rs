@@ -2,7 +2,7 @@
 
 use super::Meter;
 use crate::check::{Goal, Validity};
-use crate::history::Operation;
+use crate::history::{Operation, Workload};
 use crate::workload::short_run::ADD_AFTER_RESTART;
 use crate::workload::transactions::REPLICATION;
 
@@ -18,7 +18,11 @@ impl Meter<'_> {
             Some(fault) if fault.kind.is_kill() => self.stateless_goal(&when),
             _ => self.single_fault_goal(&when),
         };
-        vec![result, self.recovery_goal(&when)]
+        let mut goals = vec![result, self.recovery_goal(&when)];
+        if self.options.workload == Workload::TxnRwRegister {
+            goals.push(self.write_cycles());
+        }
+        goals
     }
 
     fn single_fault_goal(&self, when: &str) -> Goal {

@@ -3,7 +3,7 @@
 //! Weak consistency models hold trivially for nodes that never exchange a message. This check demands replication, but
 //! not convergence: nodes that apply writes in order of arrival may end with different values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::{MicroKind, MicroOperation, Value};
 
@@ -89,16 +89,30 @@ pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Optio
         );
     }
 
+    let may_lag = nodes_without_final_write(history);
     let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
     for read in reads.iter().filter(|read| read.op.is_final) {
         finals.entry(read.key).or_default().push(read);
     }
     for reads in finals.values().filter(|reads| reads.len() > 1) {
-        for read in reads {
+        for read in reads.iter().filter(|read| !may_lag.contains(&read.op.node)) {
             check.count(reads.iter().find_map(|other| writes.missed(read, other)));
         }
     }
     (check.checked > 0).then_some(check)
+}
+
+/// The nodes whose final write failed, so that nothing has brought them up to date.
+fn nodes_without_final_write(history: &[Operation]) -> BTreeSet<u16> {
+    let is_write = |op: &Operation| match &op.action {
+        Action::Transact(steps) => steps.iter().any(|step| step.kind != MicroKind::Read),
+        _ => false,
+    };
+    history
+        .iter()
+        .filter(|op| op.is_final && is_write(op) && !op.is_ok())
+        .map(|op| op.node)
+        .collect()
 }
 
 /// A read in a successful transaction.

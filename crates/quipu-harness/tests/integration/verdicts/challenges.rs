@@ -14,6 +14,7 @@ use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
 use crate::verdicts::log;
 use crate::verdicts::node::{map_replies, node};
+use crate::verdicts::swap_counter::{Ack, Reads, swap_counter};
 
 /// Runs the first test of a challenge, with a shorter load.
 fn attempt(number: &str, make: &MakeNode) -> (Options, Run, Checked) {
@@ -174,6 +175,15 @@ fn flaky_counters_fail_challenge_4_with_every_seed() {
                 "{name}, seed {seed}"
             );
         }
+    }
+}
+
+#[test]
+fn a_fence_that_writes_the_last_sum_fails_challenge_4() {
+    let make = swap_counter(Ack::WhenStored, Reads::FencedWithLastSum);
+    for seed in 0..10 {
+        let unmet = unmet_goals_of_extra_runs(&make, seed);
+        assert!(unmet.contains(&"fresh-reads"), "seed {seed}");
     }
 }
 

@@ -10,6 +10,7 @@ use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::node::{map_replies, node};
 
 const WRONG: &str = "wrong echo";
+const MISSING: &str = "an echo is missing";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -112,7 +113,7 @@ fn wrong() -> Vec<Case> {
         ),
         Case::wrong(
             "gives no answer to one request in fifty",
-            WRONG,
+            MISSING,
             map_replies(NodeKind::Echo, |count: &mut u64, _, reply| {
                 *count += 1;
                 (!count.is_multiple_of(50)).then_some(reply)
@@ -120,7 +121,7 @@ fn wrong() -> Vec<Case> {
         ),
         Case::wrong(
             "passes over a request whose text it has just sent back",
-            WRONG,
+            MISSING,
             map_replies(NodeKind::Echo, |seen: &mut Vec<Reply>, _, reply| {
                 let is_new = !seen.iter().rev().take(20).any(|earlier| *earlier == reply);
                 seen.push(reply.clone());

@@ -156,6 +156,7 @@ fn a_fence_that_changes_nothing_is_luck_and_a_counter_in_memory_has_no_class() {
     for make in [
         built_in(NodeKind::Cas, |it| it.fence = Fence::Identity),
         built_in(NodeKind::Cas, |it| it.fence = Fence::Constant),
+        swap_counter(Ack::WhenStored, Reads::FencedWithLastSum),
     ] {
         assert_eq!(classify(make), Some(Reliance::LuckyReads));
     }

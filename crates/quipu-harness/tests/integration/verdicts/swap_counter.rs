@@ -28,6 +28,8 @@ pub(crate) enum Ack {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reads {
     Fenced,
+    /// Its fence writes the last sum that it has read, which may change nothing.
+    FencedWithLastSum,
     /// It reads this many more times.
     Repeated(u32),
     /// It reads in the background, and answers from memory.
@@ -78,7 +80,10 @@ impl SwapCounter {
             },
             Step::Fence => KvRequest::Write {
                 key: cx.me().as_str().into(),
-                value: cx.now().as_nanos().into(),
+                value: match self.reads {
+                    Reads::FencedWithLastSum => Value::Int(self.known),
+                    _ => cx.now().as_nanos().into(),
+                },
             },
         };
         let question = cx.ask(Service::SeqKv, request, Duration::from_secs(1));
@@ -120,7 +125,7 @@ impl SwapCounter {
 impl Node for SwapCounter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let (read, is_polling) = match self.reads {
-            Reads::Fenced => (Step::Fence, false),
+            Reads::Fenced | Reads::FencedWithLastSum => (Step::Fence, false),
             Reads::Repeated(left) => (Step::Read { left }, false),
             Reads::Polled => (Step::Read { left: 0 }, true),
             Reads::PolledWithFence => (Step::Fence, true),

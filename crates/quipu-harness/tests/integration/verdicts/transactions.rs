@@ -1,14 +1,16 @@
 //! `txn-list-append` and `txn-rw-register`: nodes whose transactions have a known anomaly, and unusual correct ones.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quipu_harness::check::{CauseKind, Validity};
 use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, Workload};
+use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{
-    Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value,
+    Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Timer, Value,
 };
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -94,6 +96,78 @@ fn missing_an_own_write_fails_challenge_6_although_maelstrom_allows_it() {
             "{challenge}"
         );
     }
+}
+
+#[test]
+fn keeping_the_first_of_two_writes_fails_challenge_6a() {
+    let options = Options {
+        time_limit: 1,
+        ..Challenge::SingleNodeTransactions.runs(1).swap_remove(0)
+    };
+    let verdicts = [node(first_write), node(serve_locally)].map(|make| {
+        let (_, checked) =
+            simulate(&options, &Plan::Random, world_seed(1), &make, false).expect("a run");
+        let goal = checked.goals.iter().find(|goal| goal.name == "writes-kept");
+        goal.and_then(|goal| goal.validity)
+    });
+    assert_eq!(verdicts, [Some(Validity::Invalid), Some(Validity::Valid)]);
+}
+
+#[test]
+fn a_version_for_each_register_makes_a_write_cycle_in_a_short_run() {
+    let has_cycle = |make: MakeNode| {
+        let search = FaultSearch::of_challenge(&Challenge::ReadUncommitted.runs(1), false);
+        let searched = search
+            .expect("a search")
+            .run(&mut |options| simulate(options, &Plan::Random, world_seed(1), &make, true));
+        let mut goals =
+            (searched.expect("runs").failure.into_iter()).flat_map(|it| it.checked.goals);
+        goals.any(|goal| goal.name == "write-cycles" && goal.validity == Some(Validity::Invalid))
+    };
+
+    assert!(has_cycle(node(versioned_per_register)));
+    assert!(!has_cycle(built_in(NodeKind::Txn)));
+}
+
+/// One of two nodes that count the versions of each register separately, and gossip all registers.
+fn versioned_per_register(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
+    let Registers {
+        database, versions, ..
+    } = registers;
+    match &event {
+        Event::Request {
+            request: Request::Transact(operations),
+            ..
+        } => {
+            for write in operations.iter().filter(|it| it.kind == MicroKind::Write) {
+                let version = versions.entry(write.key.clone()).or_default();
+                *version = (*version / 2 + 1) * 2 + i128::from(cx.me().as_str() == "n1");
+            }
+        }
+        Event::Start { .. } | Event::Timer(_) => {
+            cx.set_timer(Duration::from_millis(500), Timer::Round(0));
+            let entry = |(key, value): (&Value, &Value)| {
+                Value::List([key.clone(), Value::Int(versions[key]), value.clone()].into())
+            };
+            let content = Value::List(database.iter().map(entry).collect());
+            cx.send(&every_peer(cx)[0], PeerMessage::Custom { content });
+        }
+        Event::Peer {
+            message: PeerMessage::Custom { content },
+            ..
+        } => {
+            for entry in content.as_list().unwrap_or_default() {
+                if let Some([key, Value::Int(version), value]) = entry.as_list()
+                    && versions.get(key) < Some(version)
+                {
+                    versions.insert(key.clone(), *version);
+                    database.insert(key.clone(), value.clone());
+                }
+            }
+        }
+        _ => {}
+    }
+    serve_locally(database, cx, event);
 }
 
 #[test]

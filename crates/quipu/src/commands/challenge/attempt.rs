@@ -386,6 +386,10 @@ fn advice(goal: &str) -> Option<&'static str> {
         "own-writes" => {
             "Execute the operations of a transaction in order, each on the result of those before it."
         }
+        "writes-kept" => "Store the last write of each register before you reply.",
+        "write-cycles" => {
+            "Give all writes of a transaction one version, and apply them in one step."
+        }
         "single-fault" => {
             "Repeat a message until it is acknowledged, and make a repeated or late message harmless."
         }
