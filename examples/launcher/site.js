@@ -1,6 +1,6 @@
 // A process of `quipu serve --http` on free ports of this machine, which can be killed and restarted.
 import { spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomInt } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -14,6 +14,9 @@ import { fileURLToPath } from "node:url";
 
 const PROGRAM = process.env.QUIPU ?? fileURLToPath(new URL("../../target/debug/quipu", import.meta.url));
 const START_TIMEOUT_MS = 60_000;
+
+/** The blocks of ports from which `freePorts` chooses. */
+const [FIRST_PORT, BLOCKS, BLOCK_SIZE] = [11_000, 1000, 10];
 
 /** The secrets of all sites that this process starts. Pages only get tokens. */
 export const PASSWORD = randomBytes(6).toString("hex");
@@ -30,12 +33,42 @@ export async function listen(server) {
   return /** @type {AddressInfo} */ (server.address()).port;
 }
 
-/** @param {number} count */
+/**
+ * Reserves up to nine consecutive ports until this process ends.
+ *
+ * The system may give a port of its own range to any socket, so these lie below it. The process keeps listening on the
+ * first port of their block, so that no other process takes the same block.
+ *
+ * @param {number} count
+ */
 export async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports = await Promise.all(servers.map(listen));
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return ports;
+  if (count >= BLOCK_SIZE) throw new RangeError(`a block has only ${BLOCK_SIZE - 1} ports`);
+
+  for (let attempt = 0; attempt < BLOCKS; attempt++) {
+    const first = FIRST_PORT + BLOCK_SIZE * randomInt(BLOCKS);
+    const lock = await tryListen(first);
+    if (!lock) continue;
+
+    const ports = Array.from({ length: count }, (_, index) => first + 1 + index);
+    const probes = await Promise.all(ports.map(tryListen));
+    await Promise.all(probes.map((probe) => probe && once(probe.close(), "close")));
+    lock.unref();
+    if (probes.every(Boolean)) return ports;
+  }
+  throw new Error(`no ${count} free ports were found from ${FIRST_PORT} on`);
+}
+
+/**
+ * Returns a server that listens on a port, or nothing if the port is taken.
+ *
+ * @param {number} port
+ */
+function tryListen(port) {
+  const server = createServer().listen(port, "127.0.0.1");
+  return once(server, "listening").then(
+    () => server,
+    () => undefined,
+  );
 }
 
 export class Site {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { Site, freePorts } from "../../../examples/launcher/site.js";
 import { program } from "../programs.js";
@@ -31,7 +31,7 @@ export const behindNginx = (configuration) => async (names, applications) => {
   const [sites, logs] = [[], []];
   for (const [index, name] of names.entries()) {
     const flags = ["--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
-    const port = await consecutivePorts(2 * CORES);
+    const [port] = await freePorts(2 * CORES);
     // A process forwards to a holder on its own host, which must not be the other site.
     const site = new Site(name, port, port + CORES, [...flags, "--announce", `${["127.0.0.1", "localhost"][index]}:${port}`]);
     await site.start();
@@ -91,17 +91,4 @@ async function run(name, flags, port) {
     return once(socket, "connect").then(() => true, () => false).finally(() => socket.destroy());
   });
   return () => (child.kill("SIGKILL"), exited);
-}
-
-/** Returns the first of `count` free ports in a row. */
-async function consecutivePorts(count) {
-  for (;;) {
-    const [first] = await freePorts(1);
-    if (first + count > 65_535) continue;
-
-    const servers = Array.from({ length: count }, (_, offset) => createServer().listen(first + offset, "127.0.0.1"));
-    const results = await Promise.allSettled(servers.map((server) => once(server, "listening")));
-    await Promise.all(servers.map((server) => once(server.close(), "close")));
-    if (results.every(({ status }) => status === "fulfilled")) return first;
-  }
 }

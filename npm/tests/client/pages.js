@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { after } from "node:test";
 import { serve } from "../../../examples/launcher/pages.js";
 import { launch } from "../browser.js";
+import { eventually } from "./support.js";
 
 /** Serves an application at two sites, and starts Chromium. All of it is stopped after the tests. */
 export async function start(application) {
@@ -28,7 +29,8 @@ export async function profile(t, browser) {
 export async function tab(context, url) {
   const page = await context.newPage();
   await page.goto(url);
-  await page.evaluate(() => navigator.serviceWorker.ready.then(() => {}));
+  // The promise `ready` would never settle if the worker failed to install.
+  await eventually(() => page.evaluate(async () => (await navigator.serviceWorker.getRegistration())?.active?.state), "activated");
   return page;
 }
 

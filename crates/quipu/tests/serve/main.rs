@@ -77,13 +77,13 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use client::Client;
 use tools::{tool, tool_command};
 
-/// The timeout of polling and of sockets. Waiting for a process to listen or to exit has no timeout.
+/// The timeout of polling, of sockets, and of waiting for a process to listen or to exit.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A `quipu serve` process. Dropping it kills the process and removes its directory.
@@ -206,7 +206,7 @@ impl Site {
     fn stop(&mut self) -> Option<i32> {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").arg(&id).status().unwrap().success());
-        self.child.wait().unwrap().code()
+        wait_for("the server's exit", || self.child.try_wait().unwrap()).code()
     }
 
     /// Returns the names of the files in the data directory, ascending.
@@ -277,21 +277,23 @@ fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, 
     let mut lines = BufReader::new(child.stderr.take().unwrap())
         .lines()
         .map_while(Result::ok);
-    let address = lines.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned()));
-    let port = address
-        .unwrap()
-        .rsplit_once(':')
-        .unwrap()
-        .1
-        .parse()
-        .unwrap();
-
-    // The rest of the output must be read, or the server could block on writing it.
     let log = Log::default();
     let log_writer = Arc::clone(&log);
+    let (sender, address) = mpsc::channel();
     std::thread::spawn(move || {
+        let found = lines.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned()));
+        // The test may have given up.
+        let _ = sender.send(found);
+        // The rest of the output must be read, or the server could block on writing it.
         lines.for_each(|line| *log_writer.lock().unwrap() += &(line + "\n"));
     });
+
+    let Ok(Some(address)) = address.recv_timeout(TIMEOUT) else {
+        // It may have ended by itself.
+        let _ = child.kill();
+        panic!("{name} does not listen; {}", child.wait().unwrap());
+    };
+    let port = address.rsplit_once(':').unwrap().1.parse().unwrap();
     (child, port, log)
 }
 

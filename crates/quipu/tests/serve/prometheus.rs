@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
 use crate::tools::{self, tool};
-use crate::{Site, TempDir, wait_for};
+use crate::{Site, TempDir, free_ports, wait_for};
 
 /// A running Prometheus that scrapes some sites every second.
 struct Prometheus {
@@ -20,11 +20,7 @@ struct Prometheus {
 
 impl Prometheus {
     fn start(program: &Path, sites: &[&Site]) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
+        let port = free_ports();
         let dir = TempDir::new();
 
         let targets: Vec<String> = sites

@@ -5,11 +5,10 @@
 //! `docs/server/compatibility.md`.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-use crate::{Client, Site, TempDir, tool_command, wait_for};
+use crate::{Client, Site, TempDir, free_ports, tool_command, wait_for};
 
 /// Number of random command sequences, and of commands in each.
 const SEEDS: u64 = 100;
@@ -40,11 +39,7 @@ impl Redis {
 
     /// Like [`Self::start_in`], but runs the program of this name.
     pub(crate) fn launch(program: &str, dir: TempDir, settings: &[&str]) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
+        let port = free_ports();
 
         let mut command = tool_command(program);
         // The locale decides how scripts compare strings.

@@ -1,11 +1,10 @@
 //! TLS for clients and between sites, tested with `redis-cli`, redis-py and ioredis.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
 use crate::tools::tools;
-use crate::{Client, Site, TempDir, program, wait_for};
+use crate::{Client, Site, TempDir, free_ports, program, wait_for};
 
 /// A script for `redis-py`. Its arguments are a port and the directory of the certificates.
 const PYTHON: &str = "
@@ -88,11 +87,7 @@ fn clients_use_tls() {
     let dir = TempDir::new();
     create_certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let tls_port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let tls_port = free_ports();
 
     let site = Site::start(
         "paris",
@@ -146,11 +141,7 @@ fn commands_say_what_a_port_with_tls_needs() {
     let dir = TempDir::new();
     create_certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let tls_port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let tls_port = free_ports();
 
     let identity = format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let plain = Site::start("oslo", "");
