@@ -26,7 +26,14 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: brew install cargo-nextest nats-server prometheus redis
+      - run: brew install cargo-nextest nats-server prometheus
+      # The tests compare replies with those of Redis 7.0, which Homebrew lacks.
+      - uses: actions/checkout@v4
+        with:
+          repository: redis/redis
+          ref: 7.0.15
+          path: target/redis
+      - run: make -C target/redis -j 4 BUILD_TLS=yes && echo "$PWD/target/redis/src" >> "$GITHUB_PATH"
       - run: cargo quipu challenge 4
       - run: cargo xtask setup
       - run: cargo xtask test
