@@ -6,8 +6,8 @@
 //! cargo xtask test npm course      # only these steps
 //! ```
 //!
-//! Both commands print the name of each step when it starts, and its duration when it ends. After a failure, they start
-//! no further step and exit with code 1.
+//! Both commands print the name of each step when it starts, and its duration when it ends. They continue after a
+//! failure, unless it is that of the build, and then exit with code 1.
 //!
 //! # Code map
 //!
@@ -46,7 +46,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use ci::{Suite, quick};
+use ci::{Mode, Suite, quick};
 use interop::{clients, engines, failover, jobs, sentinel};
 use js::{example, npm, web};
 use release::{dist, record};
@@ -66,8 +66,8 @@ Tasks:
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
   check           Run the rest of continuous integration: linters, proofs, JavaScript, macOS, earlier releases
   test STEP...    Run only these steps, of any of the lists below
-  test --all      Run `test`, `check` and the long steps (hours)
-  test quick      Check format, lints and tests of the packages that changed since the last commit
+  test --all      Run `test`, `check` and the long steps (hours), except the steps whose inputs have passed before
+  test quick      Test the packages that changed since the last commit, and their dependents, with few seeds
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
   bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 30 minutes); `bench server --help`
@@ -214,10 +214,14 @@ fn has_help_flag(args: &[&str]) -> bool {
 fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     let is_ci =
         std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
-    let is_strict = is_ci || names == ["--all"];
+    let mode = match names {
+        ["--all"] => Mode::Resume,
+        _ if is_ci => Mode::Strict,
+        _ => Mode::Lenient,
+    };
 
     match ci::select(default, names) {
-        Ok(selected) => exit_code(ci::run_steps(&root(), &selected, is_strict)),
+        Ok(selected) => exit_code(ci::run_steps(&root(), &selected, mode)),
         Err(error) => usage_error(&format!("{error:#}")),
     }
 }

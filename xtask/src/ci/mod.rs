@@ -2,6 +2,7 @@
 
 mod determinism;
 mod end_to_end;
+mod inputs;
 mod lessons;
 mod macos;
 pub(crate) mod passed;
@@ -30,7 +31,8 @@ use crate::tools::{
     self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
 };
 use crate::verify::{fuzz, museum, proofs};
-pub(crate) use run::{run as run_steps, test_tools};
+use inputs::{ALL_FILES, CODE, Inputs, LIBRARY, PROOFS};
+pub(crate) use run::{Mode, run as run_steps, test_tools};
 
 /// The debug build of `quipu`, which the step `build` compiles.
 pub(crate) const QUIPU: &str = "target/debug/quipu";
@@ -41,7 +43,15 @@ pub(crate) struct Step {
     name: &'static str,
     description: &'static str,
     tools: &'static [Tool],
+    inputs: Inputs,
     check: fn(&Path) -> Result<()>,
+}
+
+impl Step {
+    /// Narrows the files on which the result depends.
+    const fn reading(self, inputs: Inputs) -> Self {
+        Self { inputs, ..self }
+    }
 }
 
 /// A group of steps. Every test of the repository belongs to one.
@@ -77,6 +87,7 @@ const fn step(
         name,
         description,
         tools,
+        inputs: ALL_FILES,
         check,
     }
 }
@@ -148,7 +159,7 @@ const CHECK: &[Step] = &[
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
     step("proofs", "Check the proofs with Coq, unless these have passed here before",
         &[proofs::COQ], proofs::check_if_changed),
-    step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay),
+    step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay).reading(CODE),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run),
     step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility),
@@ -156,39 +167,47 @@ const CHECK: &[Step] = &[
     step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
         &[GO, NODE, PYTHON], runtimes::check),
     step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
-        previous::TOOLS, previous::check_upgrades),
+        previous::TOOLS, previous::check_upgrades).reading(CODE),
     step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
 ];
 
 #[rustfmt::skip]
 const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
-        &[], determinism::check_release),
+        &[], determinism::check_release).reading(CODE),
     step("lessons", "Run every lesson of `quipu learn`; check numbers, claims and site", &[], lessons::check),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
-        &[GO, NODE, PYTHON], projects),
-    step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all),
+        &[GO, NODE, PYTHON], projects).reading(CODE),
+    step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all)
+        .reading(CODE),
     step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
         npm::check_bundlers),
     step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),
     step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
-    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks),
+    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks).reading(CODE),
     step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),
     step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
     step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git),
     step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
-        &[], |root| with_both_homes(root, clients::run)),
-    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::run)),
-    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::run(root, &[]))),
+        &[], |root| with_both_homes(root, clients::run)).reading(CODE),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::run))
+        .reading(CODE),
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::run(root, &[])))
+        .reading(CODE),
     step("failover", "Run `quipu test` against an elected home under faults",
-        &[], |root| print(failover::run(failover::Options::parse(root, &[])?))),
+        &[], |root| print(failover::run(failover::Options::parse(root, &[])?))).reading(CODE),
     step("pairs", "Run every pair of the server's features through each operation",
-        &[NATS, Tool::Debian("openssl", "openssl")], pairs),
-    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check),
-    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws),
-    step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds),
-    step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[]))),
-    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root))),
+        &[NATS, Tool::Debian("openssl", "openssl")], pairs).reading(CODE),
+    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check)
+        .reading(CODE),
+    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws)
+        .reading(LIBRARY),
+    step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds)
+        .reading(CODE),
+    step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[])))
+        .reading(CODE),
+    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root)))
+        .reading(PROOFS),
 ];
 
 /// The part of the help that lists the steps.

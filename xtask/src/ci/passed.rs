@@ -12,21 +12,29 @@ use sha2::{Digest, Sha256};
 use crate::{tools, tree};
 
 /// The path of the file which records that a check has passed with certain inputs.
+#[derive(PartialEq)]
 pub(crate) struct PassRecord(PathBuf);
 
 impl PassRecord {
     /// Hashes the inputs: the source files in `directories` and `xtask/src`, and the `versions` of the programs used.
     pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self> {
-        let mut hash = Sha256::new();
-        hash.update(Sha256::digest(versions));
+        let mut files = Vec::new();
         for directory in directories.iter().chain(&["xtask/src"]) {
-            for path in tree::files(root, directory)? {
-                let content =
-                    fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
-                let name = path.strip_prefix(root).unwrap_or(&path);
-                hash.update(Sha256::digest(name.as_os_str().as_encoded_bytes()));
-                hash.update(Sha256::digest(content));
-            }
+            files.extend(tree::files(root, directory)?);
+        }
+        Self::of_files(root, &files, versions)
+    }
+
+    /// Hashes the names and contents of `files`, and a text that describes all other inputs.
+    pub(crate) fn of_files(root: &Path, files: &[PathBuf], others: &str) -> Result<Self> {
+        let mut hash = Sha256::new();
+        hash.update(Sha256::digest(others));
+        for path in files {
+            let content =
+                fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+            let name = path.strip_prefix(root).unwrap_or(path);
+            hash.update(Sha256::digest(name.as_os_str().as_encoded_bytes()));
+            hash.update(Sha256::digest(content));
         }
 
         let digits: Vec<String> = hash
@@ -42,6 +50,12 @@ impl PassRecord {
     /// True if the check has passed with these inputs.
     pub(crate) fn is_recorded(&self) -> bool {
         self.0.exists()
+    }
+
+    /// Removes the record.
+    #[cfg(test)]
+    pub(crate) fn forget(&self) {
+        fs::remove_file(&self.0).unwrap();
     }
 
     /// Records that the check has passed.

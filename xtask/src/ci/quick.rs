@@ -1,77 +1,132 @@
-//! `cargo xtask test quick`: checks the formatting of the workspace, and the lints and tests of the changed packages.
+//! `cargo xtask test quick`: tests the changed packages and their dependents, with few seeds and on the main build.
 //!
-//! A package counts as changed if it has uncommitted changes. If none has, the packages of the last commit are checked.
+//! A package counts as changed if it has uncommitted changes. If none has, the packages of the last commit are tested.
+//! A changed package runs all tests that need no other program. A dependent one runs its unit tests, and the fault
+//! search if it has one. The tests of server processes take minutes, so only a change to the server runs them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use cargo_metadata::MetadataCommand;
 
-use crate::command::{cargo, run, run_quietly};
+use super::rust_tests;
+use crate::command::{run, run_quietly};
+use crate::tools::{self, GIT, NEXTEST};
 
-/// Checks the changed packages. Returns the last line to print.
+/// The sample sizes of the longest randomized tests.
+const SAMPLES: [(&str, &str); 3] = [
+    ("QUIPU_LAWS_EXECUTIONS", "5"),
+    ("QUIPU_SEEDS", "3"),
+    ("QUIPU_COMBINATIONS", "1"),
+];
+
+/// The test binary with the fault search of replication.
+const FAULT_SEARCH: &str = "faults";
+
+/// The test binary that starts servers.
+const PROCESS_TESTS: &str = "serve";
+
+/// The beginnings of the paths whose changes run the [`PROCESS_TESTS`].
+const SERVER_PATHS: [&str; 3] = [
+    "crates/quipu-server/",
+    "crates/quipu/src/server",
+    "crates/quipu/tests/serve/",
+];
+
+/// Tests what has changed. Returns the last line to print.
 pub(crate) fn check(root: &Path) -> Result<String> {
-    run(cargo(root).args(["fmt", "--check"]))?;
-
-    let mut listed = git(root, &["status", "--porcelain", "--no-renames"])?;
-    if packages(&listed).is_empty() {
-        listed = git(
+    tools::ensure(root, &[GIT, NEXTEST])?;
+    let mut changes = Changes::parse(&git(root, "status --porcelain --no-renames")?);
+    if changes.packages.is_empty() {
+        changes = Changes::parse(&git(
             root,
-            &["show", "--name-status", "--no-renames", "--format=", "HEAD"],
-        )?;
+            "show --name-status --no-renames --format= HEAD",
+        )?);
     }
-    let changed = packages(&listed);
-    if changed.is_empty() {
-        return Ok("PASSED: the format; no package has changed".to_owned());
+    if changes.packages.is_empty() {
+        return Ok("no package has changed, so nothing was tested".to_owned());
     }
 
-    let selected: Vec<String> = changed
-        .iter()
-        .map(|package| format!("--package={package}"))
-        .collect();
-    println!(
-        "changed: {}",
-        changed.into_iter().collect::<Vec<_>>().join(", ")
-    );
+    let names: Vec<&str> = changes.packages.iter().map(String::as_str).collect();
+    println!("changed: {}", names.join(", "));
 
-    run(cargo(root).arg("clippy").args(&selected).args([
-        "--all-targets",
-        "--all-features",
-        "--",
-        "-D",
-        "warnings",
-    ]))?;
+    let mut tests = rust_tests::nextest(root)?;
+    tests.args(["--lib", "--bins", "--filterset", &changes.filter()]);
+    for binary in changes.test_binaries(root)? {
+        tests.args(["--test", &binary]);
+    }
+    rust_tests::set_samples(&mut tests, SAMPLES);
+    run(&mut tests)?;
 
-    // A fifth of the usual random executions of the data types still finds a wrong join.
-    run(cargo(root)
-        .arg("test")
-        .args(&selected)
-        .arg("--all-features")
-        .env("QUIPU_LAWS_EXECUTIONS", "10"))?;
-
-    Ok(
-        "PASSED: format, lints and tests of what changed; `cargo xtask test` checks the rest"
-            .to_owned(),
-    )
+    Ok("PASSED: the tests of what changed; `cargo xtask test` and `cargo xtask check` have the rest".to_owned())
 }
 
-fn git(root: &Path, args: &[&str]) -> Result<String> {
-    run_quietly(Command::new("git").current_dir(root).args(args), &[0])
-        .map(|finished| finished.printed)
+fn git(root: &Path, arguments: &str) -> Result<String> {
+    let mut git = Command::new("git");
+    git.current_dir(root).args(arguments.split(' '));
+    run_quietly(&mut git, &[0]).map(|finished| finished.printed)
 }
 
-/// Returns the workspace packages that own the files in Git's output. Each line has a status and a path.
-fn packages(lines: &str) -> BTreeSet<&str> {
-    fn package(line: &str) -> Option<&str> {
-        let (_, path) = line.trim_start().split_once(char::is_whitespace)?;
-        let components: Vec<&str> = path.trim_start().split('/').collect();
-        match components[..] {
-            ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package),
+/// The parts of the workspace that have changed.
+struct Changes {
+    packages: BTreeSet<String>,
+    touches_server: bool,
+}
+
+impl Changes {
+    /// Reads Git's output, in which each line has a status and a path.
+    fn parse(lines: &str) -> Self {
+        let paths = lines.lines().filter_map(|line| {
+            let (_, path) = line.trim_start().split_once(char::is_whitespace)?;
+            Some(path.trim_start().trim_matches('"'))
+        });
+        let package = |path: &str| match path.split('/').collect::<Vec<_>>()[..] {
+            ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package.to_owned()),
             _ => None,
+        };
+        let is_of_server = |path: &str| SERVER_PATHS.iter().any(|start| path.starts_with(start));
+
+        Self {
+            packages: paths.clone().filter_map(package).collect(),
+            touches_server: paths.clone().any(is_of_server),
         }
     }
-    lines.lines().filter_map(package).collect()
+
+    /// Selects the tests, in the language of cargo-nextest.
+    fn filter(&self) -> String {
+        let of_package = |name| {
+            format!(
+                "package(={name}) | rdeps(={name}) & (not kind(test) | binary(={FAULT_SEARCH}))"
+            )
+        };
+        let tests: Vec<String> = self.packages.iter().map(of_package).collect();
+        let operator = if self.touches_server { '+' } else { '-' };
+        format!(
+            "({}) {operator} binary(={PROCESS_TESTS})",
+            tests.join(" | ")
+        )
+    }
+
+    /// The integration tests to compile. The whole workspace stays selected, because fewer packages would have other
+    /// features, and so need another build.
+    fn test_binaries(&self, root: &Path) -> Result<BTreeSet<String>> {
+        let mut command = MetadataCommand::new();
+        let metadata = command.current_dir(root).no_deps().exec();
+        let packages = metadata.context("cannot list the packages")?.packages;
+
+        let mut binaries: BTreeSet<String> = packages
+            .into_iter()
+            .filter(|package| self.packages.contains(package.name.as_str()))
+            .flat_map(|package| package.targets)
+            .filter(|target| target.is_test() && target.name != PROCESS_TESTS)
+            .map(|target| target.name)
+            .collect();
+        binaries.insert(FAULT_SEARCH.to_owned());
+        binaries.extend(self.touches_server.then(|| PROCESS_TESTS.to_owned()));
+        Ok(binaries)
+    }
 }
 
 #[cfg(test)]
@@ -81,10 +136,30 @@ mod tests {
     #[test]
     fn packages_are_found_in_what_git_prints() {
         let status = " M crates/quipu-sim/src/lib.rs\n?? crates/quipu-sim/tests/new.rs\n M README.md\nA  xtask/src/main.rs\n";
-        assert_eq!(packages(status), BTreeSet::from(["quipu-sim", "xtask"]));
+        assert!(
+            Changes::parse(status)
+                .packages
+                .iter()
+                .eq(["quipu-sim", "xtask"])
+        );
+
+        let commit = "M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\n";
+        assert!(Changes::parse(commit).packages.iter().eq(["quipu"]));
+    }
+
+    #[test]
+    fn only_a_change_to_the_server_starts_servers() {
+        let binaries = |path| {
+            let changes = Changes::parse(&format!(" M {path}"));
+            Vec::from_iter(changes.test_binaries(&crate::root()).unwrap())
+        };
         assert_eq!(
-            packages("M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\n"),
-            BTreeSet::from(["quipu"])
+            binaries("crates/quipu/src/commands/new.rs"),
+            ["cli", "faults"]
+        );
+        assert_eq!(
+            binaries("crates/quipu/src/server/serve.rs"),
+            ["cli", "faults", "serve"]
         );
     }
 }

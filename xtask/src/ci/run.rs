@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use anyhow::{Result, bail};
 
-use super::{BUILD, Step, Suite, TESTS};
+use super::passed::PassRecord;
+use super::{BUILD, Step, Suite, TESTS, inputs};
 use crate::ci::rust_tests::ignored;
 use crate::command::{cores, in_parallel};
 use crate::tools::{self, NEXTEST, Tool};
@@ -16,12 +16,30 @@ use crate::tools::{self, NEXTEST, Tool};
 /// The missing tools by name, each with the tests and steps that cannot run without it.
 type Omissions = BTreeMap<String, Vec<String>>;
 
-/// Runs the steps, and returns the summary to print. After a failure, no further step is started.
+/// The treatment of missing tools and of earlier results.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// A step of the [test suite](Suite::Test) is skipped if it lacks a tool.
+    Lenient,
+    /// A missing tool is a failure.
+    Strict,
+    /// Like `Strict`, but a step is skipped if it has passed with the same [inputs].
+    Resume,
+}
+
+/// The result of a step.
+struct Report {
+    name: &'static str,
+    /// Its lines of the summary.
+    text: String,
+    has_failed: bool,
+}
+
+/// Runs the steps, and returns the summary to print. Only a failure of the build keeps other steps from running.
 ///
-/// Steps of the [test suite](Suite::Test) install nothing, and are skipped if a tool is missing. With `is_strict`, a
-/// missing tool is a failure. The tools of all other steps are installed first.
+/// Steps of the [test suite](Suite::Test) install nothing. The tools of all other steps are installed first.
 #[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
-pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Result<String> {
+pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], mode: Mode) -> Result<String> {
     let started = Instant::now();
     let checks = steps.iter().filter(|(suite, _)| *suite != Suite::Test);
     let needed: Vec<Tool> = checks.flat_map(|(_, step)| step.tools).copied().collect();
@@ -29,7 +47,7 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
 
     let mut steps: Vec<Step> = steps.iter().map(|(_, step)| *step).collect();
     let omissions = omissions(root, &steps)?;
-    if is_strict && !omissions.is_empty() {
+    if mode != Mode::Lenient && !omissions.is_empty() {
         bail!(
             "{}FAILED: in CI, nothing may be left out",
             format_omissions(&omissions)
@@ -37,23 +55,33 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     }
     steps.retain(|step| step.tools.iter().all(|tool| tool.is_present(root)));
 
+    // The inputs are hashed before the build, whose result the other steps test.
+    let record = |step: &Step| {
+        let is_resumable = mode == Mode::Resume && step.name != BUILD.name;
+        let record = is_resumable.then(|| inputs::pass_record(root, step));
+        Ok((*step, record.transpose()?))
+    };
+    let steps = steps.iter().map(record).collect::<Result<Vec<_>>>()?;
+    let run_step =
+        |(step, record): &(Step, Option<PassRecord>)| run_step(root, step, record.as_ref());
+
     // The steps after the build run side by side, because many of them wait for real processes.
     let after_build = steps
         .iter()
-        .position(|step| step.name == BUILD.name)
+        .position(|(step, _)| step.name == BUILD.name)
         .map_or(0, |index| index + 1);
-    let failed = AtomicBool::new(false);
-    let mut lines = in_parallel(&steps[..after_build], 1, |step| {
-        run_step(root, step, &failed)
-    });
-    let threads = (cores() / 4).max(2);
-    lines.extend(in_parallel(&steps[after_build..], threads, |step| {
-        run_step(root, step, &failed)
-    }));
+    let mut reports = in_parallel(&steps[..after_build], 1, run_step);
+    if !reports.iter().any(|report| report.has_failed) {
+        let threads = (cores() / 4).max(2);
+        reports.extend(in_parallel(&steps[after_build..], threads, run_step));
+    }
 
-    let summary = format_omissions(&omissions) + &lines.concat();
-    if failed.into_inner() {
-        bail!(summary);
+    let mut summary = format_omissions(&omissions);
+    summary.extend(reports.iter().map(|report| &*report.text));
+    let failed = reports.iter().filter(|report| report.has_failed);
+    let failed: Vec<_> = failed.map(|report| format!("`{}`", report.name)).collect();
+    if !failed.is_empty() {
+        bail!("{summary}FAILED: {}", failed.join(", "));
     }
 
     let remark = if omissions.is_empty() {
@@ -68,27 +96,41 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     ))
 }
 
-/// Runs a step unless `failed` is set, and sets `failed` if the step fails. Returns the step's lines of the summary.
+/// Runs a step, unless its `record` says that it has passed before.
 #[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
-fn run_step(root: &Path, step: &Step, failed: &AtomicBool) -> String {
-    if failed.load(Ordering::Relaxed) {
-        return String::new();
+fn run_step(root: &Path, step: &Step, record: Option<&PassRecord>) -> Report {
+    let report = |text, has_failed| Report {
+        name: step.name,
+        text,
+        has_failed,
+    };
+    if record.is_some_and(PassRecord::is_recorded) {
+        return report(
+            format!(
+                "   skipped  {}: it has passed with these inputs\n",
+                step.name
+            ),
+            false,
+        );
     }
 
     println!("==> {}: {}", step.name, step.description);
     let started = Instant::now();
-    let outcome = (step.check)(root);
+    let outcome = (step.check)(root).and_then(|()| match record {
+        // If a file was edited meanwhile, nobody knows which version has passed.
+        Some(record) if *record == inputs::pass_record(root, step)? => record.record(),
+        _ => Ok(()),
+    });
     let line = format!("{:>8.1} s  {}", started.elapsed().as_secs_f64(), step.name);
-    println!("<== {}", line.trim_start());
 
     match outcome {
-        Ok(()) => format!("{line}\n"),
+        Ok(()) => {
+            println!("<== {}", line.trim_start());
+            report(format!("{line}\n"), false)
+        }
         Err(error) => {
-            failed.store(true, Ordering::Relaxed);
-            format!(
-                "{line}\n{error:#}\nFAILED: step `{}`; no further step was started\n",
-                step.name
-            )
+            println!("<== {} has failed", line.trim_start());
+            report(format!("{line}\n{error:#}\n"), true)
         }
     }
 }
@@ -152,28 +194,33 @@ fn format_omissions(omissions: &Omissions) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+    use crate::command::run_quietly;
 
     const PASSES: Step = Step {
         name: "one",
         description: "",
         tools: &[],
+        inputs: &[],
         check: |_| Ok(()),
     };
     const LACKS_A_TOOL: Step = Step {
         name: "two",
         description: "",
         tools: &[Tool::Debian("no-such-program", "none")],
+        inputs: &[],
         check: |_| panic!("must not run"),
     };
 
-    fn run_tests(steps: &[Step], is_strict: bool) -> Result<String> {
+    fn run_tests(steps: &[Step], mode: Mode) -> Result<String> {
         let steps: Vec<_> = steps.iter().map(|step| (Suite::Test, *step)).collect();
-        run(Path::new("."), &steps, is_strict)
+        run(Path::new("."), &steps, mode)
     }
 
     #[test]
-    fn a_failing_step_is_named_and_stops_the_rest() {
+    fn a_failing_build_is_named_and_stops_the_rest() {
         let fails = Step {
             check: |_| bail!("because"),
             ..BUILD
@@ -182,18 +229,53 @@ mod tests {
             tools: &[],
             ..LACKS_A_TOOL
         };
-        let message = run_tests(&[PASSES, fails, never], false)
+        let message = run_tests(&[PASSES, fails, never], Mode::Lenient)
             .unwrap_err()
             .to_string();
         assert!(
-            message.contains(" s  build\nbecause\nFAILED: step `build`"),
+            message.contains(" s  build\nbecause\nFAILED: `build`"),
             "{message}"
         );
     }
 
     #[test]
+    fn other_failures_stop_no_step() {
+        let fails = |name| Step {
+            name,
+            check: |_| bail!("because"),
+            ..PASSES
+        };
+        let steps = [fails("a"), fails("b"), fails("c"), PASSES];
+        let message = run_tests(&steps, Mode::Lenient).unwrap_err().to_string();
+        assert!(
+            message.ends_with(" s  one\nFAILED: `a`, `b`, `c`"),
+            "{message}"
+        );
+    }
+
+    #[test]
+    #[ignore = "needs git"]
+    fn a_step_is_skipped_only_after_it_has_passed() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        run_quietly(Command::new("git").arg("init").arg(root), &[0]).unwrap();
+        // All checkouts share the records, so the inputs must be new.
+        std::fs::write(root.join("input"), root.to_str().unwrap()).unwrap();
+        let resume = |step| run(root, &[(Suite::Test, step)], Mode::Resume);
+        let fails = Step {
+            check: |_| bail!("because"),
+            ..PASSES
+        };
+
+        assert!(resume(fails).is_err());
+        assert!(!resume(PASSES).unwrap().contains("skipped"));
+        assert!(resume(fails).unwrap().contains("skipped  one"));
+        inputs::pass_record(root, &PASSES).unwrap().forget();
+    }
+
+    #[test]
     fn a_step_that_lacks_a_tool_is_named() {
-        let message = run_tests(&[PASSES, LACKS_A_TOOL], false).unwrap();
+        let message = run_tests(&[PASSES, LACKS_A_TOOL], Mode::Lenient).unwrap();
         assert!(
             message.contains("NOT RUN without no-such-program:\n    the step `two`"),
             "{message}"
@@ -203,8 +285,8 @@ mod tests {
 
     #[test]
     fn in_ci_an_omission_fails() {
-        assert!(run_tests(&[PASSES], true).is_ok());
-        let message = run_tests(&[PASSES, LACKS_A_TOOL], true)
+        assert!(run_tests(&[PASSES], Mode::Strict).is_ok());
+        let message = run_tests(&[PASSES, LACKS_A_TOOL], Mode::Strict)
             .unwrap_err()
             .to_string();
         assert!(

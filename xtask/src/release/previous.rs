@@ -59,6 +59,8 @@ pub(crate) fn install(root: &Path, commit: &str) -> Result<()> {
 }
 
 /// Builds an unoptimized `quipu` from `commit`, and copies it to `program`.
+///
+/// Releases share most of their dependencies, so they share a target directory.
 fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let sources = root.join("target").join(commit);
     dirs::create(&sources)?;
@@ -73,9 +75,10 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let hint =
         "the tests of upgrades need the whole history: use `git clone`, or `git fetch --unshallow`";
     run_quietly(&mut git, &[0]).map_err(|error| anyhow!("{error:#}\n{hint}"))?;
+    // The files get the current time, so that cargo does not take them for those of another release.
     run(Command::new("tar")
         .current_dir(&sources)
-        .arg("-xf")
+        .arg("-xmf")
         .arg(&archive))?;
 
     let mut build = cargo(&sources);
@@ -88,7 +91,7 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
         "--bin",
         "quipu",
         "--target-dir",
-        "built",
+        "../releases",
     ]);
     // The tests only need the server, so no crate is optimized. If a release lacks one of these, cargo only warns.
     for package in [
@@ -103,7 +106,7 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
         .env("CARGO_PROFILE_DEV_DEBUG", "none")
         .env("CARGO_INCREMENTAL", "0"))?;
 
-    copy(&sources.join("built/debug/quipu"), program)?;
+    copy(&root.join("target/releases/debug/quipu"), program)?;
     dirs::remove(&sources)
 }
 

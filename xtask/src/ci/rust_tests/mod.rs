@@ -57,14 +57,19 @@ pub(crate) fn check(root: &Path) -> Result<()> {
             tests.args(["--skip", &test.name]);
         }
     }
-    for (variable, value) in SAMPLES {
+    set_samples(&mut tests, SAMPLES);
+
+    run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
+}
+
+/// Sets the sample sizes of randomized tests, except those that the environment sets.
+pub(crate) fn set_samples(tests: &mut Command, samples: [(&str, &str); 3]) {
+    for (variable, value) in samples {
         tests.env(
             variable,
             std::env::var_os(variable).unwrap_or_else(|| value.into()),
         );
     }
-
-    run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
 }
 
 /// Runs the examples in the documentation, which nextest leaves out.
@@ -76,12 +81,7 @@ pub(crate) fn check_doctests(root: &Path) -> Result<()> {
 pub(crate) fn runner(root: &Path) -> Result<Command> {
     let mut command;
     if NEXTEST.is_present(root) {
-        command = cargo(root);
-        command
-            .args(["nextest", "run", "--workspace", "--show-progress=none"])
-            .env(WRAPPER.0, WRAPPER.1);
-        // Many tests wait for other processes.
-        command.arg(format!("--test-threads={}", 2 * cores()));
+        command = nextest(root)?;
     } else {
         command = cargo_test(root);
         command.args(["--tests", "--quiet", "--no-fail-fast"]);
@@ -90,6 +90,18 @@ pub(crate) fn runner(root: &Path) -> Result<Command> {
     command
         .args(["--", "--include-ignored"])
         .env("PATH", path_with_tools(root)?);
+    Ok(command)
+}
+
+/// Returns a command that runs the workspace's tests with cargo-nextest, on the shared build.
+pub(crate) fn nextest(root: &Path) -> Result<Command> {
+    let mut command = cargo(root);
+    command
+        .args(["nextest", "run", "--workspace", "--show-progress=none"])
+        .env(WRAPPER.0, WRAPPER.1)
+        .env("PATH", path_with_tools(root)?);
+    // Many tests wait for other processes.
+    command.arg(format!("--test-threads={}", 2 * cores()));
     Ok(command)
 }
 
