@@ -24,7 +24,7 @@ pub(crate) const ADD_AFTER_RESTART: Action = Action::Add(32);
 const ID_ROUNDS: usize = 12;
 
 /// The number of registers that the updates of transactions write.
-const REGISTERS: u64 = 7;
+const REGISTERS: u64 = 9;
 
 /// The updates of a short run, in rounds of concurrent ones. Two nodes update concurrently, the first revises its
 /// update, and the other builds on that. Empty for a workload without short runs.
@@ -97,22 +97,24 @@ pub(crate) fn rounds(workload: Workload) -> Vec<Vec<(Writer, Action)>> {
 
 /// The last rounds of a short run, which follow each other before a message can arrive. Two nodes each write one
 /// register, and then both. If each register ranks its writes separately, each node wins one: a write cycle.
+///
+/// The second transaction also writes a register of its own, so that the nodes converge only after it has spread.
 pub(crate) fn conflicts(workload: Workload) -> Vec<[(Writer, Action); 2]> {
     if workload != Workload::TxnRwRegister {
         return Vec::new();
     }
 
-    let [one, other] = [REGISTERS - 2, REGISTERS - 1];
+    let [one, other] = [5, 6];
     let round = |first, last| {
         [
             (Writer::First, Action::Transact(first)),
             (Writer::Last, Action::Transact(last)),
         ]
     };
-    let write_both = |value| vec![write(one, value), write(other, value)];
+    let write_both = |value, own| vec![write(one, value), write(other, value), write(own, 1)];
     vec![
         round(vec![write(one, 1)], vec![write(other, 1)]),
-        round(write_both(2), write_both(3)),
+        round(write_both(2, 7), write_both(3, 8)),
     ]
 }
 

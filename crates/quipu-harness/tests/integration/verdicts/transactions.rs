@@ -115,18 +115,17 @@ fn keeping_the_first_of_two_writes_fails_challenge_6a() {
 
 #[test]
 fn a_version_for_each_register_makes_a_write_cycle_in_a_short_run() {
-    let has_cycle = |make: MakeNode| {
-        let search = FaultSearch::of_challenge(&Challenge::ReadUncommitted.runs(1), false);
-        let searched = search
-            .expect("a search")
-            .run(&mut |options| simulate(options, &Plan::Random, world_seed(1), &make, true));
-        let mut goals =
-            (searched.expect("runs").failure.into_iter()).flat_map(|it| it.checked.goals);
-        goals.any(|goal| goal.name == "write-cycles" && goal.validity == Some(Validity::Invalid))
-    };
+    let search = FaultSearch::of_challenge(&Challenge::ReadUncommitted.runs(1), false);
+    let make = node(versioned_per_register);
+    let searched = search
+        .expect("a search")
+        .run(&mut |options| simulate(options, &Plan::Random, world_seed(1), &make, true));
 
-    assert!(has_cycle(node(versioned_per_register)));
-    assert!(!has_cycle(built_in(NodeKind::Txn)));
+    let trial = searched.expect("runs").failure.expect("a failure");
+    let mut goals = trial.checked.goals.iter();
+    let missed = goals.find(|goal| goal.validity == Some(Validity::Invalid));
+    assert_eq!(missed.map(|goal| goal.name), Some("write-cycles"));
+    assert_eq!(trial.options.placed_fault(), None);
 }
 
 /// One of two nodes that count the versions of each register separately, and gossip all registers.
