@@ -29,12 +29,13 @@
 //! # Replication
 //!
 //! A **frame** holds the changes that a site made between two moments at which it learned something from
-//! others. Sites apply frames in causal order: a frame waits until everything that its author had seen has
-//! been applied. A removal thus needs no list of names. It removes what its author had seen, and a concurrent
-//! addition stays. There are no tombstones and no joins of states. The content depends only on the known
-//! frames, not on the order of concurrent ones. The exception is a long string that two sites change at the
-//! same time: each may lack the other's value until that one [writes it out](Store::write_out). `FLUSHALL` is
-//! one change, after which a store applies again what the author [had not seen](RecentFrames::allow_flush).
+//! others. Sites apply frames in causal order: a frame waits until everything that its author had seen has been
+//! applied. A removal thus needs no list of names. It removes what its author had seen, and a concurrent
+//! addition stays. No states are joined, and a removed key leaves a tombstone at most until all sites know of
+//! the removal. The content depends only on the known frames, not on the order of concurrent ones. The
+//! exception is a long string that two sites change at the same time: each may lack the other's value until
+//! that one [writes it out](Store::write_out). `FLUSHALL` is one change, after which a store applies again what
+//! the author [had not seen](RecentFrames::allow_flush).
 //!
 //! A new site receives a [snapshot](Store::snapshot_head) and then frames.
 //!
