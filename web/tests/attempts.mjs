@@ -32,6 +32,24 @@ function changed(name, ...changes) {
 /** The merge of two counts in the task on the laws, and the choices in the task on locks. */
 const [LARGER, CHOICES] = ["Math.max(a[n] ?? 0, b[n])", 'likes: "crdt", orders: "optimistic", invoices: "lock"'];
 
+/** A counter with a key for each node, which sends one write at a time. */
+const KEY_PER_NODE = `let saved = Promise.resolve();
+async function node(event, cx) {
+  const s = cx.state;
+  const save = () => (saved = saved.then(() => cx.write(cx.me, { sum: s.mine, turn: ++s.turn })));
+  if (event.type === "start") Object.assign(s, { mine: 0, turn: 0 });
+  if (event.type === "add") {
+    s.mine += event.delta;
+    await save();
+    cx.reply(event, { type: "add_ok" });
+  }
+  if (event.type === "read") {
+    await save();
+    const all = await Promise.all(cx.nodes.map((name) => cx.read(name, { sum: 0 })));
+    cx.reply(event, { type: "read_ok", value: all.reduce((sum, one) => sum + one.sum, 0) });
+  }
+}`;
+
 /** A counter in one store, whose `add` is `body`. */
 const inStore = (/** @type {string} */ body) => `async function node(event, cx) {
   const store = cx.kv("lin-kv");
@@ -343,6 +361,7 @@ function node(event, cx) {
   ["stale-reads", "lets a read join a fence that is under way", changed("stale-reads/start",
     ['value: await cx.read("sum", 0) }', `value: await (cx.state.fence ??= cx.write("fresh", [cx.me, cx.now])
       .finally(() => delete cx.state.fence)).then(() => cx.read("sum", 0)) }`])],
+  ["stale-reads", "lets the writes of its own key overtake each other", KEY_PER_NODE.replace("saved = saved.then", "saved.then")],
   ["stale-reads", "gossips instead", changed("tick-only/solution")],
   ["locks", "swaps the sum itself", changed("compare-and-swap/solution")],
   ["one-per-node", "stops sending after ten seconds", changed("one-per-node/solution", ['case "timer":', 'case "timer":\n      if (cx.now > 10_000) break;'])],
@@ -389,20 +408,7 @@ async function node(event, cx) {
 }`],
   ["one-per-node", "tells the others once nobody has added for a while", changed("one-per-node/solution",
     ["s.counts[cx.me] += event.delta;", "s.counts[cx.me] += event.delta;\n      s.last = cx.now;"], ["for (const peer of cx.peers)", "if (!(cx.now - s.last < 700)) for (const peer of cx.peers)"])],
-  ["stale-reads", "keeps one key per node, and writes its own before it reads all", `async function node(event, cx) {
-  const s = cx.state;
-  if (event.type === "start") Object.assign(s, { mine: 0, turn: 0 });
-  if (event.type === "add") {
-    s.mine += event.delta;
-    await cx.write(cx.me, { sum: s.mine, turn: ++s.turn });
-    cx.reply(event, { type: "add_ok" });
-  }
-  if (event.type === "read") {
-    await cx.write(cx.me, { sum: s.mine, turn: ++s.turn });
-    const all = await Promise.all(cx.nodes.map((name) => cx.read(name, { sum: 0 })));
-    cx.reply(event, { type: "read_ok", value: all.reduce((sum, one) => sum + one.sum, 0) });
-  }
-}`],
+  ["stale-reads", "keeps one key per node, and writes its own before it reads all", KEY_PER_NODE],
   ["heavy-load", "repeats each add until it is confirmed, and counts it once", `function node(event, cx) {
   const s = cx.state;
   if (event.type === "start") { Object.assign(s, { sum: 0, made: 0, known: {}, open: [] }); cx.after(200, "again"); }

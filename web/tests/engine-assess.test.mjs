@@ -33,6 +33,8 @@ for (const { name, solution, techniques = [] } of tasks) {
 const REASONS = [
   ["compare-and-swap", "lets a leader count in memory", /never refused an outdated sum/],
   ["stale-reads", "reads ten times, and takes the largest sum", /reading again does not help/],
+  ["stale-reads", "lets a read join a fence that is under way", /sends it after the read has arrived/],
+  ["stale-reads", "lets the writes of its own key overtake each other", /the newer write overtook it/],
   ["stale-reads", "gossips instead", /must also include the adds of other nodes/],
   ["one-per-node", "repeats each add until it is confirmed, and counts it once", /one number per node/],
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],

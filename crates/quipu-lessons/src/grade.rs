@@ -16,6 +16,7 @@
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `session`, `updates` | the building blocks of scenes |
 //! | `requirements`, `redelivery`, `rare`, `edges` | the scenes that check the requirements |
+//! | `stale` | explains a stale read in such a scene |
 //! | `placement` | short runs with a fault at each message in turn |
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
@@ -35,6 +36,7 @@ mod runs;
 pub mod scene;
 mod session;
 mod stage;
+mod stale;
 mod story;
 mod subject;
 mod techniques;

@@ -7,19 +7,18 @@
 use std::collections::BTreeSet;
 
 use quipu_harness::history::{NemesisKind, SeqKv};
-use quipu_harness::text::printable;
-use quipu_sim::{Distribution, Endpoint};
+use quipu_sim::Distribution;
 use serde::Deserialize;
 
 use super::SubjectError;
 use super::redelivery::{Redelivery, find_changed_read};
 use super::rules::Rules;
-use super::scene::{Action, Link, Message, Player, Recording};
+use super::scene::{Action, Link, Player};
 use super::stage::{LATENCY, Stage, add, read};
 use super::subject::Cluster;
 use super::techniques::{replicated, stored};
 use super::updates::{includes_update, update};
-use super::{edges, rare};
+use super::{edges, rare, stale};
 
 /// A requirement, with its name in `task.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -427,7 +426,7 @@ impl Load {
             let is_expected = |node| self.expected == Expected::All || node == request.to;
             let expected = acknowledged.iter().filter(|(node, at)| is_expected(*node) && *at < request.sent).count();
             (value < expected as f64).then(|| {
-                let seen = (self.expected == Expected::All).then(|| idle_fence(&recording, client));
+                let seen = (self.expected == Expected::All).then(|| stale::explain(&recording, client));
                 format!(
                     "A read on {} returned {value}, although {whose} acknowledged adds already came to {expected}. {}",
                     request.to,
@@ -436,35 +435,6 @@ impl Load {
             })
         }))
     }
-}
-
-/// Describes the first write of a node during the request of `client`, if its key already held that value.
-fn idle_fence(recording: &Recording, client: u32) -> Option<String> {
-    let request = recording.request(client)?;
-    let during = request.arrived?..recording.reply(client)?.sent;
-    let changes = || {
-        let is_change = |it: &&Message| it.body["type"] == "write" || it.body["type"] == "cas";
-        let messages = recording.messages.iter();
-        messages
-            .filter(|it| matches!(it.to, Endpoint::Service(_)))
-            .filter(is_change)
-    };
-
-    let fence = changes().find(|it| it.from == request.to && during.contains(&it.sent))?;
-    let arrived = fence.arrived?;
-    let (previous, _) = changes()
-        .filter(|it| it.to == fence.to && it.body["key"] == fence.body["key"])
-        .filter_map(|it| Some((it, it.arrived.filter(|at| *at < arrived)?)))
-        .max_by(|(_, one), (_, other)| one.total_cmp(other))?;
-
-    (fence.body["type"] == "write" && previous.body == fence.body).then(|| {
-        let [key, value] = ["key", "value"].map(|name| printable(&fence.body[name].to_string(), 80));
-        format!(
-            "Before it, {} wrote `{value}` to the key `{key}`, but {} had already stored that value there. A write that \
-             changes nothing does not bring a node up to date.",
-            fence.from, previous.from
-        )
-    })
 }
 
 /// The period of the starting code's timer, in seconds.
