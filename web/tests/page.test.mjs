@@ -110,7 +110,7 @@ test("a task's starter fails, and its solution solves it", () => visit("task/los
 const task = (/** @type {string} */ name) => tasks.find((one) => one.name === name) ?? assert.fail(name);
 
 test("a task states its deadline, and a slow node is told just that", () => visit("task/maximum", async (page) => {
-  await page.getByText("Deadline: 2 seconds after the load").waitFor();
+  await page.getByText("Deadline: 2 seconds after the last request").waitFor();
   await paste(page, task("one-per-node").solution.javascript.replaceAll("200", "20_000"));
   assert.equal(await run(page, "Run"), "Correct in this run, but too slow");
   assert.match(await page.locator(".lateness").innerText(), /needed [\d.]+ s .* deadline is 2 s/);
