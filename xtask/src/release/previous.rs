@@ -36,6 +36,22 @@ pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
     Ok(())
 }
 
+/// True if these paths have not changed since the latest release, which has passed all checks. False without Git.
+pub(crate) fn is_as_released(root: &Path, paths: &[&str]) -> bool {
+    let [.., latest] = PREVIOUS;
+    is_unchanged(root, latest, paths)
+}
+
+fn is_unchanged(root: &Path, commit: &str, paths: &[&str]) -> bool {
+    let lists_nothing = |arguments: &[&str]| {
+        let mut git = Command::new("git");
+        git.current_dir(root).args(arguments).arg("--").args(paths);
+        run_quietly(&mut git, &[0]).is_ok_and(|finished| finished.printed.is_empty())
+    };
+    lists_nothing(&["diff", "--name-only", commit])
+        && lists_nothing(&["ls-files", "--others", "--exclude-standard"])
+}
+
 /// The path of a release's program in `target/tools/bin`.
 pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
     root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))
@@ -118,4 +134,33 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     copied
         .and_then(|_| fs::rename(&partial, to))
         .with_context(|| format!("cannot write {}", to.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs git"]
+    fn a_new_or_edited_file_differs_from_the_release() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        fs::write(root.join("old.v"), "proved").unwrap();
+        for arguments in [
+            "init",
+            "add .",
+            "-c user.name=a -c user.email=a commit -m release",
+        ] {
+            let mut git = Command::new("git");
+            run_quietly(git.current_dir(root).args(arguments.split(' ')), &[0]).unwrap();
+        }
+        assert!(is_unchanged(root, "HEAD", &["."]));
+        assert!(!is_unchanged(root, "no-such-commit", &["."]));
+
+        fs::write(root.join("new.v"), "").unwrap();
+        assert!(!is_unchanged(root, "HEAD", &["."]));
+        assert!(is_unchanged(root, "HEAD", &["old.v"]));
+        fs::write(root.join("old.v"), "admitted").unwrap();
+        assert!(!is_unchanged(root, "HEAD", &["old.v"]));
+    }
 }
