@@ -158,7 +158,7 @@ const CHECK: &[Step] = &[
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
     step("proofs", "Check the proofs with Coq, unless these are released or have passed here before",
-        &[], proofs::check_if_changed),
+        &[], unreleased_proofs),
     step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay).reading(CODE),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run),
@@ -280,6 +280,19 @@ fn clippy(root: &Path) -> Result<()> {
             .args(["--", "-D", "warnings"]))?;
     }
     Ok(())
+}
+
+/// Step `proofs`: checks the proofs, unless they and their checker are those of the latest release.
+fn unreleased_proofs(root: &Path) -> Result<()> {
+    if previous::is_as_released(root, &["proofs", "xtask/src/verify/proofs"]) {
+        println!(
+            "the proofs are those of the latest release; `cargo xtask proofs` checks them again"
+        );
+        return Ok(());
+    }
+
+    tools::ensure(root, &[proofs::COQ])?;
+    proofs::check_if_changed(root)
 }
 
 /// Checks the dependencies of what is shipped: the crates and the npm package.

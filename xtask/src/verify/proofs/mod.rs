@@ -19,7 +19,6 @@ use anyhow::{Context, Result, anyhow, bail};
 
 use crate::ci::passed::PassRecord;
 use crate::command::{cores, run_quietly};
-use crate::release::previous;
 use crate::tools::{self, Tool};
 use crate::{dirs, tree};
 use listing::CheckedTheorem;
@@ -63,16 +62,8 @@ pub(crate) fn check(root: &Path) -> Result<String> {
     ))
 }
 
-/// Checks all proofs, unless they are those of the latest release, or have passed on this machine with the same Coq.
+/// Checks all proofs, unless the same files have passed on this machine with the same Coq.
 pub(crate) fn check_if_changed(root: &Path) -> Result<()> {
-    if previous::is_as_released(root, &["proofs", "xtask/src/verify/proofs"]) {
-        println!(
-            "the proofs and their checker are those of the latest release; `cargo xtask proofs` checks them again"
-        );
-        return Ok(());
-    }
-
-    tools::ensure(root, &[COQ])?;
     let version = run_quietly(Command::new("coqc").arg("--version"), &[0])?.printed;
     let passed = PassRecord::new(root, &["proofs"], &version)?;
     if passed.is_recorded() {
