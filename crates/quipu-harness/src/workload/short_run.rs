@@ -23,7 +23,7 @@ pub(crate) const ADD_AFTER_RESTART: Action = Action::Add(32);
 /// The number of rounds in which clients ask for IDs.
 const ID_ROUNDS: usize = 12;
 
-/// The number of registers that the updates of transactions write.
+/// The number of registers that transactions write: 0 to 4 in [`rounds`], and 5 to 8 in [`conflicts`].
 const REGISTERS: u64 = 9;
 
 /// The updates of a short run, in rounds of concurrent ones. Two nodes update concurrently, the first revises its

@@ -59,7 +59,7 @@ const IDLE_READER_ROUNDS: [(u32, u32, Obstacle); 10] = [
     (0, 1, Obstacle::Reread),
 ];
 
-/// A circumstance that keeps a reader from learning of an add: from its peers, or by a fence.
+/// An event around an add that makes it harder for a reader to see the add.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
     None,
