@@ -14,7 +14,7 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 use layers::Crate;
 
 /// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
-const ARROWS: [(&str, &[&str]); 18] = [
+const ARROWS: [(&str, &[&str]); 19] = [
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
     ("quipu-crdt", &["quipu-laws"]),
@@ -77,6 +77,10 @@ const ARROWS: [(&str, &[&str]); 18] = [
             "quipu-sim",
             "quipu-study",
         ],
+    ),
+    (
+        "quipu-simulation",
+        &["quipu-crdt", "quipu-site", "quipu-store"],
     ),
     ("xtask", &[]),
 ];

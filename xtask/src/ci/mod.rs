@@ -381,7 +381,7 @@ fn seeds(root: &Path) -> Result<()> {
         "test",
         "--release",
         "--package",
-        "quipu-site",
+        "quipu-simulation",
         "--test",
         "faults",
     ]);

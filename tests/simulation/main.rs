@@ -1,7 +1,7 @@
 //! The fault search: simulates several sites with faulty networks, disks, clocks and operators. It checks that no
 //! acknowledged write is lost, that none is applied twice, and that all sites converge.
 //!
-//! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, from
+//! `QUIPU_SEEDS=10000 cargo test --package quipu-simulation --test faults class:: -- --nocapture` runs more seeds, from
 //! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events if it fails. Each class of faults is a
 //! test.
 //!
@@ -27,7 +27,7 @@ mod pipelines;
 mod restores;
 mod sabotage;
 mod shared_log;
-#[path = "../disk/simulated.rs"]
+#[path = "recovery/simulated.rs"]
 #[expect(dead_code, reason = "the tests of directories need the rest")]
 mod simulated;
 mod splits;
@@ -82,7 +82,7 @@ fn search(test: &str, name: &str) {
         .filter_map(|(_, failure)| failure.lines().next())
         .collect();
     panic!(
-        "{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults -- --exact \
+        "{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-simulation --test faults -- --exact \
          class::{test}\n{first}\n{}",
         failed.len(),
         seeds.count(),

@@ -237,7 +237,7 @@ fn confirmed_writes_survive_all_disk_faults() {
         match run(seed) {
             Ok(count) => faults += count,
             Err(error) => {
-                panic!("{error}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-site --test disk")
+                panic!("{error}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-simulation --test disk")
             }
         }
     }
