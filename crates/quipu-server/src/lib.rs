@@ -228,7 +228,7 @@ async fn run(
     };
 
     if lacks_secret {
-        if shards.first().site.members().len() > 1 {
+        if shards.first().host.site.members().len() > 1 {
             return Err(StartError::Open);
         }
         notes.push("other sites cannot join, because --secret is not set".to_owned());
@@ -255,11 +255,12 @@ async fn run(
     }
 
     let long_names = server.borrow().shards.long_names();
-    let site = server.borrow().shards.first().site.name().to_string();
+    let site = server.borrow().shards.first().host.site.name().to_string();
     let others = server
         .borrow()
         .shards
         .first()
+        .host
         .site
         .members()
         .into_keys()

@@ -129,7 +129,7 @@ impl Logger {
 
     /// Runs `work`, and logs the site's `tracing` events at the level `debug`.
     #[inline]
-    pub(crate) fn log_events(&mut self, work: impl FnOnce()) {
+    pub(crate) fn log_events<T>(&mut self, work: impl FnOnce() -> T) -> T {
         if self.level() == Level::Debug {
             self.events.get_or_insert_with(EventCollector::new);
         }
@@ -139,9 +139,11 @@ impl Logger {
         let Some(events) = &self.events else {
             return work();
         };
-        for line in events.collect(work) {
+        let (result, lines) = events.collect(work);
+        for line in lines {
             self.log(Level::Debug, line);
         }
+        result
     }
 
     pub(crate) fn warn(&self, text: impl Into<String>) {

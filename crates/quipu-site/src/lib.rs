@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! The server, the fault search and the node `store` drive the same state machine, so what ships is what was
+//! The server and the simulator run the same [`Host`], so what ships is what was
 //! simulated. The crate uses no sockets, threads or clocks, and reaches files only through a trait.
 //!
 //! ```
@@ -37,10 +37,10 @@
 //! **snapshot** is a copy of the whole data set, which the code also calls the **content**. The **engine** is the
 //! server that stores a shared log, such as NATS JetStream.
 //!
-//! The **host** or **runtime** is the program that drives a [`Site`], and the *host clock* is its machine's wall
-//! clock. A **member** is a site in the cluster's replicated member list. A **peer** is another site that is or was
-//! linked to this one. A **read replica** only reads a shared log, and is neither. A **flush** is a `FLUSHALL` that
-//! replicates as one change.
+//! The [`Host`] runs a [`Site`] on a WAL, and decides when writes are acknowledged. Its **runtime** is the program
+//! that does the I/O: the server or the simulator. A **member** is a site in the cluster's replicated member list. A
+//! **peer** is another site that is or was linked to this one. A **read replica** only reads a shared log, and is
+//! neither. A **flush** is a `FLUSHALL` that replicates as one change.
 //!
 //! A home **decides** when it runs a coordinated command. Other sites send it a [`Task`] as a **request**, and the
 //! home replicates the reply as the request's **result**.
@@ -62,6 +62,7 @@
 //! | `election/` | the elected home: its leader, and the routing of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
+//! | `host/` | [`Host`]: commits, held replies, barriers, and the order of the periodic work |
 //! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
@@ -72,6 +73,7 @@ pub mod data_dir;
 mod election;
 pub mod forwarding;
 mod home;
+mod host;
 mod maintenance;
 mod protocol;
 mod replica;
@@ -92,6 +94,7 @@ pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
 pub use home::routing::{Placement, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
+pub use host::{Action, Barrier, Context, Dependency, Disk, Durability, Host};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,
@@ -99,7 +102,7 @@ pub use protocol::{
     SnapshotStep, StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, Rejection};
-pub use replication::{Audience, Backlog, Peer, Syncs};
+pub use replication::{Audience, Backlog, Peer};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{
     CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ForgetError, HomeUnreachable,

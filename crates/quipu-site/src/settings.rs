@@ -6,7 +6,7 @@ use quipu_store::{FORMAT, Mode};
 
 use crate::protocol::Role;
 
-/// The prefix of the address of a site that uses a shared log. The host defines the rest of the address.
+/// The prefix of the address of a site that uses a shared log. The runtime defines the rest of the address.
 pub const ON_SHARED_LOG: &str = "log:";
 
 /// The settings of a site.

@@ -59,7 +59,7 @@ impl Wal for TestWal {
 }
 
 /// A site together with its WAL and its clocks.
-pub(crate) struct Host {
+pub(crate) struct TestSite {
     pub(crate) site: Box<Site>,
     pub(crate) wal: TestWal,
     pub(crate) now: Now,
@@ -67,7 +67,7 @@ pub(crate) struct Host {
     pub(crate) out: Vec<Effect>,
 }
 
-impl Host {
+impl TestSite {
     /// Creates a site with 20 keys of its own.
     pub(crate) fn new(name: &str) -> Self {
         let mut store = store(name, 1);
@@ -179,7 +179,7 @@ impl Host {
     /// Steps the site, and then completes any snapshot that it has begun to save.
     pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
         let mut out = self.step(input);
-        while self.is_snapshotting() {
+        while self.snapshots.is_saving() {
             out.extend(self.step(Input::SnapshotWritable(100)));
             if let Some(Effect::Snapshot(SnapshotStep::End(position))) = out.last() {
                 self.step(Input::SnapshotSaved(WalOffset(*position), Some(1)));
@@ -242,7 +242,7 @@ impl Host {
     }
 }
 
-impl Deref for Host {
+impl Deref for TestSite {
     type Target = Site;
 
     fn deref(&self) -> &Site {
@@ -250,7 +250,7 @@ impl Deref for Host {
     }
 }
 
-impl DerefMut for Host {
+impl DerefMut for TestSite {
     fn deref_mut(&mut self) -> &mut Site {
         &mut self.site
     }

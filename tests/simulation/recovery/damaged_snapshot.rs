@@ -4,8 +4,8 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{File as _, Files as _, Repaired, append_record, repair};
 use quipu_store::{Cursor, Database, FORMAT, Replies, Rope, Store, execute};
 
-use crate::simulated::Disk;
-use crate::{Process, snapshot_records};
+use super::{Process, snapshot_records};
+use crate::cluster::disk::Disk;
 
 /// A write and a read for each data type. `@` stands for the key's prefix, and `#` for the number of the write.
 const TYPES: [(&str, &str); 7] = [

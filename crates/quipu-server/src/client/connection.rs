@@ -356,7 +356,7 @@ impl<'a> Connection<'a> {
         let range = expected_range(&server, self.session);
         let (shard, global) = server.shard_mut(range)?;
         shard.set_time(global);
-        Ok(shard.site.now())
+        Ok(shard.host.site.now())
     }
 
     /// Sends all pending replies. It keeps reading meanwhile, because a client may write a whole pipeline before it
@@ -404,7 +404,7 @@ impl<'a> Connection<'a> {
     async fn wait_to_retry(&mut self, range: u16) -> io::Result<()> {
         let server = self.server;
         let shard = ShardHandle::new(server, range);
-        let is_backlogged = || shard.get().is_ok_and(|shard| shard.backpressure.is_on());
+        let is_backlogged = || shard.get().is_ok_and(|shard| shard.host.is_backlogged());
         let was_backlogged = is_backlogged();
         self.send_all().await?;
 
@@ -413,7 +413,7 @@ impl<'a> Connection<'a> {
             // The disk has caught up meanwhile.
         } else if pause.is_active() && !server.borrow().global.script.is_paused() {
             tokio::select! { () = pause.wait_until_over() => {}, error = self.input.disconnected() => return Err(error) }
-        } else if let Ok(cleared) = shard.get().map(|shard| shard.backpressure.cleared()) {
+        } else if let Ok(cleared) = shard.get().map(|shard| shard.writes_resumed()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
 

@@ -107,7 +107,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
         Routing::All
             if session.is_fanning_out()
                 || server.site(range)?.needs_home(Database::STORED, command, &args[1..])
-                    && server.shards.iter().any(|shard| shard.site.may_forward())
+                    && server.shards.iter().any(|shard| shard.host.site.may_forward())
                 || !session.transaction().is_running() && flushes_strong_keys(server, call) =>
         {
             session.run_at_each_home(server, call)?;
@@ -136,7 +136,8 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
 
 /// Returns true if a command that changes all keys, such as `FLUSHALL`, must run at the home of at least one shard.
 fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
-    let is_at_home = |Shard { site, .. }: &Shard| {
+    let is_at_home = |shard: &Shard| {
+        let site = &shard.host.site;
         site.may_forward()
             && site.placement(Database::STORED, command, &args[1..], true) != Placement::Everywhere
     };
@@ -160,14 +161,16 @@ pub(super) fn read_across_shards(
             scan(server, session, &args[1..])
         }),
         Routing::CountKeys => {
-            let counts = in_each_shard(server, session, range, |Shard { site, .. }, _| {
+            let counts = in_each_shard(server, session, range, |shard, _| {
+                let site = &mut shard.host.site;
                 let database = site.database(database)?;
                 Ok(site.count_keys(database))
             });
             counts.map(|counts| counts.iter().sum::<usize>().into())
         }
         Routing::ListKeys => {
-            let lists = in_each_shard(server, session, range, |Shard { site, .. }, _| {
+            let lists = in_each_shard(server, session, range, |shard, _| {
+                let site = &mut shard.host.site;
                 let keys = site.matching_keys(site.database(database)?, args[1]);
                 Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
             });
@@ -197,7 +200,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
 
     let first = u64::from(range) << CURSOR_BITS;
     let within = cursor.saturating_sub(first).to_string();
-    let site = &session.use_shard(server, range)?.0.site;
+    let site = &session.use_shard(server, range)?.0.host.site;
     let database = site.database(session.database())?;
     let args = [&[within.as_bytes()], &args[1..]].concat();
     let (next, keys) = site.scan_keys(database, &args)?;
@@ -214,7 +217,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
 
 /// Chooses a range with a probability proportional to its number of keys. Returns `None` if there are no keys.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
-    let size = |shard: &Shard| shard.site.database_stats(database).keys;
+    let size = |shard: &Shard| shard.host.site.database_stats(database).keys;
     let total: usize = server.shards.iter().map(size).sum();
 
     let mut index = fastrand::usize(..total.max(1));

@@ -291,11 +291,13 @@ impl Session {
     /// Watches a key of the selected database. Fails with the error reply.
     pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), ErrorReply> {
         let name = shard
+            .host
             .site
             .database(self.database)?
             .name_of(key)
             .into_owned();
-        self.transaction.watch(shard.range(), &mut shard.site, name);
+        self.transaction
+            .watch(shard.range(), &mut shard.host.site, name);
         self.report_state();
         Ok(())
     }
@@ -410,7 +412,6 @@ impl Session {
             following.progress.record_write(self.client.is_own());
         }
         self.dependencies.record_write(shard);
-        shard.backpressure.record_write(&shard.site);
     }
 
     /// Records a write, and serves the clients that it unblocks. In a transaction they wait for its end.
@@ -433,11 +434,8 @@ impl Session {
             outgoing.hold();
         }
 
-        self.dependencies.hold(
-            &mut server.shards,
-            &server.global.config,
-            has_replies.then_some(outgoing),
-        );
+        self.dependencies
+            .hold(&mut server.shards, has_replies.then_some(outgoing));
 
         if has_replies {
             outgoing.release();
@@ -498,7 +496,7 @@ impl Session {
     fn request_saves(&mut self, shards: &mut Shards, sends_file: bool) {
         let saves = shards
             .iter_mut()
-            .map(|shard| (shard.range(), shard.saves.request(&mut shard.site)));
+            .map(|shard| (shard.range(), shard.saves.request(&mut shard.host.site)));
         self.stop = Some(Stop::Saves(saves.collect(), sends_file));
     }
 

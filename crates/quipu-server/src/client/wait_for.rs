@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
 use quipu_site::forwarding::ForwardError;
-use quipu_site::{Outcome, Wal, WalOffset};
+use quipu_site::{Barrier, Outcome, WalOffset};
 use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::server::{Server, Shards};
-use crate::shard::Shard;
+use crate::shard::{Shard, ShardHost};
 
 /// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
@@ -25,14 +25,8 @@ pub(crate) type Positions = Box<[(u16, WalOffset)]>;
 /// A condition that a client waits for.
 #[derive(Debug)]
 pub(crate) enum WaitFor {
-    /// `wanted` other sites have each WAL up to its position.
-    Sites { wanted: i64, positions: Positions },
-    /// Each WAL is on disk up to its position: at this site if `here` is true, and at `sites` other ones.
-    Synced {
-        here: bool,
-        sites: usize,
-        positions: Positions,
-    },
+    /// Each WAL has passed a barrier up to its position.
+    Barrier(Barrier, Positions),
     /// This site has all changes of a version.
     Version(VersionVector),
 
@@ -48,9 +42,7 @@ impl WaitFor {
     /// Returns true if the wait can end before its timeout. `shard` is the one in which the client waits.
     pub(super) fn is_reached(&self, server: &Server, shard: &Shard) -> bool {
         match self {
-            Self::Sites { .. } | Self::Synced { .. } => {
-                self.lagging_shard(&server.shards).is_none()
-            }
+            Self::Barrier(..) => self.lagging_shard(&server.shards).is_none(),
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) => shard.saves.has_ended(*number),
@@ -58,23 +50,16 @@ impl WaitFor {
         }
     }
 
-    /// Returns the first shard that does not meet a condition on [`Positions`]. Returns `None` for any other condition.
+    /// Returns the first shard that has not passed a barrier, or `None` for any other condition. It skips the shards
+    /// that have moved away.
     pub(super) fn lagging_shard<'a>(&self, shards: &'a Shards) -> Option<&'a Shard> {
-        match self {
-            Self::Sites { wanted, positions } => {
-                find_shard(shards, positions, |shard, position| {
-                    sites_with(shard, position) < *wanted
-                })
-            }
-            Self::Synced {
-                here,
-                sites,
-                positions,
-            } => find_shard(shards, positions, |shard, position| {
-                *here && !is_synced(shard, position) || synced_sites(shard, position) < *sites
-            }),
-            _ => None,
-        }
+        let Self::Barrier(barrier, positions) = self else {
+            return None;
+        };
+        positions.iter().find_map(|&(range, position)| {
+            let shard = shards.get(range)?;
+            (!shard.host.has_passed(*barrier, position)).then_some(shard)
+        })
     }
 
     /// Returns true if the condition holds and there is a reply. A wait for an element can end without one.
@@ -90,13 +75,13 @@ impl WaitFor {
         let Self::Element(number) = *self else {
             return None;
         };
-        if shard.requests.answer(number).is_some() || !shard.site.time_out_blocked(number) {
+        if shard.requests.answer(number).is_some() || !shard.host.site.time_out_blocked(number) {
             return None;
         }
 
         // Wakes the links, so that the cancellation is sent to the home.
         shard.notify_progress();
-        Some(if shard.site.awaits_elected_home(number) {
+        Some(if shard.host.site.awaits_elected_home(number) {
             LATE_ELECTED_ANSWER
         } else {
             LATE_ANSWER
@@ -106,12 +91,13 @@ impl WaitFor {
     /// Writes the reply, once the condition holds or the time is over.
     pub(super) fn write_reply(&self, server: &Server, shard: &Shard, out: &mut Writer) {
         match self {
-            Self::Sites { positions, .. } => {
-                out.integer(lowest(&server.shards, positions, sites_with));
+            Self::Barrier(Barrier::Replicated { .. }, positions) => {
+                let sites = lowest(&server.shards, positions, ShardHost::count_replicated);
+                out.integer(i64::try_from(sites).unwrap_or(i64::MAX));
             }
-            Self::Synced { positions, .. } => {
-                let is_here = lowest(&server.shards, positions, is_synced);
-                let elsewhere = lowest(&server.shards, positions, synced_sites);
+            Self::Barrier(Barrier::Synced { .. }, positions) => {
+                let is_here = lowest(&server.shards, positions, ShardHost::is_synced);
+                let elsewhere = lowest(&server.shards, positions, ShardHost::count_synced);
                 out.array(2);
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
@@ -129,7 +115,7 @@ impl WaitFor {
             // client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
-                None if shard.site.awaits_elected_home(*number) => {
+                None if shard.host.site.awaits_elected_home(*number) => {
                     out.error(&ForwardError::Indeterminate.to_string());
                 }
                 None | Some(Ok([])) => out.null_array(),
@@ -142,55 +128,24 @@ impl WaitFor {
 
 /// Returns true if a shard has all changes of a version, and is not loading.
 fn knows(shard: &Shard, version: &VersionVector) -> bool {
-    !shard.site.is_loading() && shard.site.knows(version)
-}
-
-/// Returns the first shard that passes a test with its position. It skips those that have moved away.
-fn find_shard<'a>(
-    shards: &'a Shards,
-    positions: &[(u16, WalOffset)],
-    test: impl Fn(&Shard, WalOffset) -> bool,
-) -> Option<&'a Shard> {
-    positions
-        .iter()
-        .find_map(|&(range, position)| shards.get(range).filter(|shard| test(shard, position)))
+    !shard.host.site.is_loading() && shard.host.site.knows(version)
 }
 
 /// Returns the lowest result of a function among the positions. A shard that has moved away counts as 0 or false.
 fn lowest<T: Ord + Default>(
     shards: &Shards,
     positions: &[(u16, WalOffset)],
-    measure: fn(&Shard, WalOffset) -> T,
+    measure: fn(&ShardHost, WalOffset) -> T,
 ) -> T {
     positions
         .iter()
         .map(|&(range, position)| {
             shards
                 .get(range)
-                .map_or_else(T::default, |shard| measure(shard, position))
+                .map_or_else(T::default, |shard| measure(&shard.host, position))
         })
         .min()
         .unwrap_or_default()
-}
-
-/// Returns true if this site has the WAL on disk up to a position.
-fn is_synced(shard: &Shard, position: WalOffset) -> bool {
-    shard.wal.synced() >= position
-}
-
-/// Returns the number of other sites that have the WAL on disk up to a position.
-fn synced_sites(shard: &Shard, position: WalOffset) -> usize {
-    shard.site.syncs.count_peers(position.max(WalOffset(1)))
-}
-
-/// Returns the number of other sites that have the WAL up to a position.
-fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
-    let count = shard
-        .site
-        .peers()
-        .filter(|(_, peer)| peer.confirmed_offset() >= position.max(WalOffset(1)))
-        .count();
-    i64::try_from(count).unwrap_or(i64::MAX)
 }
 
 /// Returns the recorded replies of a request, or the error for each of its commands.

@@ -16,8 +16,8 @@ use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
-use crate::shard::Shard;
 use crate::shard::saves::{chunk_queue, write_rdb};
+use crate::shard::{Shard, ShardHost};
 use crate::tasks::{TICK, essential, spawn};
 
 /// A commit follows after this many consecutive yields in which no client sent a command.
@@ -108,7 +108,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
         shard.with(Shard::commit)?;
 
         let mut size = MIN_CHUNK;
-        while shard.with(|shard, global| shard.save_snapshot_chunk(global, size))? {
+        while shard.drive(|host, cx| host.save_snapshot_chunk(size, cx))? {
             size = yield_between_chunks().await;
         }
     }
@@ -132,9 +132,9 @@ fn chunk_size(turn: Duration) -> usize {
 
 /// Resumes replies, writes and links whenever the disk thread reports progress.
 async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
-    let mut progress = shard.get()?.wal.disk().progress();
+    let mut progress = shard.get()?.host.wal.disk().progress();
     while progress.changed().await.is_ok() {
-        shard.with(Shard::on_disk_progress)?;
+        shard.drive(ShardHost::on_disk_progress)?;
     }
     Ok(())
 }
@@ -174,7 +174,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
         while shard.get()?.saves.is_running() {
             // A snapshot must not contain only part of a script's changes.
             wait_for_script(shard.server()).await;
-            shard.with(|shard, _| shard.saves.begin(&mut shard.site))?;
+            shard.with(|shard, _| shard.saves.begin(&mut shard.host.site))?;
             let result = save(&shard).await;
             shard.with(|shard, _| {
                 shard.saves.end(result);
@@ -188,7 +188,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 /// Exports a shard in chunks to a thread that writes `dump.rdb`. Commits before each chunk.
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
-    let version = shard.get()?.site.export_version();
+    let version = shard.get()?.host.site.export_version();
     let (sender, chunks) = chunk_queue();
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
 
@@ -197,14 +197,14 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         // The committing task yields several times before it commits. Replies would wait for a chunk each time.
         shard.with(Shard::commit)?;
 
-        let chunk = shard.get()?.site.export_chunk(size);
+        let chunk = shard.get()?.host.site.export_chunk(size);
         let (bytes, is_last) = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
 
         if !sender.send(bytes, is_last).await {
             // The thread has failed, and returns the reason.
-            shard.get()?.site.cancel_export();
+            shard.get()?.host.site.cancel_export();
             return file.await?;
         }
         if is_last {

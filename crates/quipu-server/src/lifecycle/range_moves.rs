@@ -91,11 +91,11 @@ fn remove_departed_members(server: &mut Server) {
         .iter_mut()
         .filter(|shard| shard.has_caught_up())
     {
-        for (name, address) in shard.site.members() {
-            let is_gone = name != shard.site.name().as_str()
+        for (name, address) in shard.host.site.members() {
+            let is_gone = name != shard.host.site.name().as_str()
                 && ranges.has_left(SharedLog::direct(&address), shard.range());
             // It fails while the site is still linked, and is tried again.
-            if is_gone && shard.site.forget(&name) == Ok(true) {
+            if is_gone && shard.host.site.forget(&name) == Ok(true) {
                 shard.request_commit();
             }
         }
@@ -139,14 +139,15 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let (mut shard, opened) =
         start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
     shard
+        .host
         .site
-        .set_eviction_settings(server.shards.first().site.eviction_settings());
+        .set_eviction_settings(server.shards.first().host.site.eviction_settings());
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
 
     for (kind, name, _) in server.global.broker.subscribers() {
-        shard.site.audience_mut().record(kind, name, true);
+        shard.host.site.audience_mut().record(kind, name, true);
     }
-    server.global.tracking.configure(&mut shard.site);
+    server.global.tracking.configure(&mut shard.host.site);
     server.shards.add(shard);
 
     // The new shard needs the rules for scripts.
@@ -197,9 +198,10 @@ async fn release(
     }
 
     // Wait for a site to confirm the changes. The shared log is not enough, because it can lose its latest messages.
-    let end = shard.get()?.wal.end();
+    let end = shard.get()?.host.wal.end();
     let mut is_taken_over = |shard: &Shard, _: &Global| {
         shard
+            .host
             .site
             .peers()
             .any(|(_, peer)| peer.is_linked() && peer.confirmed_offset() >= end)
@@ -217,7 +219,7 @@ async fn close(
 ) -> Result<(), ShardMoved> {
     shared_log::leave(shard).await?;
     shard.get()?.logger.notice("this server has released it");
-    let disk = shard.get()?.wal.disk().clone();
+    let disk = shard.get()?.host.wal.disk().clone();
     let directory = shard.get()?.directory().to_owned();
     disk.finish().await;
 

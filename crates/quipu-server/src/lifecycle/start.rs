@@ -172,7 +172,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     if opened.is_renamed {
         stop::sync_wal(&shard).await?;
         if let Ok(shard) = shard.get() {
-            save_name(shard.directory(), shard.site.name().as_str())?;
+            save_name(shard.directory(), shard.host.site.name().as_str())?;
         }
     }
 

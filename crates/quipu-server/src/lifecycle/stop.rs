@@ -19,7 +19,7 @@ use crate::registry::Buffer;
 use crate::replication::handshake::close_all;
 use crate::replication::{discovery, shared_log};
 use crate::server::{Server, ServerHandle, ShardHandle, ShardMoved};
-use crate::shard::{Global, Shard};
+use crate::shard::{Global, Shard, ShardHost};
 use crate::storage::files::Directory;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 
@@ -58,24 +58,30 @@ const STOCKS_STAY: &str =
 /// no new requests meanwhile. With `redirects`, the remaining blocked clients are redirected; otherwise they keep
 /// waiting. Returns false if some results have not arrived.
 pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
-    shard.get()?.site.recall_requests();
+    shard.get()?.host.site.recall_requests();
     shard.get()?.notify_progress();
 
     let mut last_linked = clock::instant();
     let mut is_done = |shard: &Shard, _: &Global| {
-        if shard.site.undrained_requests().any(|is_linked| is_linked) {
+        if shard
+            .host
+            .site
+            .undrained_requests()
+            .any(|is_linked| is_linked)
+        {
             last_linked = clock::instant();
         }
-        shard.site.undrained_requests().next().is_none() || last_linked.elapsed() >= RELINK_TIMEOUT
+        shard.host.site.undrained_requests().next().is_none()
+            || last_linked.elapsed() >= RELINK_TIMEOUT
     };
     shard.poll_until(DRAIN_TIMEOUT, &mut is_done).await;
-    let undrained = shard.get()?.site.undrained_requests().count();
+    let undrained = shard.get()?.host.site.undrained_requests().count();
 
     if redirects {
         shard.get()?.requests.redirect_blocked();
     }
     let mut are_served = |shard: &Shard, _: &Global| {
-        let are_released = !shard.has_held_replies() || shard.wal.disk().has_error();
+        let are_released = !shard.host.has_held_replies() || shard.host.wal.disk().has_error();
         !shard.requests.has_answers()
             && are_released
             && (!redirects || shard.requests.blocked_clients() == 0)
@@ -88,9 +94,9 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
 /// its changes. Clients of other sites may be waiting for them. Returns true only if the shard is connected to a shared
 /// log that has all changes.
 pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
-    let successor = shard.get()?.site.hand_over(clock::now());
+    let successor = shard.get()?.host.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
-    let end = shard.get()?.wal.end();
+    let end = shard.get()?.host.wal.end();
 
     let lagging_peers = |site: &Site| {
         let peers = site
@@ -103,13 +109,13 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
             .collect::<Vec<_>>()
     };
     let mut is_done = |shard: &Shard, _: &Global| {
-        lagging_peers(&shard.site).is_empty()
-            || shard.wal.disk().has_error()
-            || shard.site.is_loading()
+        lagging_peers(&shard.host.site).is_empty()
+            || shard.host.wal.disk().has_error()
+            || shard.host.site.is_loading()
     };
     if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_done).await {
         let shard = shard.get()?;
-        let names = lagging_peers(&shard.site).join(", ");
+        let names = lagging_peers(&shard.host.site).join(", ");
         shard.logger.warn(format!(
             "the latest changes of this site have not reached {names}"
         ));
@@ -118,7 +124,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
         let is_connected = global.config.shared_log.is_some()
-            && shard.site.shared_log_confirmed_offset().is_some();
+            && shard.host.site.shared_log_confirmed_offset().is_some();
         is_connected.then(|| shard.shared_log_lag())
     };
     shard
@@ -131,7 +137,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
 
 /// Transfers the leadership of an elected home, and waits for the successor, which may need this site's vote.
 pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), ShardMoved> {
-    let Some(successor) = shard.with(Shard::transfer_leadership)? else {
+    let Some(successor) = shard.drive(ShardHost::transfer_leadership)? else {
         return Ok(());
     };
 
@@ -139,8 +145,8 @@ pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), Shard
         shard
             .election
             .linked_leader()
-            .is_some_and(|leader| leader != shard.site.name())
-            || shard.site.leadership().is_none()
+            .is_some_and(|leader| leader != shard.host.site.name())
+            || shard.host.site.leadership().is_none()
     };
     if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_done).await {
         shard.get()?.logger.warn(format!(
@@ -180,11 +186,11 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
 /// no site can take them.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
-    while begin < shard.get()?.site.cell_count() {
+    while begin < shard.get()?.host.site.cell_count() {
         let end = begin
             .saturating_add(CELLS_PER_TURN)
-            .min(shard.get()?.site.cell_count());
-        let are_given = shard.get()?.site.give_stocks_away(begin..end);
+            .min(shard.get()?.host.site.cell_count());
+        let are_given = shard.get()?.host.site.give_stocks_away(begin..end);
         begin = end;
 
         shard.with(Shard::commit)?;
@@ -201,7 +207,7 @@ pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardM
 async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
     if !drain(&shard, has_replacement).await? {
         let shard = shard.get()?;
-        let count = shard.site.undrained_requests().count();
+        let count = shard.host.site.undrained_requests().count();
         shard.logger.warn(format!(
             "the home has not answered {count} requests: {UNDRAINED}"
         ));
@@ -218,7 +224,7 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
     }
 
     transfer_leadership(&shard).await?;
-    shard.get()?.site.close_to_requests();
+    shard.get()?.host.site.close_to_requests();
     hand_over(&shard).await
 }
 
@@ -245,7 +251,7 @@ async fn close_clients(server: &ServerHandle) {
             client.kill();
         }
         remaining = clients.count();
-        remaining == 0 || server.shards.first().wal.disk().has_error()
+        remaining == 0 || server.shards.first().host.wal.disk().has_error()
     };
 
     if !poll_until(FLUSH_TIMEOUT, &mut is_done).await {
@@ -258,7 +264,7 @@ async fn close_clients(server: &ServerHandle) {
 /// Reads the requests that the previous stop could not drain.
 fn load_orphans(shard: &mut Shard) {
     let error = match fs::read(shard.directory().join(ORPHANS)) {
-        Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.wal) => return,
+        Ok(bytes) if shard.host.site.adopt_orphans(&bytes, &shard.host.wal) => return,
         Ok(_) => "it is damaged".to_owned(),
         Err(error) if error.kind() == ErrorKind::NotFound => return,
         Err(error) => error.to_string(),
@@ -278,7 +284,7 @@ fn save_orphans(shard: &Shard) {
             .and_then(|()| directory.sync())
     };
 
-    let result = match shard.site.save_orphans() {
+    let result = match shard.host.site.save_orphans() {
         Some(bytes) => save(bytes),
         None => directory.remove(ORPHANS),
     };
@@ -302,7 +308,7 @@ async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
 /// Commits a shard's changes, and waits until the disk has them. A shard that has moved away has none.
 pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     _ = shard.with(Shard::commit);
-    let Ok(disk) = shard.get().map(|shard| shard.wal.disk().clone()) else {
+    let Ok(disk) = shard.get().map(|shard| shard.host.wal.disk().clone()) else {
         return Ok(());
     };
     if disk.finish().await {

@@ -29,10 +29,10 @@ impl EventCollector {
         }
     }
 
-    /// Does the work, and returns a line for each of its events.
-    pub(super) fn collect(&self, work: impl FnOnce()) -> Vec<String> {
-        tracing::dispatcher::with_default(&self.dispatch, work);
-        std::mem::take(&mut lock(&self.lines))
+    /// Does the work, and returns its result with a line for each of its events.
+    pub(super) fn collect<T>(&self, work: impl FnOnce() -> T) -> (T, Vec<String>) {
+        let result = tracing::dispatcher::with_default(&self.dispatch, work);
+        (result, std::mem::take(&mut lock(&self.lines)))
     }
 }
 

@@ -19,7 +19,7 @@ use crate::logging::{Level, Logger};
 use buffers::Budget;
 pub(crate) use buffers::{Buffer, Buffers};
 pub(crate) use client::{Block, Client, ClientState, Push};
-pub(crate) use outgoing::{HeldReplies, Outgoing};
+pub(crate) use outgoing::Outgoing;
 
 /// All connected clients.
 pub(crate) struct Clients {

@@ -7,7 +7,6 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
-use quipu_site::WalOffset;
 use tokio::sync::Notify;
 
 use super::buffers::Buffer;
@@ -33,22 +32,6 @@ pub(crate) struct Outgoing {
     holds: Cell<usize>,
     released: Notify,
     client: Rc<Client>,
-}
-
-/// The replies that wait for the WAL of one shard.
-#[derive(Default)]
-pub(crate) struct HeldReplies(Vec<HeldReply>);
-
-/// The held output of one client, with the WAL offsets that decide when it is released.
-struct HeldReply {
-    outgoing: Rc<Outgoing>,
-    /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
-    position: Option<WalOffset>,
-    /// One byte past the end of the WAL at the client's latest write, and so within the frame that has its changes. It
-    /// is beyond `position` if the commit made no frame.
-    wrote: WalOffset,
-    /// The results from homes are in the WAL before this position. It matters if the client's command made no frame.
-    decided: WalOffset,
 }
 
 impl Outgoing {
@@ -166,60 +149,5 @@ impl Outgoing {
             self.client.enqueue(Push::SendRemaining);
         }
         self.released.notify_one();
-    }
-}
-
-impl HeldReplies {
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Holds a client's replies until the next commit is durable. `wrote` is a WAL offset within the frame that gets
-    /// the client's own changes. `decided` is the offset at which its results from homes end.
-    pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
-        outgoing.hold();
-        self.0.push(HeldReply {
-            outgoing: Rc::clone(outgoing),
-            position: None,
-            wrote,
-            decided,
-        });
-    }
-
-    /// Records a commit, after which the WAL ends at `end`.
-    pub(crate) fn on_commit(&mut self, end: WalOffset) {
-        let new = self
-            .0
-            .iter_mut()
-            .rev()
-            .take_while(|held| held.position.is_none());
-        for held in new {
-            held.position = Some(end);
-        }
-    }
-
-    /// Sends the replies whose commit is durable, given that the WAL is durable up to `durable`.
-    ///
-    /// If the WAL `is_stuck`, for example because it cannot be written, a reply waits only for its client's own
-    /// changes, and not for those of other clients.
-    pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
-        self.0.retain(|held| {
-            let Some(position) = held.position else {
-                return true;
-            };
-
-            // A command that changed nothing has not made a frame.
-            let own = if held.wrote <= position {
-                held.wrote
-            } else {
-                held.decided
-            };
-
-            let is_due = durable >= position || (is_stuck && durable >= own);
-            if is_due {
-                held.outgoing.release();
-            }
-            !is_due
-        });
     }
 }

@@ -89,7 +89,7 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    shard.get()?.site.on_hello(&theirs, clock::now());
+    shard.get()?.host.site.on_hello(&theirs, clock::now());
 
     let is_trusted = matches!(
         transport,
@@ -109,7 +109,7 @@ pub(crate) async fn accept(
     let binding = transport.binding();
     let secret = secret(&shard, &theirs);
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
-    let ours = shard.get()?.site.hello(fastrand::u128(..), answer);
+    let ours = shard.get()?.host.site.hello(fastrand::u128(..), answer);
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
 
     let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
@@ -130,7 +130,7 @@ pub(crate) async fn accept(
 /// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
 /// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
+    let ours = shard.get()?.host.site.hello(fastrand::u128(..), Vec::new());
     let sent_at = clock::now();
 
     let tunnel_address = SharedLog::parse(address);
@@ -190,7 +190,7 @@ async fn authenticate(
                 _ => error,
             })?;
     let theirs = read_hello(&theirs)?;
-    shard.get()?.site.on_hello(&theirs, clock::now());
+    shard.get()?.host.site.on_hello(&theirs, clock::now());
 
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
@@ -206,6 +206,7 @@ async fn authenticate(
         .forget_link_state(SharedLog::display_name(address));
     shard
         .get()?
+        .host
         .site
         .on_answer(address, &theirs, sent_at, clock::now());
     if ends_after_hellos(&shard, ours, &theirs) {
@@ -285,11 +286,11 @@ async fn run(
 ) -> Result<(), ShardMoved> {
     let name = NodeName::new(&theirs.site);
     let begin = instant();
-    let mut linked = shard.get()?.site.link(theirs);
+    let mut linked = shard.get()?.host.site.link(theirs);
     if linked.is_err() && matches!(transport, Transport::SharedLog) {
         // A stale link from a killed process ends when the next heartbeat on it fails.
         sleep(3 * HEARTBEAT_INTERVAL).await;
-        linked = shard.get()?.site.link(theirs);
+        linked = shard.get()?.host.site.link(theirs);
     }
 
     let mut writer = shard.global().keepalives.share(writer);
@@ -300,7 +301,7 @@ async fn run(
             let wake = shard.with(|shard, global| {
                 shard.begin_link(global, theirs, transport.tls().is_some())
             })?;
-            if theirs.role == Role::Witness || shard.get()?.site.is_witness() {
+            if theirs.role == Role::Witness || shard.get()?.host.site.is_witness() {
                 // There is nothing to replicate.
                 shard.get()?.logger.log_link_state(name.as_str(), IN_SYNC);
             }

@@ -101,7 +101,7 @@ async fn begin_session(
     shared_log: &SharedLog,
     was_down: bool,
 ) -> Result<Option<Rc<NatsSession>>, ShardMoved> {
-    let site = shard.get()?.site.name();
+    let site = shard.get()?.host.site.name();
     let range = shard.global().config.range(shard.range());
     let tls = shard.global().config.tls.clone();
     let connect = async {
@@ -172,7 +172,7 @@ async fn execute(
     let is_append = matches!(request, EngineRequest::Append(..));
     let answer = session.engine.execute(request).await?;
     // Other sites would consider frames durable that are only in memory. Appends continue, so that a home can move.
-    while shard.get()?.wal.disk().has_error() && !is_append {
+    while shard.get()?.host.wal.disk().has_error() && !is_append {
         sleep(TICK).await;
     }
     Ok(notify_site(&shard, answer.as_reply()).await?)
@@ -220,7 +220,7 @@ async fn supervise(
     shard.with(|shard, global| {
         // A last append of this site's killed process can arrive while the session begins, and looks like a second site
         // with the same name. So that error is logged only once the session is open.
-        let has_worked = shard.site.shared_log_confirmed_offset().is_some();
+        let has_worked = shard.host.site.shared_log_confirmed_offset().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;
         session.set_back_off(is_duplicate || error.kind == FailureKind::Refused);

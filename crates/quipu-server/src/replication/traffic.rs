@@ -129,7 +129,7 @@ pub(crate) async fn read_all(
         let size = size_of::<u32>() + message.len();
         received += size;
         if received / HEARTBEAT_BYTES != (received - size) / HEARTBEAT_BYTES {
-            shard.with(|shard, _| shard.site.record_traffic(name))?;
+            shard.with(|shard, _| shard.host.site.record_traffic(name))?;
         }
         if received >= BATCH {
             received = 0;
@@ -141,7 +141,7 @@ pub(crate) async fn read_all(
         {
             // Stop reading while the WAL is unwritable, or the other site would count frames as durable that are only
             // in memory.
-            while shard.get()?.wal.disk().has_error() {
+            while shard.get()?.host.wal.disk().has_error() {
                 sleep(RETRY_INTERVAL).await;
                 shard
                     .get()?
@@ -184,9 +184,8 @@ fn next_batch(
     let room = link.room(now);
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
-        shard.site.set_backlog(name, link.offer(now));
-        shard.commit(global);
-        shard.step(global, Input::Writable(name, BATCH));
+        let backlog = link.offer(now);
+        shard.fill_link(global, name, BATCH, backlog);
         shard.stamp_link(name);
     }
 
@@ -194,7 +193,7 @@ fn next_batch(
         is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
         may_evict: shard.may_evict(&global.config),
-        is_idle: is_busy || shard.site.peer(name).is_none_or(Peer::is_idle),
+        is_idle: is_busy || shard.host.site.peer(name).is_none_or(Peer::is_idle),
         held: shard.held_from(name),
     };
 
@@ -227,7 +226,7 @@ fn receive(
     match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {
-                shard.site.mark_alive(name);
+                shard.host.site.mark_alive(name);
             }
             shard.update_congestion(global);
         }

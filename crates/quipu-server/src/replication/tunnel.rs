@@ -74,7 +74,7 @@ pub(crate) async fn accept_all(
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
     let client = session.engine.client().clone();
-    let subject = session.dial_subject(shard.get()?.site.name().as_str());
+    let subject = session.dial_subject(shard.get()?.host.site.name().as_str());
     let mut calls = client
         .subscribe(subject)
         .await

@@ -22,7 +22,7 @@ pub(super) async fn announce(
     shard: ShardHandle,
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
-    let address = shard.get()?.site.hello(0, Vec::new()).address;
+    let address = shard.get()?.host.site.hello(0, Vec::new()).address;
     loop {
         let sent = session
             .engine
@@ -48,7 +48,7 @@ pub(super) async fn link_all(
         let shard = shard.get()?;
         let is_unlinked = SharedLog::parse(&address)
             .is_some_and(|(name, _)| shard.links.get(name.into()).is_none());
-        if is_unlinked && !shard.site.is_loading() {
+        if is_unlinked && !shard.host.site.is_loading() {
             shard.dial(address.into_owned());
         }
     }

@@ -5,13 +5,13 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Input;
+use quipu_site::{Context, Input};
 use quipu_store::ErrorReply;
 use tokio::time::sleep;
 
 use super::Server;
 use crate::nats::error::NatsError;
-use crate::shard::{Global, Shard};
+use crate::shard::{Global, Shard, ShardHost};
 use crate::tasks::{POLL_INTERVAL, poll_until};
 
 /// The shared handle to the server.
@@ -90,6 +90,14 @@ impl ShardHandle {
             .borrow_mut()
             .shard_mut(self.range)
             .map(|(shard, global)| f(shard, global))
+    }
+
+    /// [Calls](Shard::drive) the shard's host. Fails if the shard has moved away.
+    pub(crate) fn drive<T>(
+        &self,
+        call: impl FnOnce(&mut ShardHost, Context) -> T,
+    ) -> Result<T, ShardMoved> {
+        self.with(|shard, global| shard.drive(global, call))
     }
 
     /// Passes an event to the site, and then refreshes the users. Waits first until no script is paused, because the

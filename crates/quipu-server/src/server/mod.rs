@@ -147,17 +147,17 @@ impl Server {
 
     #[inline]
     pub(crate) fn site(&self, range: u16) -> Result<&Site, ShardMoved> {
-        Ok(&self.shard(range)?.site)
+        Ok(&self.shard(range)?.host.site)
     }
 
     #[inline]
     pub(crate) fn site_mut(&mut self, range: u16) -> Result<&mut Site, ShardMoved> {
-        Ok(&mut self.shard_mut(range)?.0.site)
+        Ok(&mut self.shard_mut(range)?.0.host.site)
     }
 
     /// Returns the time of the first shard, in milliseconds since 1970.
     pub(crate) const fn now(&self) -> u64 {
-        self.shards.first().site.now()
+        self.shards.first().host.site.now()
     }
 
     /// Does the periodic work of one shard. The tick of the first shard also does the server-wide work.
@@ -169,9 +169,9 @@ impl Server {
         }
 
         if let Some(shard) = self.shards.get_mut(range) {
-            let is_new = shard.site.is_loading() && shard.site.cluster() == 0;
+            let is_new = shard.host.site.is_loading() && shard.host.site.cluster() == 0;
             shard.tick(&mut self.global);
-            if is_new && !shard.site.is_loading() && self.global.config.shared_log.is_none() {
+            if is_new && !shard.host.site.is_loading() && self.global.config.shared_log.is_none() {
                 self.global
                     .logger
                     .notice("all sites in --peer are new, so this one has founded their cluster");
@@ -220,17 +220,14 @@ impl Server {
     /// replicates, and makes that replication fail if this server's ranges have changed.
     fn tick_migration(&mut self) {
         let Global {
-            migration,
-            clients,
-            config,
-            ..
+            migration, clients, ..
         } = &mut self.global;
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
         for shard in self.shards.iter_mut() {
             if is_replaying {
-                shard.site.begin_replay();
-            } else if shard.accepts_writes(config) {
-                shard.site.release_expiries(MAX_RELEASED);
+                shard.host.site.begin_replay();
+            } else if shard.accepts_writes() {
+                shard.host.site.release_expiries(MAX_RELEASED);
             }
         }
 
@@ -285,6 +282,7 @@ impl Server {
     pub(crate) fn apply_event_filter(&mut self) {
         for shard in self.shards.iter_mut() {
             shard
+                .host
                 .site
                 .set_event_filter(self.global.broker.events().filter());
             shard.request_commit();

@@ -4,13 +4,12 @@
 use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
-use quipu_site::{ElectionStatus, Presence, Site, Wal, WalOffset};
+use quipu_site::{ElectionStatus, Presence, Site};
 use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
 use crate::clock::monotonic;
 use crate::logging::Logger;
-use crate::storage::wal::FileWal;
 
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
@@ -52,8 +51,6 @@ pub(crate) struct ElectionWatch {
     /// The number of new leaders since the start, and the monotonic times at which the recent ones appeared.
     changes: u64,
     recent: VecDeque<u64>,
-    /// While an fsync is due: the WAL's synced position, and the monotonic time since which it has not advanced.
-    pending_sync: Option<(WalOffset, u64)>,
     /// The advice about a fixed home, and the monotonic time since which it applies.
     advice: Option<(&'static str, u64)>,
 }
@@ -80,26 +77,6 @@ impl ElectionWatch {
     /// Returns the number of new leaders since the start, and that of the recent ones.
     pub(crate) fn leader_changes(&self) -> (u64, usize) {
         (self.changes, self.recent.len())
-    }
-
-    /// Returns true if the WAL cannot be written, or a due fsync has made no progress for `timeout` milliseconds. It
-    /// measures that time across calls, so call it at each tick.
-    pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
-        let synced = wal.synced();
-        let now = monotonic();
-        if !site.syncs.is_due(wal) {
-            self.pending_sync = None;
-        } else if self
-            .pending_sync
-            .is_none_or(|(position, _)| position != synced)
-        {
-            self.pending_sync = Some((synced, now));
-        }
-
-        wal.disk().has_error()
-            || self
-                .pending_sync
-                .is_some_and(|(_, since)| now - since > timeout)
     }
 
     /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.

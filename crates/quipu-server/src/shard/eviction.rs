@@ -116,7 +116,7 @@ impl Shard {
 
     /// Returns this range's memory that does not count against `maxmemory`, in bytes.
     fn excluded_memory(&self) -> u64 {
-        let own = self.site.spare_memory() + self.site.uncommitted_bytes();
+        let own = self.host.site.spare_memory() + self.host.site.uncommitted_bytes();
         own as u64 + self.link_memory() + self.wal_memory()
     }
 
@@ -135,14 +135,14 @@ impl Shard {
 
     /// Returns the memory of the changes on their way to the WAL, without large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.site.pending_memory() + self.wal.memory()) as u64
+        (self.host.site.pending_memory() + self.host.wal.memory()) as u64
     }
 
     /// Compares the used memory with the limit, after freeing removed values and, if needed, the draft's copies. Also
     /// updates the peak. Returns `None` while a script is paused or the site is loading.
     pub(crate) fn check_memory(&mut self, global: &mut Global) -> Option<MemoryStatus> {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
-        if global.script.is_paused() || self.site.is_loading() {
+        if global.script.is_paused() || self.host.site.is_loading() {
             return None;
         }
 
@@ -159,7 +159,7 @@ impl Shard {
             MemoryStatus::Reclaiming
         } else if !self.policy_allows_eviction() {
             MemoryStatus::Full
-        } else if self.wal.disk().has_error() {
+        } else if self.host.wal.disk().has_error() {
             // The WAL could not take the removals. Writes are refused for that reason.
             MemoryStatus::WithinLimit
         } else {
@@ -187,11 +187,11 @@ impl Shard {
     fn release_draft_and_recheck(&mut self, global: &mut Global) -> bool {
         let now = clock::monotonic();
         global.draft_releases.pressure_until = now + PRESSURE_DURATION;
-        if self.site.copied_bytes().is_none() || now < self.eviction.next_release {
+        if self.host.site.copied_bytes().is_none() || now < self.eviction.next_release {
             return true;
         }
 
-        self.site.release_copies();
+        self.host.site.release_copies();
         let exceeds_limit = self.exceeds_limit(global);
         if exceeds_limit {
             self.eviction.next_release = clock::monotonic() + RELEASE_INTERVAL;
@@ -202,13 +202,13 @@ impl Shard {
     /// Releases the draft if any range has recently exceeded the limit. Otherwise records that this draft has copies.
     /// Call it at each tick.
     pub(super) fn release_draft_for_other_ranges(&mut self, global: &mut Global) {
-        if global.config.ranges.is_none() || self.site.copied_bytes().is_none() {
+        if global.config.ranges.is_none() || self.host.site.copied_bytes().is_none() {
             return;
         }
 
         let now = clock::monotonic();
         if now < global.draft_releases.pressure_until {
-            self.site.release_copies();
+            self.host.site.release_copies();
         } else {
             global.draft_releases.pending_until = now + TWO_TICKS;
         }
@@ -227,22 +227,22 @@ impl Shard {
 
     /// Returns true if this site evicts keys when its memory is full.
     pub(crate) fn may_evict(&self, config: &Config) -> bool {
-        config.max_memory > 0 && self.site.has_eviction_policy()
+        config.max_memory > 0 && self.host.site.has_eviction_policy()
     }
 
     /// Counts the keys that other sites have removed as possible evictions, for the summary of a migration. `before` is
     /// the earlier value of `remote_removals`. Nothing is counted if every other member is known not to evict.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
-        let removed = self.site.remote_removals().saturating_sub(before);
+        let removed = self.host.site.remote_removals().saturating_sub(before);
         let non_evicting = self.links.all().filter(|link| !link.may_evict());
-        if removed > 0 && non_evicting.count() + 1 < self.site.members().len() {
+        if removed > 0 && non_evicting.count() + 1 < self.host.site.members().len() {
             global.migration.count_removed(removed);
         }
     }
 
     /// Returns true while commands that need memory are refused.
     pub(crate) fn is_full(&self) -> bool {
-        self.site.rejection(true) == Some(Rejection::Full)
+        self.host.site.rejection(true) == Some(Rejection::Full)
     }
 
     /// Logs that commands are refused if `is_full`, at most once a minute.
@@ -262,7 +262,7 @@ impl Shard {
     /// Returns true if the limit is exceeded. A read replica never evicts. Client buffers have their own limit: if
     /// they counted here, one slow reader would cause evictions at all sites.
     fn exceeds_limit(&self, global: &Global) -> bool {
-        let max = if self.site.is_read_replica() {
+        let max = if self.host.site.is_read_replica() {
             0
         } else {
             global.config.max_memory
@@ -277,7 +277,7 @@ impl Shard {
         }
 
         // Right after a release, the draft's new copies do not count.
-        match self.site.copied_bytes() {
+        match self.host.site.copied_bytes() {
             Some(copies) if clock::monotonic() < self.eviction.next_release => excess > copies,
             _ => true,
         }
@@ -286,17 +286,17 @@ impl Shard {
     /// Returns true if the policy may evict keys now. It may not while a snapshot is being received, because that
     /// memory is needed only briefly, and an evicted key is gone at all sites.
     fn policy_allows_eviction(&self) -> bool {
-        self.site.has_eviction_policy() && !self.site.is_receiving_snapshot()
+        self.host.site.has_eviction_policy() && !self.host.site.is_receiving_snapshot()
     }
 
     /// Returns the rank of the key that this range would remove next, or `None` if it can remove none. The range with
     /// the lowest rank evicts first.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
         let can_evict = self.policy_allows_eviction()
-            && !self.site.is_loading()
-            && !self.wal.disk().has_error();
+            && !self.host.site.is_loading()
+            && !self.host.wal.disk().has_error();
         if can_evict {
-            self.site.eviction_rank()
+            self.host.site.eviction_rank()
         } else {
             None
         }
@@ -313,7 +313,7 @@ impl Shard {
 
     /// Tries to evict one key. Returns `None` if it did, and memory is still over the limit.
     fn evict_one(&mut self, global: &Global) -> Option<MemoryStatus> {
-        match self.site.evict() {
+        match self.host.site.evict() {
             EvictionResult::Evicted(_) => {}
             EvictionResult::Searching => return Some(MemoryStatus::Reclaiming),
             EvictionResult::Exhausted => return Some(MemoryStatus::Full),
@@ -337,7 +337,7 @@ impl Shard {
 
     /// Frees large removed values in a thread of its own: millions of keys take seconds.
     pub(super) fn free_lazily(&mut self) {
-        let lazy_free = self.site.take_lazy_free();
+        let lazy_free = self.host.site.take_lazy_free();
         if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
             std::thread::spawn(move || {

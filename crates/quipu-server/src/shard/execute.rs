@@ -8,9 +8,8 @@ use quipu_site::{Rejection, Task, UndeclaredRead};
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
 
 use super::global::Global;
-use super::{Shard, Unavailable};
-use crate::clock::now;
-use crate::config::{Config, Fsync};
+use super::{Shard, ShardHost, Unavailable};
+use crate::config::Config;
 use crate::logging::Level;
 
 impl Shard {
@@ -25,21 +24,21 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        self.site.run(database, command, &args[1..], out);
+        self.host.site.run(database, command, &args[1..], out);
         self.publish_events(global);
     }
 
     /// Publishes the keyspace events that the store has raised or received.
     #[inline]
     pub(crate) fn publish_events(&mut self, global: &Global) {
-        if self.site.has_events() {
+        if self.host.site.has_events() {
             self.publish_pending_events(global);
         }
     }
 
     #[cold]
     fn publish_pending_events(&mut self, global: &Global) {
-        for event in self.site.take_events() {
+        for event in self.host.site.take_events() {
             global
                 .broker
                 .events()
@@ -76,7 +75,7 @@ impl Shard {
         if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
-        is_tracked && self.site.format() >= SCRIPT_READS
+        is_tracked && self.host.site.format() >= SCRIPT_READS
     }
 
     /// Tracks the undeclared keys that the scripts of a forwarded task have read, and invalidates those that have
@@ -89,7 +88,7 @@ impl Shard {
         task: &Task,
         result: &[u8],
     ) {
-        let Some(reads) = self.site.undeclared_reads(task, result) else {
+        let Some(reads) = self.host.site.undeclared_reads(task, result) else {
             return global.tracking.send(&global.clients, client, None);
         };
 
@@ -118,7 +117,7 @@ impl Shard {
     /// Records that a tracking client has read these keys.
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
         global.tracking.record_reads(
-            &mut self.site,
+            &mut self.host.site,
             global.config.max_memory,
             client,
             database,
@@ -136,12 +135,12 @@ impl Shard {
         };
         global
             .tracking
-            .invalidate(&mut self.site, &global.clients, &author_of);
+            .invalidate(&mut self.host.site, &global.clients, &author_of);
     }
 
     /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
     pub(super) fn invalidate_without_home(&mut self, global: &mut Global) {
-        let site = &self.site;
+        let site = &self.host.site;
         let is_lost = |home: &str| match home {
             // The other voters can elect a new leader long before commands to the old leader time out.
             ELECTED => site
@@ -164,55 +163,29 @@ impl Shard {
 
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.is_read_replica() {
-            self.site.invalidate_all();
+            self.host.site.invalidate_all();
             self.invalidate(global, None);
         }
         self.lost_homes = lost;
     }
 
-    /// Reports newly expired keys to subscribers and tracking clients. Each site does so for itself.
-    pub(super) fn report_expired(&mut self, global: &mut Global) {
-        let now = self.site.now();
-        let since = std::mem::replace(&mut self.expired_until, now);
-        if now < since {
-            // The clock was set back, and expired keys have appeared again.
-            self.site.invalidate_all();
-        }
-
-        if global.tracking.is_on() {
-            self.site.invalidate_expired(since);
-            self.invalidate(global, None);
-        }
-
-        self.site.raise_expired();
-        self.publish_events(global);
-    }
-
     /// Serves the clients that wait for elements which the last command has added.
     #[inline]
     pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
-        if self.site.can_serve_blocked() {
-            self.serve_ready(global);
+        if self.host.site.can_serve_blocked() {
+            self.drive(global, ShardHost::serve_blocked);
         }
-    }
-
-    #[cold]
-    fn serve_ready(&mut self, global: &mut Global) {
-        self.drive(global, |site, wal, effects| {
-            site.serve_blocked(wal, now(), effects);
-        });
-        self.request_commit();
     }
 
     /// Sets the memory limit of scripts to `maxmemory`, and logs the messages that scripts have passed to `redis.log`.
     pub(crate) fn update_script_limit_and_log(&mut self, config: &Config) {
-        self.site.limit_script_memory(
+        self.host.site.limit_script_memory(
             usize::try_from(config.max_memory)
                 .ok()
                 .filter(|max| *max > 0),
         );
 
-        let log = self.site.take_script_log();
+        let log = self.host.site.take_script_log();
         for (level, text) in log.messages {
             let level = [Level::Debug, Level::Verbose, Level::Notice]
                 .get(usize::from(level))
@@ -231,82 +204,60 @@ impl Shard {
     /// Fails if the shard cannot run a command on keys now. `grows` is true if the command can need more memory.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn check_available(
-        &self,
-        config: &Config,
-        writes: bool,
-        grows: bool,
-    ) -> Result<(), Unavailable> {
-        let rejection = self.site.rejection(grows);
-        let refuses_writes = || {
-            self.wal.disk().has_error()
-                || self.lacks_shared_log(config)
-                || self.site.is_read_replica()
-        };
-        if rejection.is_none() && !(writes && refuses_writes()) {
+    pub(crate) fn check_available(&self, writes: bool, grows: bool) -> Result<(), Unavailable> {
+        let rejection = self.host.site.rejection(grows);
+        if rejection.is_none() && !(writes && self.host.refuses_writes()) {
             return Ok(());
         }
-        self.explain_unavailability(config, rejection)
+        self.explain_unavailability(rejection)
     }
 
     /// Fails if the shard cannot run a read now.
-    pub(crate) fn check_can_read(&self, config: &Config) -> Result<(), Unavailable> {
-        self.check_available(config, false, false)
+    pub(crate) fn check_can_read(&self) -> Result<(), Unavailable> {
+        self.check_available(false, false)
     }
 
     /// Fails if the shard cannot run a write that needs no further memory.
-    pub(crate) fn check_can_write(&self, config: &Config) -> Result<(), Unavailable> {
-        self.check_available(config, true, false)
+    pub(crate) fn check_can_write(&self) -> Result<(), Unavailable> {
+        self.check_available(true, false)
     }
 
     /// Fails if the shard cannot run a write that can need more memory.
-    pub(crate) fn check_can_grow(&self, config: &Config) -> Result<(), Unavailable> {
-        self.check_available(config, true, true)
+    pub(crate) fn check_can_grow(&self) -> Result<(), Unavailable> {
+        self.check_available(true, true)
     }
 
     /// Returns true if the shard accepts writes that need no further memory.
-    pub(crate) fn accepts_writes(&self, config: &Config) -> bool {
-        self.check_can_write(config).is_ok()
+    pub(crate) fn accepts_writes(&self) -> bool {
+        self.check_can_write().is_ok()
     }
 
     /// Fails if the shard cannot run a call now. It looks at the arguments, since some calls of a write command only read.
     #[cold]
     pub(crate) fn check_call(
         &self,
-        config: &Config,
         command: &CommandSpec,
         args: &[&[u8]],
     ) -> Result<(), Unavailable> {
         // A read replica admits every script. The script then fails at its first write.
-        let only_reads =
-            command.only_reads(&args[1..]) || self.site.is_read_replica() && command.is_script();
-        self.check_available(
-            config,
-            command.writes && !only_reads,
-            command.grows && !only_reads,
-        )
-    }
-
-    /// Returns true if writes need the shared log, and it cannot be reached.
-    fn lacks_shared_log(&self, config: &Config) -> bool {
-        config.fsync == Fsync::SharedLog && self.site.shared_log_confirmed_offset().is_none()
+        let only_reads = command.only_reads(&args[1..])
+            || self.host.site.is_read_replica() && command.is_script();
+        self.check_available(command.writes && !only_reads, command.grows && !only_reads)
     }
 
     /// Returns the reason why a command is refused. Returns `Ok` if the disk has recovered since the caller's check.
     #[cold]
-    fn explain_unavailability(
-        &self,
-        config: &Config,
-        rejection: Option<Rejection>,
-    ) -> Result<(), Unavailable> {
+    fn explain_unavailability(&self, rejection: Option<Rejection>) -> Result<(), Unavailable> {
         let error = match rejection {
-            _ if self.site.is_witness() => Unavailable::Witness,
-            Some(Rejection::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
+            _ if self.host.site.is_witness() => Unavailable::Witness,
+            Some(Rejection::Loading) if self.host.site.is_bootstrapping() => {
+                Unavailable::Bootstrapping
+            }
             Some(Rejection::Loading) => Unavailable::Loading,
             Some(Rejection::Full) => Unavailable::OutOfMemory,
-            None if self.site.is_read_replica() => Unavailable::ReadOnly,
-            None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
-            None => match self.wal.disk().error() {
+            None if self.host.site.is_read_replica() => Unavailable::ReadOnly,
+            None if self.host.lacks_shared_log() => Unavailable::SharedLogUnreachable,
+            None => match self.host.wal.disk().error() {
                 Some(error) => Unavailable::WalUnwritable(error),
                 None => return Ok(()),
             },

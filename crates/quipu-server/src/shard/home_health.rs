@@ -1,21 +1,14 @@
 //! The health of a shard's homes, for `INFO` and the log.
-//!
-//! This file also maintains the *behind mark* in the data directory. The mark says that other sites may have frames
-//! that the WAL lacks. While it is set, a home with a full disk can still move to another site.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use quipu_crdt::NodeName;
-use quipu_site::data_dir::mark_behind;
-use quipu_site::{HomeState, Peer, Site, Wal, WalOffset};
+use quipu_site::{HomeState, Peer, Site};
 use quipu_store::{AwaitedElection, ELECTED, HOMES, HomeMap, MODES, Mode, presets};
 
 use super::election;
 use crate::clock::monotonic;
 use crate::logging::Logger;
-use crate::storage::files::Directory;
-use crate::storage::wal::FileWal;
 
 /// The time for which a problem must last before it is logged, in milliseconds. Every start causes a brief one.
 const LOG_AFTER: u64 = 3000;
@@ -40,20 +33,6 @@ pub(crate) struct HomeHealth {
     has_checked_modes: bool,
     /// The mode of each prefix, or `None` while the site is loading.
     modes: Option<BTreeMap<Vec<u8>, Mode>>,
-    mark: BehindMark,
-}
-
-/// The state of the directory's [mark](mark_behind).
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum BehindMark {
-    /// The mark may exist from before the start.
-    #[default]
-    Inherited,
-    /// The mark is there because the WAL cannot be written.
-    Set,
-    /// The mark is removed once the WAL is synced up to this position.
-    Until(WalOffset),
-    Removed,
 }
 
 impl HomeHealth {
@@ -86,19 +65,11 @@ impl HomeHealth {
             .chain(self.is_suspended.then_some(election::SUSPENDED))
     }
 
-    /// Updates the behind mark and the state of the homes, and logs changes.
-    pub(super) fn tick(
-        &mut self,
-        site: &mut Site,
-        wal: &FileWal,
-        directory: &Path,
-        logger: &Logger,
-    ) {
+    /// Updates the state of the homes, and logs changes. `is_writable` is false while the WAL cannot be written.
+    pub(super) fn tick(&mut self, site: &Site, is_writable: bool, logger: &Logger) {
         let is_member = !site.is_read_replica() && !site.is_loading();
         let has_others = is_member && site.members().len() > 1;
-        self.update_behind_mark(site, wal, directory, has_others);
 
-        let is_writable = !wal.disk().has_error();
         let fixed = site
             .home_states()
             .into_iter()
@@ -175,32 +146,6 @@ impl HomeHealth {
                 ));
             }
         }
-    }
-
-    /// Marks the directory as behind while other sites are sent frames that the WAL lacks, and removes the mark once
-    /// the disk has everything. The next tick retries a failure. Until the mark is set, the home cannot move. Until
-    /// it is removed, a restart waits for all members.
-    pub(crate) fn update_behind_mark(
-        &mut self,
-        site: &mut Site,
-        wal: &FileWal,
-        directory: &Path,
-        has_others: bool,
-    ) {
-        let mark = |behind| mark_behind(&Directory(directory.to_owned()), behind).is_ok();
-        let has_error = wal.disk().has_error();
-
-        self.mark = match self.mark {
-            BehindMark::Set if has_error => BehindMark::Set,
-            _ if has_error && has_others && mark(true) => BehindMark::Set,
-            BehindMark::Inherited | BehindMark::Set if !has_error && !site.is_behind() => {
-                wal.disk().request_sync();
-                BehindMark::Until(wal.end())
-            }
-            BehindMark::Until(end) if wal.synced() >= end && mark(false) => BehindMark::Removed,
-            unchanged => unchanged,
-        };
-        site.set_marked_behind(self.mark == BehindMark::Set);
     }
 }
 

@@ -2,15 +2,13 @@
 //!
 //! Most servers have one shard with all keys. Its methods receive the common state as [`Global`].
 //!
-//! - `commit.rs`: commits, effects, the release of replies, and ticks. `backlog.rs`: disk backpressure.
+//! - `runtime.rs`: the calls of the host, and its actions. `tick.rs`: the periodic work.
 //! - `execute.rs`: running commands. `error.rs`: why they cannot run.
 //! - `script.rs`: the paused script. `requests.rs`: clients of homes.
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
 
-mod backlog;
-mod commit;
 pub(crate) mod election;
 mod error;
 pub(crate) mod eviction;
@@ -20,8 +18,10 @@ mod home_health;
 mod lag;
 mod publish;
 mod requests;
+mod runtime;
 pub(crate) mod saves;
 pub(crate) mod script;
+mod tick;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_crdt::NodeName;
-use quipu_site::{Effect, EngineRequest, Outcome, Site, Task, Wal};
+use quipu_site::{EngineRequest, Host, Outcome, Site, Task, Wal};
 use quipu_store::{ELECTED, Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
@@ -42,9 +42,8 @@ use crate::nats::NatsSession;
 use crate::pubsub::feed::Feed;
 use crate::pubsub::held::HeldMessages;
 use crate::pubsub::unreported::UnreportedMark;
-use crate::registry::HeldReplies;
+use crate::registry::Outgoing;
 use crate::storage::wal::FileWal;
-use backlog::Backpressure;
 use election::ElectionWatch;
 pub(crate) use error::Unavailable;
 use eviction::Eviction;
@@ -55,16 +54,17 @@ use publish::Stamp;
 use requests::WaitingClients;
 use saves::Saves;
 
+/// The host of a shard. It holds the output buffers of the clients whose replies wait for the WAL.
+pub(crate) type ShardHost = Host<FileWal, Rc<Outgoing>>;
+
 /// One range of keys, or all keys.
 pub(crate) struct Shard {
-    /// The keyspace and its replication.
-    pub(crate) site: Site,
-    pub(crate) wal: FileWal,
+    /// The site with its WAL.
+    pub(crate) host: ShardHost,
     pub(crate) links: Links,
     pub(crate) logger: Logger,
     /// The clients that wait for a home or in a blocking command.
     pub(crate) requests: WaitingClients,
-    pub(crate) backpressure: Backpressure,
     pub(crate) saves: Saves,
     pub(crate) home_health: HomeHealth,
     pub(crate) election: ElectionWatch,
@@ -75,11 +75,7 @@ pub(crate) struct Shard {
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
     _lock: File,
-    /// Replies that wait until their changes are durable.
-    held_replies: HeldReplies,
     eviction: Eviction,
-    /// The buffer for the site's effects, which is reused between steps.
-    effects: Vec<Effect>,
     dials: UnboundedSender<String>,
     engine_requests: UnboundedSender<EngineRequest>,
     nats: Weak<NatsSession>,
@@ -88,16 +84,13 @@ pub(crate) struct Shard {
     /// Published messages of other sites that wait for the writes that preceded them.
     held_messages: HeldMessages,
     stamp: Option<Stamp>,
-    /// All keys that expired up to this time were reported to tracking clients.
-    expired_until: u64,
     /// The homes of strong keys whose loss was reported to tracking clients.
     lost_homes: BTreeSet<NodeName>,
     /// True once the site has loaded its data and caught up with the shared log. Before that, clients could read an
     /// older state. It stays false without a shared log.
     has_caught_up: bool,
-    /// The WAL position of the latest snapshot whose completion or failure was reported to the site.
-    last_snapshot: Option<u64>,
     commit_requested: Rc<Notify>,
+    writes_resumed: Rc<Notify>,
     /// See [`Shard::notify_progress`].
     progress: watch::Sender<()>,
     /// See [`Shard::watch_confirmations`].
@@ -127,12 +120,10 @@ impl Shard {
         let lost_until = unreported.inherited().filter(|_| !site.is_read_replica());
 
         let mut shard = Self {
-            site,
-            wal,
+            host: Host::new(site, wal),
             links: Links::new(lost_until),
             logger,
             requests: WaitingClients::default(),
-            backpressure: Backpressure::default(),
             saves: Saves::new(),
             home_health,
             election: ElectionWatch::default(),
@@ -141,20 +132,17 @@ impl Shard {
             range,
             directory,
             _lock: lock,
-            held_replies: HeldReplies::default(),
             eviction: Eviction::default(),
-            effects: Vec::new(),
             dials,
             engine_requests,
             nats: Weak::new(),
             read_replicas: Rc::new(Feed::after_loss(lost_until)),
             held_messages: HeldMessages::default(),
             stamp: None,
-            expired_until: 0,
             lost_homes: BTreeSet::new(),
             has_caught_up: false,
-            last_snapshot: None,
             commit_requested: Rc::default(),
+            writes_resumed: Rc::default(),
             progress: watch::Sender::new(()),
             confirmed: watch::Sender::new(()),
         };
@@ -192,15 +180,9 @@ impl Shard {
         self.progress.send_replace(());
     }
 
-    /// Wakes the link to a request's home, so that the request is sent at once.
-    pub(crate) fn send_request(&mut self, number: u64) {
-        if let Some(home) = self.site.next_hop_of_request(number) {
-            self.requests.link_waker(home).notify_one();
-        }
-        if self.site.needs_poll() {
-            self.request_commit();
-        }
-        self.notify_progress();
+    /// Returns the notification that the host's backlog is over.
+    pub(crate) fn writes_resumed(&self) -> Rc<Notify> {
+        Rc::clone(&self.writes_resumed)
     }
 
     /// Cancels a request that is no longer awaited. Elements that the home popped for it are put back.
@@ -209,8 +191,8 @@ impl Shard {
             Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
             Some(_) => {}
             None => {
-                self.site.cancel_request(number);
-                if self.site.may_forward() {
+                self.host.site.cancel_request(number);
+                if self.host.site.may_forward() {
                     // A link notifies the home.
                     self.notify_progress();
                 }
@@ -223,7 +205,7 @@ impl Shard {
     ///
     /// Then serves the blocked clients, and requests a commit.
     pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
-        let has_elements = self.site.put_back(task, result);
+        let has_elements = self.host.site.put_back(task, result);
         self.serve_blocked(global);
         self.request_commit();
         has_elements
@@ -241,25 +223,26 @@ impl Shard {
 
     /// Returns true if this site can run the commands that need the home of all keys.
     pub(crate) fn is_home_of_all_keys(&self) -> bool {
-        !self.site.may_forward()
+        !self.host.site.may_forward()
             || self
+                .host
                 .site
-                .can_run_here(&self.site.placement_of_key(b"", Mode::Decisions))
+                .can_run_here(&self.host.site.placement_of_key(b"", Mode::Decisions))
     }
 
     /// Returns the home of all keys: the fixed home, or the leader that this site knows. Returns `None` if there is no
     /// home or no leader.
     pub(crate) fn home_site(&self) -> Option<NodeName> {
-        match self.site.home_of(b"")? {
+        match self.host.site.home_of(b"")? {
             "" => None,
-            ELECTED => self.site.election()?.leader,
+            ELECTED => self.host.site.election()?.leader,
             fixed => Some(fixed.into()),
         }
     }
 
     /// Returns true while the site waits for its cluster's data. A witness needs none.
     pub(crate) fn awaits_snapshot(&self) -> bool {
-        self.site.is_loading() && !self.site.is_witness()
+        self.host.site.is_loading() && !self.host.site.is_witness()
     }
 
     /// Asks for a link to the site with this address.
@@ -284,28 +267,30 @@ impl Shard {
 
     /// Returns true if the shared log can be reached, and has lost no messages.
     pub(crate) fn follows_shared_log(&self) -> bool {
-        if self.site.is_witness() {
+        if self.host.site.is_witness() {
             return self.nats().is_some_and(|session| !session.is_over());
         }
-        self.site.shared_log_confirmed_offset().is_some() && !self.site.has_shared_log_gap()
+        self.host.site.shared_log_confirmed_offset().is_some()
+            && !self.host.site.has_shared_log_gap()
     }
 
     /// Returns the number of bytes of the WAL that the shared log lacks. Without an open session, the whole WAL counts.
     pub(crate) fn shared_log_lag(&self) -> u64 {
-        if self.site.is_witness() {
+        if self.host.site.is_witness() {
             return 0;
         }
-        self.wal.end().since(
-            self.site
+        self.host.wal.end().since(
+            self.host
+                .site
                 .shared_log_confirmed_offset()
-                .unwrap_or(self.wal.begin()),
+                .unwrap_or(self.host.wal.begin()),
         )
     }
 
     /// Returns the host and port of a site that accepts writes, for the clients of a read replica: the first member by
     /// name, even if it is down. Returns an empty host and port 0 if no member is known.
     pub(crate) fn upstream(&self) -> (String, u16) {
-        let members = self.site.members();
+        let members = self.host.site.members();
         let address = members
             .values()
             .next()
@@ -318,10 +303,10 @@ impl Shard {
 
     /// Returns the error for a stop that could not write the latest changes. It names the affected keys.
     pub(crate) fn unsaved(&self) -> StartError {
-        let mut keys = self.wal.unwritten_keys();
+        let mut keys = self.host.wal.unwritten_keys();
         keys.remove(RESERVED);
 
-        let error = self.wal.disk().error();
+        let error = self.host.wal.disk().error();
         StartError::Unsaved {
             error: error.map(|error| error.to_string()).unwrap_or_default(),
             keys,

@@ -18,7 +18,7 @@ use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards};
-use crate::shard::Shard;
+use crate::shard::{Shard, ShardHost};
 
 /// The version of Redis whose commands and errors the server imitates.
 const REDIS: &str = "7.4.0";
@@ -35,7 +35,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
 
-    let role = if server.shards.first().site.is_read_replica() {
+    let role = if server.shards.first().host.site.is_read_replica() {
         "replica"
     } else {
         "master"
@@ -184,7 +184,7 @@ fn server(server: &Server, info: &mut Info) {
 }
 
 fn run_id(server: &Server) -> String {
-    format!("{:040x}", server.shards.first().site.id().incarnation)
+    format!("{:040x}", server.shards.first().host.site.id().incarnation)
 }
 
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
@@ -196,7 +196,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     );
     info.add(
         "clients_waiting_at_home",
-        shards.sum(|shard| shard.site.blocked_clients() as u64),
+        shards.sum(|shard| shard.host.site.blocked_clients() as u64),
     );
 
     let buffers = || global.clients.iter().map(|client| &client.buffers);
@@ -233,7 +233,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
 
     info.add(
         "total_watched_keys",
-        shards.sum(|shard| shard.site.count_watched_keys() as u64),
+        shards.sum(|shard| shard.host.site.count_watched_keys() as u64),
     );
     info.add(
         "total_blocking_keys",
@@ -248,7 +248,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
 fn memory(server: &Server, info: &mut Info) {
     let memory = MemoryUsage::of(server);
     let shard = server.shards.first();
-    let scripts = shard.site.script_stats();
+    let scripts = shard.host.site.script_stats();
 
     info.add_size("used_memory", memory.used);
     info.add_size("used_memory_rss", memory.resident);
@@ -305,7 +305,10 @@ fn memory(server: &Server, info: &mut Info) {
         "active_defrag_running",
     ]);
 
-    info.add("maxmemory_policy", shard.site.eviction_settings().policy);
+    info.add(
+        "maxmemory_policy",
+        shard.host.site.eviction_settings().policy,
+    );
     info.add(
         "mem_fragmentation_ratio",
         format!("{:.2}", memory.fragmentation()),
@@ -317,34 +320,39 @@ fn memory(server: &Server, info: &mut Info) {
 /// rewrite.
 fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
-    let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
-    let unwritten = shards.sum(|shard| shard.wal.disk().sent() - shard.wal.written().0);
-    let error = shards.iter().find_map(|shard| shard.wal.disk().error());
+    let wal_size = shards.sum(|shard| shard.host.wal.end().since(shard.host.wal.begin()));
+    let unwritten = shards.sum(|shard| shard.host.wal.disk().sent() - shard.host.wal.written().0);
+    let error = shards
+        .iter()
+        .find_map(|shard| shard.host.wal.disk().error());
     let status = |has_failed| if has_failed { "err" } else { "ok" };
 
     // Clients wait while this is set, so a range that is moving here does not count.
     info.add_flag("loading", shards.first().awaits_snapshot());
     info.add("log_bytes", wal_size);
     info.add("log_bytes_not_written", unwritten);
-    info.add("log_fsyncs", shards.sum(|shard| shard.wal.disk().syncs()));
+    info.add(
+        "log_fsyncs",
+        shards.sum(|shard| shard.host.wal.disk().syncs()),
+    );
     info.add(
         "disk_errors",
-        shards.sum(|shard| shard.wal.disk().error_count()),
+        shards.sum(|shard| shard.host.wal.disk().error_count()),
     );
 
     info.add_flag("aof_enabled", true);
     info.add_flag(
         "aof_rewrite_in_progress",
-        any(|shard| shard.site.is_snapshot_in_progress()),
+        any(|shard| shard.host.site.is_snapshot_in_progress()),
     );
     info.add_flag(
         "aof_rewrite_scheduled",
-        any(|shard| shard.site.is_snapshot_scheduled()),
+        any(|shard| shard.host.site.is_snapshot_scheduled()),
     );
     info.add("aof_current_size", wal_size);
     info.add(
         "aof_base_size",
-        shards.sum(|shard| shard.wal.disk().snapshots().size),
+        shards.sum(|shard| shard.host.wal.disk().snapshots().size),
     );
     info.add("aof_buffer_length", unwritten);
 
@@ -360,7 +368,7 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     );
     info.add("aof_last_write_status", status(error.is_some()));
     let has_failed_snapshot = any(|shard| {
-        let snapshots = shard.wal.disk().snapshots();
+        let snapshots = shard.host.wal.disk().snapshots();
         snapshots.completed < snapshots.ended
     });
     info.add("aof_last_bgrewrite_status", status(has_failed_snapshot));
@@ -457,7 +465,7 @@ fn stats(server: &Server, info: &mut Info) {
 
     info.add(
         "tracking_total_keys",
-        shards.sum(|shard| shard.site.keyspace_stats().tracked_keys as u64),
+        shards.sum(|shard| shard.host.site.keyspace_stats().tracked_keys as u64),
     );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
 
@@ -500,7 +508,7 @@ fn stats(server: &Server, info: &mut Info) {
 
 fn replication(server: &Server, info: &mut Info) {
     let Server { shards, global, .. } = server;
-    let Shard { site, wal, .. } = shards.first();
+    let ShardHost { site, wal, .. } = &shards.first().host;
     let error = super::shared_log_error(server);
     let following = global.migration.following();
 
@@ -577,9 +585,8 @@ fn replication(server: &Server, info: &mut Info) {
 
 /// Writes a line for each other site and each witness.
 fn peers(shard: &Shard, info: &mut Info) {
-    let Shard {
-        site, wal, links, ..
-    } = shard;
+    let ShardHost { site, wal, .. } = &shard.host;
+    let links = &shard.links;
     let known = site.peers().map(|(name, peer)| {
         format!(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
@@ -615,7 +622,7 @@ fn peers(shard: &Shard, info: &mut Info) {
 fn election(server: &Server, info: &mut Info) {
     let all = elections(server);
     let is_electable =
-        |shard: &Shard| shard.site.can_elect() && shard.site.awaited_election().is_none();
+        |shard: &Shard| shard.host.site.can_elect() && shard.host.site.awaited_election().is_none();
     info.add_flag("home_elected", !all.is_empty());
     info.add_flag(
         "home_electable",
@@ -657,7 +664,12 @@ fn clocks(shards: &Shards, info: &mut Info) {
     let error = super::clock_error(shards);
     let status = match error {
         Some(_) => "wrong",
-        None if shards.iter().any(|shard| shard.site.is_clock_unverified()) => "unverified",
+        None if shards
+            .iter()
+            .any(|shard| shard.host.site.is_clock_unverified()) =>
+        {
+            "unverified"
+        }
         None => "ok",
     };
     let wrong = super::peer_clocks(shards)
@@ -668,7 +680,7 @@ fn clocks(shards: &Shards, info: &mut Info) {
     info.add("clock_skew_ms", error.unwrap_or(0));
     info.add(
         "clock_faults",
-        shards.sum(|shard| shard.site.clock().faults),
+        shards.sum(|shard| shard.host.site.clock().faults),
     );
     info.add(
         "clock_wrong_at",
@@ -683,7 +695,7 @@ fn queues(server: &Server, info: &mut Info) {
     let queues = server
         .shards
         .iter()
-        .flat_map(|shard| shard.requests.describe_queues(&shard.site));
+        .flat_map(|shard| shard.requests.describe_queues(&shard.host.site));
     for (number, queue) in queues.enumerate() {
         info.add(&format!("queue{number}"), queue);
     }
@@ -744,7 +756,7 @@ fn keyspace(server: &Server, info: &mut Info) {
         let sum = |count: fn(DatabaseStats) -> usize| {
             server
                 .shards
-                .sum(|shard| count(shard.site.database_stats(database)) as u64)
+                .sum(|shard| count(shard.host.site.database_stats(database)) as u64)
         };
         let keys = sum(|stats| stats.keys);
         if keys > 0 {

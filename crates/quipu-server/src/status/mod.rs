@@ -24,7 +24,7 @@ pub(crate) const SHARED_LOG: &str = "log";
 
 /// Returns one counter of the keyspace statistics, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
-    shards.sum(|shard| count(shard.site.keyspace_stats().lookups))
+    shards.sum(|shard| count(shard.host.site.keyspace_stats().lookups))
 }
 
 /// Returns the status of each home. If its ranges differ, a status with a problem wins.
@@ -93,13 +93,15 @@ pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.
 fn clock_error(shards: &Shards) -> Option<i64> {
-    shards.iter().find_map(|shard| shard.site.clock().error)
+    shards
+        .iter()
+        .find_map(|shard| shard.host.site.clock().error)
 }
 
 /// Returns the linked sites, each with true if its clock is wrong.
 fn peer_clocks(shards: &Shards) -> BTreeMap<NodeName, bool> {
     let mut all = BTreeMap::new();
-    for site in shards.iter().map(|shard| &shard.site) {
+    for site in shards.iter().map(|shard| &shard.host.site) {
         for (name, _) in site.peers().filter(|(_, peer)| peer.is_linked()) {
             *all.entry(name).or_default() |= site.has_wrong_clock(name);
         }

@@ -35,27 +35,30 @@ pub(crate) enum NotReady {
 /// Fails if the server is not ready for clients. With `needs_home`, the default home, that of the empty prefix, must be
 /// available too. A witness and a read replica ignore `needs_home`.
 pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotReady> {
-    let Server { shards, global, .. } = server;
+    let shards = &server.shards;
     let first = shards.first();
 
-    if first.site.is_witness() {
-        return match shards.iter().find_map(|shard| shard.wal.disk().error()) {
+    if first.host.site.is_witness() {
+        return match shards
+            .iter()
+            .find_map(|shard| shard.host.wal.disk().error())
+        {
             Some(error) => Err(NotReady::VotesUnwritable(error)),
             None => Ok(()),
         };
     }
-    if first.site.is_read_replica() {
+    if first.host.site.is_read_replica() {
         // Without the shared log, its data can be of any age.
         if let Some(error) = shared_log_error(server) {
             return Err(NotReady::SharedLogDown(error));
         }
-        return Ok(first.check_can_read(&global.config)?);
+        return Ok(first.check_can_read()?);
     }
-    first.check_can_write(&global.config)?;
+    first.check_can_write()?;
 
     // A range that is moving here has another holder meanwhile.
-    let serving = || shards.iter().filter(|shard| !shard.site.is_loading());
-    serving().try_for_each(|shard| shard.check_can_write(&global.config))?;
+    let serving = || shards.iter().filter(|shard| !shard.host.site.is_loading());
+    serving().try_for_each(|shard| shard.check_can_write())?;
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
         return Err(NotReady::BehindSite(name));
     }
@@ -77,12 +80,13 @@ fn is_behind_shared_log(shard: &Shard) -> bool {
     shard
         .nats()
         .is_some_and(|session| session.engine.is_behind())
-        && shard.home_site() != Some(shard.site.name())
+        && shard.home_site() != Some(shard.host.site.name())
 }
 
 /// Returns true unless all keys are strong and their homes are unavailable.
 fn serves_some_key(shard: &Shard) -> bool {
     shard
+        .host
         .site
         .home_map()
         .modes()
@@ -90,7 +94,8 @@ fn serves_some_key(shard: &Shard) -> bool {
 }
 
 /// Returns true if the home of a prefix is available to this site, or the prefix has no home.
-fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
+fn has_home(Shard { host, election, .. }: &Shard, prefix: &[u8]) -> bool {
+    let site = &host.site;
     let Some(home) = site.home_of(prefix) else {
         return true;
     };

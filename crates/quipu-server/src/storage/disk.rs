@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-use quipu_site::SnapshotStep;
 use quipu_site::data_dir::{Synced, WalWriter};
+use quipu_site::{Durability, SnapshotStep};
 use quipu_store::Rope;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -71,15 +71,11 @@ pub(crate) struct Disk {
     fsync: Fsync,
 }
 
-/// The progress of the WAL, for clients that wait.
+/// The positions up to which the WAL is written and synced. The main thread wakes when they change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskProgress {
-    /// The WAL is as durable as configured up to this position.
-    pub(crate) done: u64,
-    /// The WAL is on disk up to this position.
-    pub(crate) synced: u64,
-    /// True while the WAL cannot be written.
-    pub(crate) is_stuck: bool,
+    written: u64,
+    synced: u64,
 }
 
 /// The results of the snapshots since the start.
@@ -106,7 +102,7 @@ struct DiskState {
     /// The memory of the `WalWriter` in bytes.
     memory: AtomicU64,
     status: Mutex<DiskStatus>,
-    /// True from [`Disk::request_sync_once`] until the thread begins that sync.
+    /// True from [`Disk::request_sync`] until the thread begins that sync.
     has_sync_request: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
@@ -179,10 +175,7 @@ impl Disk {
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
         let directory = writer.files().clone();
-        let (sender, progress) = watch::channel(DiskProgress {
-            done: writer.end(),
-            ..DiskProgress::default()
-        });
+        let (sender, progress) = watch::channel(DiskProgress::default());
         let state = Arc::new(DiskState {
             watermark: Watermark::create(&directory.0, writer.synced()),
             progress: sender,
@@ -245,16 +238,12 @@ impl Disk {
         }
     }
 
-    /// Asks the WAL thread to sync everything, regardless of the configuration. Does not wait.
+    /// Asks the WAL thread to sync everything, regardless of the configuration. Does not wait. An earlier request that
+    /// is still queued serves this one too.
     pub(crate) fn request_sync(&self) {
-        // Nobody waits for the confirmation.
-        self.send(DiskJob::Sync(channel().0));
-    }
-
-    /// Like [`Disk::request_sync`], but does nothing while an earlier request from this method is still queued.
-    pub(crate) fn request_sync_once(&self) {
-        if !self.state.has_sync_request.swap(true, Ordering::Relaxed) {
-            self.request_sync();
+        if !self.state.has_sync_request.swap(true, Ordering::AcqRel) {
+            // Nobody waits for the confirmation.
+            self.send(DiskJob::Sync(channel().0));
         }
     }
 
@@ -334,15 +323,14 @@ impl Disk {
         lock(&self.state.status).snapshots
     }
 
-    /// Returns the current progress. Unless `--fsync always` is set, everything written counts as durable.
-    pub(crate) fn durable(&self) -> DiskProgress {
-        let progress = *self.progress.borrow();
-        let done = if self.fsync == Fsync::Always {
-            progress.done
-        } else {
-            self.written()
-        };
-        DiskProgress { done, ..progress }
+    /// Returns the durability that the fsync policy promises to clients.
+    #[inline]
+    pub(crate) const fn durability(&self) -> Durability {
+        match self.fsync {
+            Fsync::Always => Durability::Synced,
+            Fsync::Everysec | Fsync::No => Durability::Written,
+            Fsync::SharedLog => Durability::SharedLog,
+        }
     }
 
     /// Returns a receiver that changes when the threads have made progress.
@@ -433,7 +421,8 @@ impl WalThread {
                         self.is_urgent |= is_urgent;
                     }
                     DiskJob::Sync(done) => {
-                        self.state.has_sync_request.store(false, Ordering::Relaxed);
+                        // A swap, so that this loop sees the records of a request that has found the flag set.
+                        self.state.has_sync_request.swap(false, Ordering::AcqRel);
                         waiting.push(done);
                     }
                 }
@@ -496,15 +485,14 @@ impl WalThread {
         self.state.written.load(Ordering::Relaxed)
     }
 
-    /// Publishes everything written as durable, and wakes the main thread if the progress has changed.
+    /// Wakes the main thread if the progress has changed.
     fn confirm(&mut self) {
         self.is_urgent = false;
 
         let synced = self.state.synced.load(Ordering::Relaxed);
         let new = DiskProgress {
-            done: self.written(),
+            written: self.written(),
             synced,
-            is_stuck: false,
         };
         self.state
             .progress
@@ -570,17 +558,13 @@ impl WalThread {
         while let Err(error) = operation(self) {
             lock(&self.state.status).errors += 1;
             self.state.set_error(Some(error));
-            self.state
-                .progress
-                .send_modify(|progress| progress.is_stuck = true);
+            self.state.progress.send_modify(|_| {});
             std::thread::sleep(RETRY_DELAY);
         }
 
         if self.state.has_error.load(Ordering::Relaxed) {
             self.state.set_error(None);
-            self.state
-                .progress
-                .send_modify(|progress| progress.is_stuck = false);
+            self.state.progress.send_modify(|_| {});
         }
     }
 }

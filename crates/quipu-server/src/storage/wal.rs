@@ -5,18 +5,24 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::time::Duration;
 
 use quipu_site::data_dir::{
-    Files, HEAD, SkimmedRecord, append_record, file_name, read_record, records, skim_record,
+    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, read_record, records,
+    skim_record,
 };
-use quipu_site::{Entry, MonotonicTime, Wal, WalOffset};
+use quipu_site::{Disk as _, Durability, Entry, MonotonicTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope, SharedBytes, keys_of};
 
+use crate::clock::instant;
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, OpenFile};
 
 /// Bytes of recent frames that are kept in memory for peers.
 const MAX_CACHED: usize = 8 << 20;
+
+/// The longest time for which a transaction or script waits for one sync.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The main thread's side of the WAL.
 pub(crate) struct FileWal {
@@ -41,6 +47,10 @@ pub(crate) struct FileWal {
     last_read: Option<CachedFrame>,
     /// The segment that was read last, with the position at which it begins.
     open_segment: Option<(u64, OpenFile)>,
+    /// The position of the latest snapshot whose end was reported to the host.
+    reported_snapshot: Option<u64>,
+    /// The time spent on writes since [`FileWal::take_write_time`].
+    write_time: Duration,
 }
 
 /// A frame in memory.
@@ -77,6 +87,8 @@ impl FileWal {
             shared_bytes: 0,
             last_read: None,
             open_segment: None,
+            reported_snapshot: None,
+            write_time: Duration::ZERO,
         }
     }
 
@@ -84,38 +96,9 @@ impl FileWal {
         &self.disk
     }
 
-    /// Hands all appended frames to the disk at once. `is_urgent` is true if a client waits for the WAL.
-    pub(crate) fn write(&mut self, is_urgent: bool) {
-        if !self.unwritten.is_empty() || is_urgent && self.awaited < self.end {
-            self.disk.append(&mut self.unwritten, is_urgent);
-        }
-        if is_urgent {
-            self.awaited = self.end;
-        }
-    }
-
-    /// Frees cached frames that are synced: those before `needed`, and further ones, oldest first, while the cache
-    /// exceeds [`MAX_CACHED`].
-    pub(crate) fn free_frames(&mut self, needed: WalOffset) {
-        let synced = self.synced();
-        while let Some(&CachedFrame {
-            next, ref frame, ..
-        }) = self.recent.front()
-            && next <= synced
-            && (next <= needed || self.cached_bytes() > MAX_CACHED)
-        {
-            self.recent_bytes -= frame.bytes.memory();
-            self.shared_bytes -= self
-                .shared
-                .pop_front_if(|(end, _)| *end == next)
-                .map_or(0, |(_, length)| length);
-            self.recent.pop_front();
-        }
-
-        self.last_read.take_if(|cached| cached.next <= needed);
-        if self.recent.is_empty() {
-            self.recent = VecDeque::new();
-        }
+    /// Takes the time for which writes have blocked this thread since the last call.
+    pub(crate) fn take_write_time(&mut self) -> Duration {
+        std::mem::take(&mut self.write_time)
     }
 
     /// Returns the memory that frames take, without shared values. The disk's thread has a copy of unsynced ones.
@@ -287,7 +270,7 @@ impl Wal for FileWal {
     }
 
     fn durable(&self) -> WalOffset {
-        WalOffset(self.disk.durable().done)
+        self.durability().offset_in(self)
     }
 
     fn synced(&self) -> WalOffset {
@@ -324,5 +307,78 @@ impl Wal for FileWal {
         if self.recent_bytes > MAX_CACHED || !self.shared.is_empty() {
             self.free_frames(WalOffset::ZERO);
         }
+    }
+}
+
+impl quipu_site::Disk for FileWal {
+    #[inline]
+    fn durability(&self) -> Durability {
+        self.disk.durability()
+    }
+
+    /// Hands all appended frames to the disk at once.
+    fn write(&mut self, is_urgent: bool) {
+        if !self.unwritten.is_empty() || is_urgent && self.awaited < self.end {
+            let begin = instant();
+            self.disk.append(&mut self.unwritten, is_urgent);
+            self.write_time += begin.elapsed();
+        }
+        if is_urgent {
+            self.awaited = self.end;
+        }
+    }
+
+    fn request_sync(&mut self) {
+        self.disk.request_sync();
+    }
+
+    fn sync_blocking(&mut self) {
+        self.disk.wait_for_sync(SYNC_TIMEOUT);
+    }
+
+    #[inline]
+    fn has_error(&self) -> bool {
+        self.disk.has_error()
+    }
+
+    /// Frees cached frames that are synced: those before `needed`, and further ones, oldest first, while the cache
+    /// exceeds [`MAX_CACHED`].
+    fn free_frames(&mut self, needed: WalOffset) {
+        let synced = self.synced();
+        while let Some(&CachedFrame {
+            next, ref frame, ..
+        }) = self.recent.front()
+            && next <= synced
+            && (next <= needed || self.cached_bytes() > MAX_CACHED)
+        {
+            self.recent_bytes -= frame.bytes.memory();
+            self.shared_bytes -= self
+                .shared
+                .pop_front_if(|(end, _)| *end == next)
+                .map_or(0, |(_, length)| length);
+            self.recent.pop_front();
+        }
+
+        self.last_read.take_if(|cached| cached.next <= needed);
+        if self.recent.is_empty() {
+            self.recent = VecDeque::new();
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.disk.has_room()
+    }
+
+    fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)> {
+        let snapshots = self.disk.snapshots();
+        let ended = snapshots.ended?;
+        let is_new = self.reported_snapshot.replace(ended) != Some(ended);
+
+        let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
+        is_new.then_some((WalOffset(ended), size))
+    }
+
+    fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {
+        mark_behind(&self.directory, is_behind)
     }
 }

@@ -6,7 +6,7 @@ use quipu_crdt::ReplicaId;
 
 use super::{BETWEEN_ROUNDS, Bootstrap, HANDSHAKE_PAUSE};
 use crate::protocol::MonotonicTime;
-use crate::testing::{Host, store};
+use crate::testing::{TestSite, store};
 use crate::{Hello, Input, Settings};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -20,8 +20,8 @@ fn settings(name: &str, peers: &[&str]) -> Settings {
     }
 }
 
-fn new_site(name: &str, peers: &[&str]) -> Host {
-    Host::open(store(name, 1), settings(name, peers), 7)
+fn new_site(name: &str, peers: &[&str]) -> TestSite {
+    TestSite::open(store(name, 1), settings(name, peers), 7)
 }
 
 fn hello(name: &str, peers: &[&str]) -> Hello {
@@ -29,7 +29,7 @@ fn hello(name: &str, peers: &[&str]) -> Hello {
 }
 
 /// Lets a site receive the answers of a, b and c once at each time. Returns true if it has bootstrapped a cluster.
-fn bootstraps(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
+fn bootstraps(site: &mut TestSite, answers: &[Hello], times: &[u64]) -> bool {
     for time in times {
         let now = site.at(*time).now;
         NAMES
@@ -63,7 +63,7 @@ fn every_address_must_answer_as_a_distinct_new_site_with_the_same_list() {
     let [a, b, c] = NAMES.map(|name| hello(name, &NAMES));
     let mut joining = new_site("c", &NAMES);
     joining.link_to("z", 5);
-    let member = Host::new("c").hello(0, Vec::new());
+    let member = TestSite::new("c").hello(0, Vec::new());
     for last in [
         None,
         Some(b.clone()),
@@ -96,7 +96,7 @@ fn every_address_must_answer_as_a_distinct_new_site_with_the_same_list() {
 fn a_hello_from_a_cluster_pauses_the_bootstrap() {
     let (answers, mut site) = (NAMES.map(|name| hello(name, &NAMES)), new_site("a", &NAMES));
     let now = site.now;
-    site.on_hello(&Host::new("z").hello(0, Vec::new()), now);
+    site.on_hello(&TestSite::new("z").hello(0, Vec::new()), now);
     assert_eq!(site.hello(0, Vec::new()).bootstrap, 0);
     assert!(!bootstraps(&mut site, &answers, &[0, HANDSHAKE_PAUSE - 1]));
     assert!(bootstraps(&mut site, &answers, &[HANDSHAKE_PAUSE]));

@@ -10,7 +10,7 @@ use quipu_store::{FORMAT, OLDEST, Reply};
 use super::rule::JUMP_TIMEOUT;
 use super::*;
 use crate::protocol::{MonotonicTime, WallTime};
-use crate::testing::{Host, TestWal, store};
+use crate::testing::{TestSite, TestWal, store};
 use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Message, Settings};
 
 const HOUR: i64 = 3_600_000;
@@ -32,7 +32,7 @@ struct Cluster {
 }
 
 struct Machine {
-    site: Host,
+    site: TestSite,
     format: u8,
     /// The milliseconds by which the wall clock is ahead of the true time.
     lead: i64,
@@ -44,7 +44,7 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Host {
+fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> TestSite {
     let mut store = store(name(at).as_str(), incarnation);
     let mut buffer = CausalBuffer::default();
     wal.memory
@@ -53,9 +53,9 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Hos
         .for_each(|(frame, _)| buffer.replay(&mut store, frame.bytes.clone()).unwrap());
     store.set_time(wall);
     let cluster = NonZeroU64::new(1).filter(|_| at == 0);
-    Host {
+    TestSite {
         wal,
-        ..Host::open(
+        ..TestSite::open(
             store,
             Settings {
                 cluster,

@@ -54,8 +54,10 @@ pub trait Files: Clone {
     /// Minimum number of bytes that the disk writes as a whole.
     const SECTOR: usize = 512;
 
-    /// Size in bytes after which a new file of the WAL begins.
-    const SEGMENT_SIZE: u64 = 64 << 20;
+    /// Returns the size in bytes after which a new file of the WAL begins.
+    fn segment_size(&self) -> u64 {
+        64 << 20
+    }
 
     /// Returns the names of all files.
     fn list(&self) -> io::Result<Vec<String>>;

@@ -44,12 +44,12 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
 
     /// This is how an earlier release reads a delimiter.
     #[test]
     fn a_delimiter_loads_as_a_chunk_without_effect() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         let store = &mut paris.store;
         let before = (store.version(), store.names());
 

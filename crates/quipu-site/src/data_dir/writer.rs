@@ -112,7 +112,7 @@ impl<F: Files> WalWriter<F> {
 
     /// True if the next [`write`](Self::write) syncs the file and begins a new one, unless a sync is running.
     pub fn is_file_full(&self) -> bool {
-        self.file.is_some() && self.written - self.base() >= F::SEGMENT_SIZE
+        self.file.is_some() && self.written - self.base() >= self.files.segment_size()
     }
 
     /// Adds records, which the next [`write`](Self::write) writes.

@@ -1,14 +1,14 @@
-//! Single scenarios of an elected home, such as a failover. `tests/faults` searches their combinations.
+//! Single scenarios of an elected home, such as a failover. `tests/simulation` searches their combinations.
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::protocol::{MonotonicTime, WalOffset, WallTime};
-use crate::testing::{Host, store, task};
+use crate::testing::{TestSite, store, task};
 use crate::{Effect, Input, Now, Outcome, Placement, Presence, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
-    hosts: Vec<Host>,
+    hosts: Vec<TestSite>,
     now: u64,
     /// The time by which each site's clock is ahead of `now`, in milliseconds.
     skews: [u64; 4],
@@ -25,7 +25,7 @@ impl Cluster {
         let open = |(at, role): (usize, &Role)| {
             let name = ["paris", "tokyo", "oslo", "lima"][at];
             let cluster = Settings::new(name).cluster.filter(|_| at == 0);
-            Host::open(
+            TestSite::open(
                 store(name, 1),
                 Settings {
                     cluster,
@@ -395,7 +395,7 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
             cluster.decide(0, line);
         }
         let state =
-            |host: &mut Host| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
+            |host: &mut TestSite| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
         let before = state(&mut cluster.hosts[0]);
         cluster.isolated.push(2);
         cluster.hosts[0].store.remove_reserved(b"oslo");
@@ -465,7 +465,7 @@ fn every_site_reports_a_voter_whose_disk_hangs_as_stalled() {
         .find(|voter| voter.name == "oslo".into())
         .unwrap();
     for (hangs, presence) in [(true, Presence::Stalled), (false, Presence::Reachable)] {
-        cluster.hosts[2].set_unwritable(hangs);
+        cluster.hosts[2].election.set_unwritable(hangs);
         cluster.run(200);
         assert!(
             cluster
@@ -630,7 +630,7 @@ fn the_first_leader_continues_its_clock_as_a_fixed_home_also_after_a_restart() {
 
 #[test]
 fn the_time_of_a_witness_runs_without_clock_readings() {
-    let mut witness = Host::open(
+    let mut witness = TestSite::open(
         store("oslo", 1),
         Settings {
             role: Role::Witness,

@@ -20,7 +20,7 @@ const SCRIPT_WEIGHT: usize = 4;
 /// The size at which a batch ends, in bytes.
 const MAX_BATCH_BYTES: usize = 64 << 10;
 
-/// A request that the site has opened for a batch. The host wakes the link to the home, and reports the outcome.
+/// A request that the site has opened for a batch. The runtime wakes the link to the home, and reports the outcome.
 #[derive(Debug)]
 pub struct SentRequest {
     /// The number in the request's [`Effect::Answer`](crate::Effect::Answer).
@@ -29,7 +29,7 @@ pub struct SentRequest {
     pub task: Arc<Task>,
 }
 
-/// The host's work for a batch whose client has gone.
+/// The runtime's work for a batch whose client has gone.
 #[derive(Debug)]
 pub enum Cleanup {
     /// [Cancel](Site::cancel_request) the request, which has no outcome yet.

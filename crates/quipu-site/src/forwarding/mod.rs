@@ -70,7 +70,7 @@ use route::{changes_functions, uses_script_cache};
 /// The first format whose releases run `SELECT`, `SCRIPT`, `PING` and `TIME` for other sites.
 const SESSION_COMMANDS: u8 = 6;
 
-/// The number of commands after which the host should let the link send. The home then works in parallel.
+/// The number of commands after which the runtime should let the link send. The home then works in parallel.
 const MAX_UNFLUSHED: usize = 128;
 
 /// The total size of the pending batches at which the next command waits for a result, in bytes.
@@ -116,7 +116,8 @@ enum ClientState {
 /// The decision about the next command of a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Plan {
-    /// The forwarder does not send it. It runs here, or the host forwards it if it can block or spans several ranges.
+    /// The forwarder does not send it. It runs here, or the runtime forwards it if it can block or spans several
+    /// ranges.
     Local,
     /// It needs a [batch](Forwarder::open_batch) for this destination.
     Forward(Destination),
@@ -149,7 +150,7 @@ pub enum Lookahead {
 }
 
 impl Forwarder {
-    /// Decides where the next command runs. The host may skip this for a local command while [idle](Self::is_idle).
+    /// Decides where the next command runs. The runtime may skip this for a local command while [idle](Self::is_idle).
     ///
     /// A command that `MULTI` queues, or that has the wrong number of arguments, is local even while batches are
     /// pending. In the state `Draining`, and while the `WINDOW` is full, every command waits.
@@ -390,7 +391,7 @@ impl Forwarder {
         self.batches.defer(out, start);
     }
 
-    /// Returns true if so many commands were pushed that the host should flush them, and let the link send.
+    /// Returns true if so many commands were pushed that the runtime should flush them, and let the link send.
     pub const fn should_flush(&self) -> bool {
         self.unflushed >= MAX_UNFLUSHED
     }
@@ -435,12 +436,12 @@ impl Forwarder {
         }
     }
 
-    /// Returns true if the client has closed its end. The host must then put back the elements in each result.
+    /// Returns true if the client has closed its end. The runtime must then put back the elements in each result.
     pub const fn has_client_left(&self) -> bool {
         !matches!(self.client, ClientState::Connected)
     }
 
-    /// Records that the host has put back elements for a client that has left.
+    /// Records that the runtime has put back elements for a client that has left.
     pub fn on_put_back(&mut self) {
         debug_assert!(
             self.has_client_left(),
@@ -449,7 +450,7 @@ impl Forwarder {
         self.client = ClientState::Muted;
     }
 
-    /// Returns true if the host must discard the replies of all results.
+    /// Returns true if the runtime must discard the replies of all results.
     pub const fn is_muted(&self) -> bool {
         matches!(self.client, ClientState::Muted)
     }

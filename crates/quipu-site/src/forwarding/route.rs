@@ -101,7 +101,7 @@ impl Context<'_> {
     }
 
     /// Returns the destination of a command, or `None` if it runs at this site. Also returns `None` for a command that
-    /// can block, and for one that is not routed by key on a server with several ranges: the host forwards those
+    /// can block, and for one that is not routed by key on a server with several ranges: the runtime forwards those
     /// itself.
     pub(super) fn destination(
         &self,

@@ -8,7 +8,7 @@ use quipu_store::{Mode, Output, Recording};
 use super::batch::MAX_BATCH_COMMANDS;
 use super::*;
 use crate::Input;
-use crate::testing::Host;
+use crate::testing::TestSite;
 
 /// Some commands that the server implements.
 static SERVER_COMMANDS: [CommandSpec; 6] = [
@@ -37,14 +37,14 @@ const FOLLOWS: Plan = Plan::Forward(Destination::Same);
 
 /// A connection at paris. The keys that begin with `s` are strong, and their home is tokyo.
 struct Connection {
-    host: Host,
+    host: TestSite,
     forwarder: Forwarder,
     cx: Context<'static>,
 }
 
 impl Connection {
     fn new() -> Self {
-        let mut host = Host::new("paris");
+        let mut host = TestSite::new("paris");
         host.link_to("tokyo", 1);
         host.store.set_mode(b"s", Some(Mode::Strong));
         host.store.set_home(b"", "tokyo", true);

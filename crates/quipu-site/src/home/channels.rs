@@ -230,11 +230,11 @@ fn literal_prefix(pattern: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
 
     #[test]
     fn a_subscription_needs_the_homes_of_the_strong_channels_that_it_can_match() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.store.set_home(b"", "tokyo", true);
         paris.store.set_home(b"lock:eu:", "oslo", true);
         paris.store.set_mode(b"lock:", Some(Mode::Strong));

@@ -291,10 +291,10 @@ mod tests {
     use quipu_crdt::Lattice;
 
     use super::*;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
     use crate::{Effect, Input, Wal};
 
-    fn answer(host: &mut Host, site: &str, needed: i64) {
+    fn answer(host: &mut TestSite, site: &str, needed: i64) {
         let demand = Demand {
             number: 1,
             needed,
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn a_transfer_is_not_sent_before_it_is_on_disk() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.link_to("tokyo", 1);
         paris.store.directories.set_own(vec![7]);
         paris.call("QUIPU.STOCK ADD tickets 5");
@@ -330,7 +330,7 @@ mod tests {
     /// Otherwise a buyer could be refused although a third site has just given units to the one that answers.
     #[test]
     fn an_answer_comes_after_all_transfers_that_the_site_has_received() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
         paris.learn(tokyo.store.take_frames());
         answer(&mut paris, "oslo", 5);
         let Some(Effect::Send(_, message)) = paris.out.pop() else {

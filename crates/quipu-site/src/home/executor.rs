@@ -538,12 +538,12 @@ mod tests {
     use quipu_store::stock_of;
 
     use super::*;
-    use crate::testing::{Host, task};
+    use crate::testing::{TestSite, task};
 
     /// A buyer can leave at the moment at which it is served.
     #[test]
     fn units_of_a_buyer_who_has_gone_are_sold_again() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         let task = task("QUIPU.STOCK TAKE k 3");
         paris.call("QUIPU.STOCK ADD k 5");
         let (mut cx, homes, peers) = paris.parts();
@@ -558,7 +558,7 @@ mod tests {
     #[test]
     fn elements_return_to_their_positions_in_any_order() {
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]] {
-            let mut paris = Host::new("paris");
+            let mut paris = TestSite::new("paris");
             paris.store.upgrade_format(quipu_store::FORMAT);
             paris.call("RPUSH k a b c d e f g");
             let before = paris.call("LRANGE k 0 -1");

@@ -215,11 +215,11 @@ pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> boo
 mod tests {
     use super::*;
     use crate::Input;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
 
     #[test]
     fn a_flush_needs_every_home_of_strong_keys() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.link_to("tokyo", 1);
         paris.store.set_mode(b"", Some(Mode::Strong));
         paris.store.set_home(b"jp:", "tokyo", false);

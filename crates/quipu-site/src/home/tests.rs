@@ -11,7 +11,7 @@ use quipu_store::{FORMAT, Reply};
 
 use super::executor::decode;
 use crate::protocol::{MonotonicTime, WallTime};
-use crate::testing::{Host, call, store, task};
+use crate::testing::{TestSite, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
 const NOW: Now = Now {
@@ -27,7 +27,7 @@ const HANDED_OVER: bool = false;
 
 /// Two linked sites, of which paris is the home.
 struct Pair {
-    sites: [Host; 2],
+    sites: [TestSite; 2],
     now: Now,
     /// The replies that have not been taken, by site and request.
     answers: BTreeMap<(usize, u64), String>,
@@ -42,7 +42,7 @@ impl Pair {
 
     fn with_format(format: u8) -> Self {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| {
-            Host::open(
+            TestSite::open(
                 store(name, 1),
                 Settings {
                     format,
@@ -199,10 +199,10 @@ fn shown(replies: &[Reply]) -> String {
 }
 
 /// Returns paris and tokyo with a link, but before any message.
-fn linked() -> [Host; 2] {
-    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| Host {
+fn linked() -> [TestSite; 2] {
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| TestSite {
         now: NOW,
-        ..Host::new(name)
+        ..TestSite::new(name)
     });
     paris.connect(&mut tokyo);
     [paris, tokyo]
@@ -221,6 +221,26 @@ fn a_cancelled_request_never_runs() {
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
     tokyo.receive("paris", &late);
     assert!(tokyo.store.has(b"one") && !tokyo.store.has(b"two"));
+}
+
+/// The sender does not know that the home has moved. The present home may have popped an element for the request.
+#[test]
+fn a_former_home_does_not_answer_a_cancellation() {
+    let is_answered_if_home_is = |home: &str| {
+        let [mut paris, mut tokyo] = linked();
+        paris.store.set_home(b"", "tokyo", FORCED);
+        tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
+        let number = paris.submit_request(task("LPOP jobs"), NOW).unwrap();
+        // The request gets lost.
+        paris.send("tokyo", 1 << 20);
+
+        tokyo.add_member("oslo");
+        tokyo.store.set_home(b"", home, FORCED);
+        paris.cancel_request(number);
+        tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
+        tokyo.store.answers.is_answered(paris.id(), number)
+    };
+    assert_eq!(["tokyo", "oslo"].map(is_answered_if_home_is), [true, false]);
 }
 
 /// The original home receives the causal dependencies of the request only when it is the home again. By then the

@@ -98,12 +98,12 @@ mod tests {
 
     use super::*;
     use crate::replication::JOIN_TIMEOUT;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
     use crate::{Input, Message};
 
     #[test]
     fn an_expired_key_stays_until_all_members_know_its_expiry_and_have_passed_it() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         let tokyo = paris.link_to("tokyo", 1);
         paris.add_member("tokyo");
         paris.at(1000).call("SET k v PX 100");
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_site_removes_no_expired_key_while_its_clock_is_unverified() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         let tokyo = paris.link_to("tokyo", 1);
         paris.add_member("tokyo");
         paris.store.upgrade_format(FORMAT);
@@ -146,7 +146,7 @@ mod tests {
     fn an_expired_key_stays_for_an_absent_member_only_if_that_can_know_it() {
         // The key is written at 20 s. Tokyo has had no link to oslo since this time, or may still have one.
         for (since, is_kept) in [(Some(2000), false), (Some(19_000), true), (None, true)] {
-            let mut paris = Host::new("paris");
+            let mut paris = TestSite::new("paris");
             let tokyo = paris.link_to("tokyo", 1);
             paris.add_member("tokyo");
             paris.add_member("oslo");
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining()
      {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.store.upgrade_format(FORMAT);
         paris.at(1000).step(Input::Tick);
         assert!(!merges_edits(&paris.store));
@@ -194,9 +194,9 @@ mod tests {
     /// Otherwise the others may no longer remember what the site lacks, and could not apply the change.
     #[test]
     fn a_flush_is_one_change_once_the_site_is_in_sync_with_all_members() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.add_member("tokyo");
-        let is_one_change = |paris: &mut Host| {
+        let is_one_change = |paris: &mut TestSite| {
             paris.step(Input::Tick);
             paris.call("SET k v");
             paris.cx().commit();

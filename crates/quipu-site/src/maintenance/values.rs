@@ -130,18 +130,18 @@ mod tests {
     use quipu_store::Reply;
 
     use super::*;
-    use crate::testing::{Host, store, write};
+    use crate::testing::{TestSite, store, write};
     use crate::{Effect, Input, ON_SHARED_LOG, Settings};
 
     /// Creates a site that lacks a value which a process of paris has made.
-    fn lacking(name: &str, address: &str) -> Host {
+    fn lacking(name: &str, address: &str) -> TestSite {
         let mut killed = store("paris", 9);
         // Later formats have edits in place of patches.
         killed.upgrade_format(6);
         let written = write(&mut killed, &format!("SET k {}", "x".repeat(2000)));
         killed.set_time(1);
         // The site starts again without the patch, replaces the value, and gets the patch from another site.
-        let mut host = Host::open(store(name, 1), Settings::new(address), 7);
+        let mut host = TestSite::open(store(name, 1), Settings::new(address), 7);
         host.learn(written);
         host.call("SET k new");
         host.learn(write(&mut killed, "APPEND k lost"));

@@ -15,15 +15,15 @@ pub enum Input<'a> {
     Tick,
     /// A message has arrived from a linked site.
     Received(NodeName, &'a [u8]),
-    /// Flow control: the link to a site can take about this many bytes. The host sends this every 100 ms, and soon
+    /// Flow control: the link to a site can take about this many bytes. The runtime sends this every 100 ms, and soon
     /// after a commit.
     Writable(NodeName, usize),
-    /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). It resumes the work of an elected home,
+    /// The WAL was synced, or a commit has left work for the leader. It resumes the work of an elected home,
     /// as ticks and received messages also do.
     Poll,
     /// The link to a site has ended.
     Unlinked(NodeName),
-    /// The disk can take about this many bytes of the snapshot that is [being saved](crate::Site::is_snapshotting).
+    /// The disk can take about this many bytes of the snapshot that is being saved.
     SnapshotWritable(usize),
     /// The snapshot up to this position is durable and has this size in bytes. `None` if it could not be written.
     SnapshotSaved(WalOffset, Option<u64>),
@@ -160,7 +160,7 @@ pub enum SnapshotStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRequest {
     /// Begin a *session*: one connection to the engine, which lasts until [`EngineReply::Failed`] or the next `Begin`.
-    /// The host no longer answers earlier requests.
+    /// The runtime no longer answers earlier requests.
     Begin,
     /// Append a message, on condition that this site's previous message has this position. 0 means that the shared
     /// log has no message of this site.
@@ -199,7 +199,7 @@ pub enum EngineReply<'a> {
     Saved,
     /// The session has ended. A request without an answer may have had its effect.
     Failed,
-    /// Flow control: the engine can take the site's next frames. The host sends this soon after a commit.
+    /// Flow control: the engine can take the site's next frames. The runtime sends this soon after a commit.
     Writable,
     /// The engine no longer has the message at this position. It may lack earlier ones too.
     Removed(u64),

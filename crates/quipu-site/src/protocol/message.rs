@@ -394,7 +394,7 @@ mod tests {
     use quipu_store::{FORMAT, OLDEST};
 
     use super::*;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
 
     #[test]
     fn a_site_that_begins_links_in_another_way_is_refused_with_the_reason() {
@@ -495,7 +495,7 @@ mod tests {
         let hello = Hello {
             formats: (4, 9),
             directory: 7,
-            ..Host::new("paris").hello(2, Vec::new())
+            ..TestSite::new("paris").hello(2, Vec::new())
         };
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));

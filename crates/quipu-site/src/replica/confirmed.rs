@@ -51,10 +51,10 @@ impl Confirmed {
 mod tests {
     use super::*;
     use crate::Message;
-    use crate::testing::{Host, write};
+    use crate::testing::{TestSite, write};
 
     /// Returns the version in a site's next heartbeat.
-    fn reported(host: &mut Host) -> VersionVector {
+    fn reported(host: &mut TestSite) -> VersionVector {
         let messages = host.send("tokyo", 0);
         let first = Message::decode(&messages[0]);
         let Some(Message::Heartbeat { version, .. }) = first else {
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn changes_of_others_are_confirmed_once_they_are_written() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
         let me = paris.store.id();
         let other = paris.link_to("tokyo", 1);
         paris.wal.written = Some(WalOffset::ZERO);
@@ -76,13 +76,13 @@ mod tests {
             (early.of(me), early.of(other)),
             (paris.store.version().of(me), 0)
         );
-        assert!(paris.has_unconfirmed());
+        assert!(paris.replica.has_unconfirmed());
         paris.wal.written = Some(paris.wal.end());
         paris.learn(write(&mut tokyo.store, "INCR n"));
         // More follows all the time, but what is written is confirmed.
         assert_eq!(reported(&mut paris).of(other), first);
         paris.wal.written = None;
         assert_eq!(reported(&mut paris), paris.store.version());
-        assert!(!paris.has_unconfirmed());
+        assert!(!paris.replica.has_unconfirmed());
     }
 }

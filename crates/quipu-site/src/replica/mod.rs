@@ -376,11 +376,11 @@ pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVecto
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{Host, write};
+    use crate::testing::{TestSite, write};
 
     #[test]
     fn several_flushes_in_a_row_are_applied_with_the_wal() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
         paris.store.recent.allow_flush(true);
         // Nothing is remembered in memory.
         tokyo.store.recent.set_max_bytes(0);
@@ -396,7 +396,7 @@ mod tests {
 
     #[test]
     fn swapdb_does_not_change_the_members() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.step(crate::Input::Tick);
         let members = paris.members();
         paris.call("SWAPDB 0 1");

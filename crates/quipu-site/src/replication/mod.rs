@@ -14,5 +14,5 @@ pub use audience::Audience;
 pub use peers::{Backlog, Peer};
 pub(crate) use peers::{Heartbeat, JOIN_TIMEOUT, MAX_SILENCE, Peers, max_silence};
 pub(crate) use progress::{FrameProgress, Sender};
-pub use syncs::Syncs;
+pub(crate) use syncs::Syncs;
 pub(crate) use vote_links::VoteLinks;

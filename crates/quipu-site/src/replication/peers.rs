@@ -846,14 +846,14 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Host, store};
+    use crate::testing::{TestSite, store};
     use crate::{Settings, Wal};
 
     /// Over a slow link, a joining site dials repeatedly, and has its snapshot before one handshake ends.
     #[test]
     fn a_late_handshake_of_a_joining_site_is_not_a_second_site() {
-        let mut paris = Host::new("paris");
-        let mut tokyo = Host::open(
+        let mut paris = TestSite::new("paris");
+        let mut tokyo = TestSite::open(
             store("tokyo", 1),
             Settings {
                 cluster: None,
@@ -887,7 +887,7 @@ mod tests {
     /// A flush can arrive after a later heartbeat, and then needs the frames that its author lacked.
     #[test]
     fn the_wal_is_kept_until_all_changes_that_a_peer_has_reported_have_arrived() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
         let other = paris.link_to("tokyo", 1);
         paris.cx().commit();
         let end = paris.wal.end();

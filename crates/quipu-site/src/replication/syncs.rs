@@ -18,7 +18,7 @@ const SYNCS: u8 = 6;
 
 /// The open requests for an fsync. All numbers are positions in this site's WAL, except where noted.
 #[derive(Default)]
-pub struct Syncs {
+pub(crate) struct Syncs {
     /// The position up to which a client or a peer needs the WAL on this site's disk, or 0.
     here: WalOffset,
     /// The position up to which clients need the WAL on the disks of peers.
@@ -39,23 +39,23 @@ struct LinkSyncs {
 
 impl Syncs {
     /// Records that a client waits until the WAL is on this site's disk up to a position.
-    pub fn request_here(&mut self, position: WalOffset) {
+    pub(crate) fn request_here(&mut self, position: WalOffset) {
         self.here = self.here.max(position);
     }
 
     /// Records that a client waits until peers have the WAL on their disks up to a position.
-    pub fn request_elsewhere(&mut self, position: WalOffset) {
+    pub(crate) fn request_elsewhere(&mut self, position: WalOffset) {
         self.elsewhere = self.elsewhere.max(position);
     }
 
     /// Returns true if the host should sync the WAL now.
-    pub fn is_due(&self, wal: &impl Wal) -> bool {
+    pub(crate) fn is_due(&self, wal: &impl Wal) -> bool {
         self.here > WalOffset::ZERO && self.here > wal.synced()
     }
 
     /// Clears the local request if the WAL is now synced far enough. Returns true if a request was open, so that the
     /// caller should wake clients and links.
-    pub fn record_progress(&mut self, wal: &impl Wal) -> bool {
+    pub(crate) fn record_progress(&mut self, wal: &impl Wal) -> bool {
         let has_waited = self.here > WalOffset::ZERO;
         if !self.is_due(wal) {
             self.here = WalOffset::ZERO;
@@ -64,7 +64,7 @@ impl Syncs {
     }
 
     /// Returns the number of linked peers that have the WAL on their disks up to a position.
-    pub fn count_peers(&self, position: WalOffset) -> usize {
+    pub(crate) fn count_peers(&self, position: WalOffset) -> usize {
         self.links
             .values()
             .filter(|link| link.synced >= position)
@@ -121,11 +121,11 @@ impl Syncs {
 mod tests {
     use super::WalOffset;
     use crate::Message;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
 
     #[test]
     fn a_request_is_answered_once_the_wal_is_on_disk() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.link_to("tokyo", 1);
         paris.cx().commit();
         paris.wal.written = Some(WalOffset::ZERO);

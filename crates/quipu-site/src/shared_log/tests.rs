@@ -9,19 +9,19 @@ use std::num::NonZeroU64;
 use quipu_store::Reply;
 
 use super::{EngineReply, EngineRequest, ON_SHARED_LOG, StoredMessage};
-use crate::testing::{Host, store, write};
+use crate::testing::{TestSite, store, write};
 use crate::{Effect, Input, Settings, SnapshotStep};
 
-fn site(name: &str, cluster: u64) -> Host {
+fn site(name: &str, cluster: u64) -> TestSite {
     let settings = Settings {
         cluster: NonZeroU64::new(cluster),
         ..Settings::new(format!("{ON_SHARED_LOG}{name}"))
     };
-    Host::open(store(name, 1), settings, cluster)
+    TestSite::open(store(name, 1), settings, cluster)
 }
 
 /// Begins a session on an empty shared log, and returns the site's fence as if it were stored at `position`.
-fn begin(host: &mut Host, position: u64) -> StoredMessage {
+fn begin(host: &mut TestSite, position: u64) -> StoredMessage {
     let out = host.step(Input::SharedLog(EngineReply::Began {
         first: 1,
         last: 0,
@@ -39,7 +39,7 @@ fn begin(host: &mut Host, position: u64) -> StoredMessage {
 
 /// Confirms a site's fence at `position`, reports that there is no snapshot, and delivers `messages`. Returns the
 /// effects.
-fn read(host: &mut Host, position: u64, messages: &[StoredMessage]) -> Vec<Effect> {
+fn read(host: &mut TestSite, position: u64, messages: &[StoredMessage]) -> Vec<Effect> {
     let replies = [
         EngineReply::Appended(position),
         EngineReply::Part(None),
@@ -109,7 +109,7 @@ struct World {
     snapshot: Option<Vec<Vec<u8>>>,
     /// Longer messages time out.
     max_message: Option<usize>,
-    sites: Vec<Host>,
+    sites: Vec<TestSite>,
     nodes: Vec<Node>,
 }
 

@@ -1,12 +1,12 @@
 //! The methods of [`Site`] for commands that run at a *home*, the one site that serializes a key's coordinated
-//! commands, such as locks and pops. They delegate to `home/` and `election/`. The caller is the *host*: the server,
-//! or a simulation of it.
+//! commands, such as locks and pops. They delegate to `home/` and `election/`. The caller is the *runtime*: the
+//! server, or the simulator.
 //!
 //! A client's command takes these steps:
 //!
-//! 1. The host asks for its [`Placement`]. If it [can run here](Site::can_run_here), the host runs it, as in
+//! 1. The runtime asks for its [`Placement`]. If it [can run here](Site::can_run_here), the runtime runs it, as in
 //!    `commands.rs`.
-//! 2. Otherwise the host wraps it in a [`Task`], and [submits](Site::submit_request) that as a *request*. The site
+//! 2. Otherwise the runtime wraps it in a [`Task`], and submits that as a *request*. The site
 //!    returns a request number, and sends the request when the link is writable.
 //! 3. A later [`Site::step`] emits an [`Effect::Answer`] with that number and the reply.
 //!
@@ -44,7 +44,7 @@ impl Site {
     }
 
     /// Returns true if some commands may need a request: another site is a home, or this site cannot run
-    /// coordinated commands yet. If it returns false, the host can run every command here without routing it.
+    /// coordinated commands yet. If it returns false, the runtime can run every command here without routing it.
     #[inline]
     pub const fn may_forward(&self) -> bool {
         self.homes.readiness.may_forward(&self.store, &self.replica)
@@ -156,9 +156,9 @@ impl Site {
 
 /// Requests: tasks that this site submits to a home.
 impl Site {
-    /// Returns false if the task is too large, or the open requests have reached their memory limit. The host must
+    /// Returns false if the task is too large, or the open requests have reached their memory limit. The runtime must
     /// then refuse the task with [`Task::NO_ROOM`].
-    pub fn has_room_for(&self, task: &Task) -> bool {
+    pub(crate) fn has_room_for(&self, task: &Task) -> bool {
         self.homes.has_room_for(task)
     }
 
@@ -168,7 +168,7 @@ impl Site {
     /// # Errors
     /// [`HomeUnreachable`] if the home has no link or has timed out, or the task's key has no home. The commands do
     /// not run then.
-    pub fn submit_request(
+    pub(crate) fn submit_request(
         &mut self,
         task: impl Into<Arc<Task>>,
         now: Now,
@@ -215,7 +215,7 @@ impl Site {
     /// delay, the host steps [`Input::Writable`](crate::Input::Writable) for that site.
     ///
     /// Returns `None` if the request has ended, or the elected home has no reachable leader.
-    pub fn next_hop_of_request(&self, number: u64) -> Option<NodeName> {
+    pub(crate) fn next_hop_of_request(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
             .home_of(number)
@@ -232,7 +232,7 @@ impl Site {
 
     /// Takes the next site for which urgent data is waiting: results of its requests, or traffic of the elected home.
     /// The host steps [`Input::Writable`](crate::Input::Writable) for that site, and repeats until this returns `None`.
-    pub fn take_link_to_wake(&mut self) -> Option<NodeName> {
+    pub(crate) fn take_link_to_wake(&mut self) -> Option<NodeName> {
         self.homes
             .take_site_with_results()
             .or_else(|| self.election.take_link_to_wake())
@@ -292,7 +292,8 @@ impl Site {
         )
     }
 
-    /// Returns true if a key on which clients are blocked has changed. The host then calls [`Site::serve_blocked`].
+    /// Returns true if a key on which clients are blocked has changed. The runtime then calls
+    /// [`Host::serve_blocked`](crate::Host::serve_blocked).
     #[inline]
     pub const fn can_serve_blocked(&self) -> bool {
         self.store.watches.has_ready()
@@ -300,7 +301,7 @@ impl Site {
 
     /// Runs the commands of the blocked clients whose keys have elements now. This site's clients get an
     /// [`Effect::Answer`] in `out`. The results for other sites' clients are committed to the WAL.
-    pub fn serve_blocked(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn serve_blocked(&mut self, wal: &mut dyn Wal, now: Now, out: &mut Vec<Effect>) {
         let cx = &mut Cx {
             store: &mut self.store,
             source: None,
@@ -314,9 +315,9 @@ impl Site {
 
     /// Withdraws the request of a blocked client whose timeout has expired.
     ///
-    /// Returns true if the host should still wait for an [`Effect::Answer`], because the home may already have popped
-    /// an element. The answer is that element, or an empty reply. Returns false if the request was never sent, has
-    /// ended, or has an unreachable home.
+    /// Returns true if the runtime should still wait for an [`Effect::Answer`], because the home may already have
+    /// popped an element. The answer is that element, or an empty reply. Returns false if the request was never sent,
+    /// has ended, or has an unreachable home.
     pub fn time_out_blocked(&mut self, number: u64) -> bool {
         let Homes {
             requests, blocked, ..
@@ -366,7 +367,7 @@ impl Site {
     ///
     /// That is the channel's home if this site has a subscriber and the mode is `decisions`, because some clients use
     /// subscribe-then-count as a lock. Any other call is local.
-    pub fn placement_of_numsub(&self, call: &[&[u8]]) -> Placement {
+    pub(crate) fn placement_of_numsub(&self, call: &[&[u8]]) -> Placement {
         if self.is_read_replica() {
             Placement::Everywhere
         } else {
@@ -393,7 +394,7 @@ impl Site {
         channels::check_publication(&self.store, call)
     }
 
-    /// Returns the remote homes that must count a new subscriber before the host confirms the subscription.
+    /// Returns the remote homes that must count a new subscriber before the runtime confirms the subscription.
     pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
         if self.is_read_replica() {
             TopicHomes::default()
@@ -412,7 +413,7 @@ impl Site {
         &self.peers.audience
     }
 
-    /// Returns the subscriber counts, so that the host can record the subscriptions of its own clients.
+    /// Returns the subscriber counts, so that the runtime can record the subscriptions of its own clients.
     pub const fn audience_mut(&mut self) -> &mut Audience {
         &mut self.peers.audience
     }
@@ -456,20 +457,6 @@ impl Site {
     /// Returns true from [`Site::mark_behind`] until the site has caught up.
     pub const fn is_behind(&self) -> bool {
         self.homes.readiness.is_behind()
-    }
-
-    /// Records whether the data directory has the [marker file](crate::data_dir::mark_behind) that makes the next start
-    /// call [`Site::mark_behind`]. While it has, results may be sent before they are durable, because a restart would
-    /// recover them from the peers.
-    pub const fn set_marked_behind(&mut self, is_marked_behind: bool) {
-        self.replica.set_marked_behind(is_marked_behind);
-    }
-
-    /// Returns true if the site can safely move its homes to another site although its WAL cannot be written: it has
-    /// caught up, its directory is marked as behind, and no sale or transfer awaits an fsync.
-    pub fn can_hand_over_without_wal(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback().allows_unwritten(wal)
-            && self.homes.readiness.can_decide(&self.store, &self.replica)
     }
 }
 
@@ -530,7 +517,7 @@ impl Site {
             .hand_over(&mut self.store, sources, now)
     }
 
-    /// Encodes the *orphans*: sent requests that may have popped elements, and still have no result. The host saves
+    /// Encodes the *orphans*: sent requests that may have popped elements, and still have no result. The runtime saves
     /// them for the next start, which puts those elements back. Returns `None` if there are none.
     pub fn save_orphans(&self) -> Option<Vec<u8>> {
         self.homes
@@ -559,9 +546,9 @@ impl Site {
 
     /// Begins to transfer the leadership to the most up-to-date voter, and returns that voter. Returns `None` if this
     /// site is not the leader, or no voter can take over.
-    pub fn transfer_leadership(
+    pub(crate) fn transfer_leadership(
         &mut self,
-        wal: &mut impl Wal,
+        wal: &mut dyn Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Option<NodeName> {
@@ -575,12 +562,6 @@ impl Site {
             out,
         };
         self.election.hand_over(cx)
-    }
-
-    /// Records whether writes to the WAL fail or its fsync hangs. While they do, the site does not lead, campaign, vote
-    /// or accept Raft entries.
-    pub const fn set_unwritable(&mut self, is_unwritable: bool) {
-        self.election.set_unwritable(is_unwritable);
     }
 
     /// Frees the keys that the leader has copied into its draft, the speculative store for uncommitted commands. Later

@@ -1,4 +1,4 @@
-//! The execution of commands at this site, and the reads that the host needs to prepare them.
+//! The execution of commands at this site, and the reads that the runtime needs to prepare them.
 //!
 //! A *stored name* is a key together with its database: see [`Database::name_of`].
 
@@ -9,7 +9,7 @@ use super::Site;
 /// The client for which a command runs.
 #[derive(Clone, Copy, Debug)]
 pub struct CommandClient {
-    /// The host's id of the client. Race detection uses it to link a client's reads to its writes.
+    /// The runtime's id of the client. Race detection uses it to link a client's reads to its writes.
     pub id: u64,
     /// True if the command must not change the idle times and frequencies of keys, as with `CLIENT NO-TOUCH`.
     pub is_no_touch: bool,
@@ -32,7 +32,7 @@ impl Site {
         quipu_store::execute(&mut self.store, database, call, out);
     }
 
-    /// Runs a command that the host has already looked up and checked. `args` do not include its name.
+    /// Runs a command that the runtime has already looked up and checked. `args` do not include its name.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub fn run(
@@ -85,11 +85,6 @@ impl Site {
     /// Returns true if the key with a stored name has a value and has not expired.
     pub fn has_key(&self, name: &[u8]) -> bool {
         self.store.has(name)
-    }
-
-    /// Returns the length of the string with a stored name, or 0 if there is none.
-    pub fn string_length(&self, name: &[u8]) -> usize {
-        self.store.string_length(name)
     }
 
     /// Returns the length of the list, sorted set or stream with a stored name, or 0 if there is none.

@@ -1,4 +1,4 @@
-//! The errors of the operations that a host calls.
+//! The errors of the operations that a runtime calls.
 
 use std::fmt;
 
@@ -34,7 +34,7 @@ impl fmt::Display for ForgetError {
 
 impl std::error::Error for ForgetError {}
 
-/// A request was not [sent](super::Site::submit_request), because its home cannot be reached.
+/// A request was not sent, because its home cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HomeUnreachable {
     /// The name of the home, or an empty string if the key has none.

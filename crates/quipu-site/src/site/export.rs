@@ -1,4 +1,4 @@
-//! The export of the data set as an RDB file, for `SAVE` and `SYNC`. The host adds the file's header and footer.
+//! The export of the data set as an RDB file, for `SAVE` and `SYNC`. The runtime adds the file's header and footer.
 
 use super::Site;
 

@@ -16,8 +16,7 @@ use crate::protocol::{
     Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
 };
 use crate::replica::Cx;
-use crate::replication::{Backlog, Heartbeat, Peer};
-use crate::wal::Wal;
+use crate::replication::{Heartbeat, Peer};
 
 impl Site {
     /// Returns this site's handshake message. `challenge` is a random number, and `proof` answers the peer's challenge.
@@ -80,12 +79,6 @@ impl Site {
         Ok(is_new)
     }
 
-    /// Records which kinds of messages are still queued on a link. The next [`Writable`](crate::Input::Writable) adds
-    /// none of these kinds. A host with a single queue per link need not call this.
-    pub fn set_backlog(&mut self, name: NodeName, backlog: Backlog) {
-        self.peers.update(name, |peer| peer.set_backlog(backlog));
-    }
-
     /// Treats a peer as alive now, although its heartbeats are delayed by a long script at either end.
     pub fn mark_alive(&mut self, name: NodeName) {
         self.peers
@@ -134,27 +127,6 @@ impl Site {
             .into_iter()
             .map(|(_, reason)| reason)
             .max()
-    }
-
-    /// Returns true if own frames were held back since the last call, because they were not durable yet.
-    pub const fn take_withheld(&mut self) -> bool {
-        self.replica.take_withheld()
-    }
-
-    /// Returns true if results of requests are held back until the WAL is durable.
-    pub fn has_unwritten_results(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback().has_unwritten_results(wal)
-    }
-
-    /// Returns true if the WAL has sales or transfers of bounded counters that are not on disk.
-    pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
-        self.replica.holdback().has_unsynced_escrow(wal)
-    }
-
-    /// Returns true if the latest heartbeat has left out changes that the WAL had not written yet. Another heartbeat
-    /// must follow once they are written.
-    pub const fn has_unconfirmed(&self) -> bool {
-        self.replica.has_unconfirmed()
     }
 
     /// Returns the state of a peer that has been linked since this site's start.
@@ -368,7 +340,7 @@ impl Site {
             Message::MissingValue(_) | Message::EditConflict(_) if cx.replica.is_loading() => {}
             Message::MissingValue(key) => cx.store.write_out(key),
             Message::EditConflict(key) => mark_string_conflicting(cx.store, key),
-            // The host delivers published messages.
+            // The runtime delivers published messages.
             Message::Published { .. } | Message::ShardPublished { .. } => {}
             Message::Requests {
                 incarnation,

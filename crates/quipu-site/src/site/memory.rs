@@ -1,10 +1,8 @@
-//! The site's part in the host's memory limit: eviction, and the memory that is about to be freed.
+//! The site's part in the runtime's memory limit: eviction, and the memory that is about to be freed.
 
 use quipu_store::{LazyFree, Policy};
 
 use super::Site;
-use crate::protocol::MonotonicTime;
-use crate::wal::Wal;
 
 /// The settings that choose the keys to evict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +102,7 @@ impl Site {
     /// Returns the encoded size of the changes that wait for the next [`Site::commit`], in bytes. The increments of
     /// the open frame do not count.
     #[inline]
-    pub fn pending_bytes(&self) -> usize {
+    pub(crate) fn pending_bytes(&self) -> usize {
         self.store.outbox.uncommitted_bytes()
     }
 
@@ -112,12 +110,5 @@ impl Site {
     /// reference counting.
     pub fn pending_memory(&self) -> usize {
         self.store.outbox.unsent_memory()
-    }
-
-    /// Appends the complete frames of a running transaction or script to the WAL, and leaves the open one.
-    pub fn spill(&mut self, wal: &mut impl Wal, now: MonotonicTime) {
-        for frame in self.store.outbox.take_sealed() {
-            wal.append(frame, now);
-        }
     }
 }

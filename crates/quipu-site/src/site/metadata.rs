@@ -33,12 +33,12 @@ impl Site {
     }
 
     /// Writes or deletes a metadata field on which all ranges must agree. In a range, the change also writes a
-    /// *revision*: the new value with its time. From it, the host [updates](Site::apply_revisions) its other ranges.
+    /// *revision*: the new value with its time. From it, the runtime [updates](Site::apply_revisions) its other ranges.
     pub fn set_shared_metadata(&mut self, field: &[u8], value: Option<&[u8]>) {
         quipu_store::set_shared_field(&mut self.store, field, value);
     }
 
-    /// Returns the version of the metadata. The host must read the metadata again when it differs.
+    /// Returns the version of the metadata. The runtime must read the metadata again when it differs.
     pub fn metadata_version(&self) -> MetadataVersion {
         MetadataVersion {
             incarnation: self.store.id(),

@@ -1,7 +1,7 @@
 //! The state machine. It owns the parts, and calls them in the right order.
 //!
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
-//! links send and receive. The other files have the operations that the host calls for its clients:
+//! links send and receive. The other files have the operations that the runtime calls for its clients:
 //!
 //! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
 //! - `clients.rs`: routing commands to their homes, blocked clients, shutdown, and the elected home.
@@ -50,12 +50,12 @@ pub use transactions::WatchedKey;
 
 /// One site of a replicated store.
 ///
-/// The host [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
-/// them, and [`Site::step`] with all other events. It carries out the effects in their order.
+/// The runtime [executes](Site::execute) the commands of clients. A [`Host`](crate::Host) calls [`Site::commit`] after
+/// each batch of them, and [`Site::step`] with all other events.
 pub struct Site {
     pub(crate) store: Store,
     /// The fsyncs that clients wait for.
-    pub syncs: Syncs,
+    pub(crate) syncs: Syncs,
     pub(crate) replica: Replica,
     pub(crate) peers: Peers,
     pub(crate) snapshots: Snapshots,
@@ -177,12 +177,12 @@ impl Site {
     }
 
     /// Appends the changes since the last commit to the WAL, usually as one frame.
-    pub fn commit(&mut self, wal: &mut impl Wal, now: Now) {
+    pub fn commit(&mut self, wal: &mut dyn Wal, now: Now) {
         self.replica.commit(&mut self.store, wal, now);
     }
 
     /// Handles an event, and appends its effects to `out`.
-    pub fn step(&mut self, input: Input<'_>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+    pub fn step(&mut self, input: Input<'_>, wal: &mut dyn Wal, now: Now, out: &mut Vec<Effect>) {
         let io = &mut Io {
             wal,
             now: self.read_clock(now),
@@ -232,13 +232,13 @@ impl Site {
 
     /// Returns true if the host should step [`Input::Poll`] after a commit: the leader has work.
     #[inline]
-    pub fn needs_poll(&self) -> bool {
+    pub(crate) fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more. Each
     /// tick does this once, except at a witness or a read replica. A server can call it again between commands.
-    pub fn expire(&mut self, now: Now) -> bool {
+    pub(crate) fn expire(&mut self, now: Now) -> bool {
         expiry::expire(
             &mut self.store,
             &self.replica,
@@ -365,15 +365,10 @@ impl Site {
         self.hello(0, Vec::new()).bootstrap != 0
     }
 
-    /// Returns true if the site only reads the shared log. Its host must refuse all client writes.
+    /// Returns true if the site only reads the shared log. Its runtime must refuse all client writes.
     #[inline]
     pub const fn is_read_replica(&self) -> bool {
         self.replica.is_read_replica()
-    }
-
-    /// Returns true while a snapshot is being saved. Each [`Input::SnapshotWritable`] yields its next part.
-    pub const fn is_snapshotting(&self) -> bool {
-        self.snapshots.is_saving()
     }
 
     /// Returns true from a [request for a snapshot](Self::request_snapshot) until that snapshot begins.
@@ -384,11 +379,6 @@ impl Site {
     /// Returns true from the start of a snapshot until the host has reported its [end](Input::SnapshotSaved).
     pub fn is_snapshot_in_progress(&self) -> bool {
         self.snapshots.is_in_progress()
-    }
-
-    /// Returns the smallest chunk of a snapshot that is worth its header, in bytes.
-    pub fn min_snapshot_chunk(&self) -> usize {
-        self.store.min_snapshot_chunk()
     }
 
     /// Returns true while a peer's snapshot is arriving. It takes memory in addition to the current data.
@@ -595,7 +585,7 @@ impl Site {
         }
     }
 
-    /// Sets the store's time for the next commands. A host with real clocks calls this before the first
+    /// Sets the store's time for the next commands. A runtime with real clocks calls this before the first
     /// step, and before each batch of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
@@ -608,7 +598,7 @@ impl Site {
     }
 
     /// Sets the time for the next commands as it is, without comparing it with the clocks of other sites. A
-    /// host with real clocks calls [`Site::set_time`] instead.
+    /// runtime with real clocks calls [`Site::set_time`] instead.
     pub fn set_trusted_time(&mut self, time: WallTime) {
         self.store.set_time(time.0);
     }
@@ -619,20 +609,13 @@ impl Site {
         self.store.now()
     }
 
-    /// Records whether the host has a connection to another site, even one in its handshake. While it has, an
-    /// [unverified](Site::is_clock_unverified) clock waits longer for a peer's reading, because a handshake can take
-    /// seconds.
-    pub const fn set_link_expected(&mut self, is_connected: bool) {
-        self.replica.set_link_expected(is_connected);
-    }
-
     /// Takes the changes of the clock's state since the last call: the site began or ceased to ignore its host clock.
     pub fn take_clock_events(&mut self) -> Vec<ClockState> {
         self.replica.take_clock_events()
     }
 
     /// Returns true while the site's time is *unverified*: after a start or a long pause, it stands still until a
-    /// linked site has sent its own, or the wait times out. The host must hold back client commands meanwhile.
+    /// linked site has sent its own, or the wait times out. The runtime must hold back client commands meanwhile.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()

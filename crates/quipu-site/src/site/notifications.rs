@@ -1,4 +1,4 @@
-//! The changes that the host reports to its clients: keyspace events, and invalidations for `CLIENT TRACKING`.
+//! The changes that the runtime reports to its clients: keyspace events, and invalidations for `CLIENT TRACKING`.
 
 use quipu_store::{Database, EventFilter, KeyEvent, Stale};
 
@@ -24,7 +24,7 @@ pub struct TrackingLimits {
 
 /// Keyspace events.
 impl Site {
-    /// Sets the keyspace events that the host [takes](Site::take_events), and asks the other sites for theirs.
+    /// Sets the keyspace events that the runtime [takes](Site::take_events), and asks the other sites for theirs.
     pub fn set_event_filter(&mut self, filter: EventFilter) {
         self.store.events.set_filter(filter);
         self.replica.register(&mut self.store);
@@ -40,14 +40,9 @@ impl Site {
     pub fn take_events(&mut self) -> Vec<KeyEvent> {
         self.store.events.take()
     }
-
-    /// Raises `expired` for the keys that have expired since the last call. Call it before a tick removes them.
-    pub fn raise_expired(&mut self) {
-        quipu_store::raise_expired(&mut self.store);
-    }
 }
 
-/// Invalidations. The site collects them, and the host [takes](Site::take_invalidations) them.
+/// Invalidations. The site collects them, and the runtime [takes](Site::take_invalidations) them.
 impl Site {
     /// Begins to collect invalidations. `None` stops that, and forgets all readers.
     pub fn set_tracking(&mut self, scope: Option<TrackingScope>) {
@@ -80,13 +75,6 @@ impl Site {
     /// Removes a client from the readers of a stored name. Returns false if it was not one.
     pub fn untrack_read(&mut self, client: u64, name: &[u8]) -> bool {
         self.store.tracking.remove_reader(name, client)
-    }
-
-    /// Invalidates the keys that have expired after `since`, in milliseconds since 1970.
-    pub fn invalidate_expired(&mut self, since: u64) {
-        for name in self.store.keys.expired_between(since, self.store.now()) {
-            self.store.tracking.on_change(&name);
-        }
     }
 
     /// Invalidates all keys.

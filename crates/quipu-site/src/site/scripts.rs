@@ -8,7 +8,7 @@ use quipu_store::{
 
 use super::Site;
 
-/// The host's side of a running script: it checks and executes the commands that the script calls.
+/// The runtime's side of a running script: it checks and executes the commands that the script calls.
 pub trait ScriptHost: Sized {
     /// Returns the site at which the script runs.
     fn site(&mut self) -> &mut Site;
@@ -16,7 +16,7 @@ pub trait ScriptHost: Sized {
     /// Executes a command of the store, in the database of the script's client.
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output);
 
-    /// Executes one of the host's own commands. Returns false if there is no such command.
+    /// Executes one of the runtime's own commands. Returns false if there is no such command.
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool;
 
     /// Checks the permissions for a command that the interpreter runs itself, such as `TIME`.
@@ -48,7 +48,7 @@ pub trait ScriptHost: Sized {
     }
 }
 
-/// Gives the interpreter the store, to which the host has no access.
+/// Gives the interpreter the store, to which the runtime has no access.
 struct HostCaller<'a, H>(&'a mut H);
 
 impl<H: ScriptHost> Caller for HostCaller<'_, H> {
@@ -98,11 +98,6 @@ impl Site {
         Script::begin(&mut self.store, command, args)
     }
 
-    /// Adds a script to the cache as `EVAL` does, for a call that runs at another site.
-    pub fn cache_script(&mut self, text: &[u8]) {
-        Script::remember(&mut self.store, text);
-    }
-
     /// Runs `SCRIPT LOAD`, `SCRIPT EXISTS` or `SCRIPT FLUSH`. `args` begin with the subcommand.
     pub fn run_script_command(&mut self, args: &[&[u8]], out: &mut dyn Output) {
         run_script_command(&mut self.store, args, out);
@@ -134,7 +129,7 @@ impl Site {
         self.store.scripts.allows_oom()
     }
 
-    /// Passes the host's memory limit, in bytes, to the scripts.
+    /// Passes the runtime's memory limit, in bytes, to the scripts.
     pub const fn limit_script_memory(&mut self, max_memory: Option<usize>) {
         self.store.scripts.set_max_memory(max_memory);
     }

@@ -1,4 +1,4 @@
-//! The site's part in `WATCH` and `EXEC`. The host queues the commands of a transaction, and runs them.
+//! The site's part in `WATCH` and `EXEC`. The runtime queues the commands of a transaction, and runs them.
 
 use quipu_store::{BatchErrors, Mode};
 

@@ -261,12 +261,12 @@ mod tests {
     use quipu_store::RESERVED;
 
     use super::*;
-    use crate::testing::Host;
+    use crate::testing::TestSite;
     use crate::{Input, Message, Wal};
 
     /// Gives paris a snapshot of tokyo.
-    fn fill(paris: &mut Host) {
-        let mut tokyo = Host::new("tokyo");
+    fn fill(paris: &mut TestSite) {
+        let mut tokyo = TestSite::new("tokyo");
         tokyo.link_to("paris", 0);
         paris.link_to("tokyo", 1);
         (0..2).for_each(|_| paris.receive("tokyo", &tokyo.send("paris", usize::MAX)));
@@ -276,7 +276,7 @@ mod tests {
     /// After a `FLUSHALL` the keys are elsewhere, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_begins_again_after_a_flush() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.link_to("oslo", 0);
         paris.step(Input::Tick);
         let mut snapshots: Vec<Store> = Vec::new();
@@ -303,7 +303,7 @@ mod tests {
     /// The new store orders its keys anew, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         let oslo = paris.link_to("oslo", 0).node;
         assert_eq!([(); 2].map(|()| paris.send("oslo", 100).len()), [1, 1]);
         fill(&mut paris);
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn a_received_snapshot_is_saved_at_a_new_position_although_the_wal_has_not_grown() {
-        let mut paris = Host::new("paris");
+        let mut paris = TestSite::new("paris");
         paris.cx().commit();
         let before = paris.wal.end();
         paris.step(Input::SnapshotSaved(before, Some(1)));
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn a_site_whose_wal_cannot_be_read_sends_all_content_once_and_goes_on() {
         for has_all in [false, true] {
-            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
             paris.wal.corrupt = Some(0);
             if has_all {
                 paris.cx().commit();

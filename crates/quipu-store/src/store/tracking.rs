@@ -233,7 +233,8 @@ impl ReadTracker {
         }
     }
 
-    pub(super) const fn is_on(&self) -> bool {
+    /// Returns true while changes are reported.
+    pub const fn is_on(&self) -> bool {
         self.is_on
     }
 }

@@ -98,7 +98,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             let shard = server
                 .shards
                 .get(range)
-                .filter(|shard| !shard.site.is_loading());
+                .filter(|shard| !shard.host.site.is_loading());
             let Some(shard) = shard else {
                 return Ok(0.into());
             };
@@ -124,6 +124,7 @@ pub(super) fn introspect(
     server
         .shards
         .first()
+        .host
         .site
         .run_pubsub_command(&call, session.out());
     Ok(Response::Written)

@@ -69,8 +69,8 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
-        shard.check_can_write(&global.config)?;
-        has_more |= shard.site.release_expiries(MAX_RELEASED);
+        shard.check_can_write()?;
+        has_more |= shard.host.site.release_expiries(MAX_RELEASED);
         session.record_write(shard, global);
     }
     Ok(has_more)
@@ -150,7 +150,7 @@ fn run(
     database: usize,
     args: &[&[u8]],
 ) -> Result<()> {
-    let site = &mut session.use_shard(server, range)?.0.site;
+    let site = &mut session.use_shard(server, range)?.0.host.site;
     let Translation {
         calls, divergence, ..
     } = site.translate_replayed(site.database(database)?, args);
@@ -192,14 +192,11 @@ fn run_call(
     // This evicts keys if memory is full. The check below reports the result.
     recheck_if_full(server, range);
     let (shard, global) = server.shard_mut(range)?;
-    if shard
-        .check_available(&global.config, true, command.grows)
-        .is_err()
-    {
-        shard.check_call(&global.config, command, &args)?;
+    if shard.check_available(true, command.grows).is_err() {
+        shard.check_call(command, &args)?;
     }
 
-    let result = shard.site.run_replayed(database, call);
+    let result = shard.host.site.run_replayed(database, call);
     shard.publish_events(global);
     result
 }

@@ -53,9 +53,7 @@ pub(super) fn function(
     let call = [&[b"function", name.as_bytes()], args].concat();
     let change = super::find(&call).filter(|command| command.writes);
     if let Some(command) = change {
-        server
-            .shard(range)?
-            .check_available(&server.global.config, true, command.grows)?;
+        server.shard(range)?.check_available(true, command.grows)?;
         let routed = Routed {
             range,
             command,
@@ -67,7 +65,10 @@ pub(super) fn function(
     }
 
     let (shard, global) = server.shard_mut(range)?;
-    shard.site.run_function_command(&call[1..], session.out());
+    shard
+        .host
+        .site
+        .run_function_command(&call[1..], session.out());
     if change.is_some() {
         session.record_write(shard, global);
     }

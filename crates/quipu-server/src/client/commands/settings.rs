@@ -420,7 +420,7 @@ fn is_save_points(value: &str) -> bool {
 
 /// Returns the site of any shard. All have the same settings.
 const fn site(server: &Server) -> &Site {
-    &server.shards.first().site
+    &server.shards.first().host.site
 }
 
 /// Wakes the eviction tasks. They run only after the current transaction has ended.

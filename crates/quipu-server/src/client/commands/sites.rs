@@ -1,18 +1,18 @@
 //! Commands about the sites of the cluster.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_site::{ElectionStatus, Site, Wal, WalOffset};
+use quipu_site::{Barrier, ElectionStatus, Site, WalOffset};
 use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
-use crate::client::wait_for::{Positions, WaitFor};
+use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
 use crate::net::resp::{hex, hex_byte};
 use crate::server::Server;
-use crate::shard::Unavailable;
+use crate::shard::{ShardHost, Unavailable};
 
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
@@ -28,13 +28,13 @@ pub(super) fn members(
     _: &[&[u8]],
 ) -> Result {
     let long_names = server.shards.long_names();
-    let lists = in_each_shard(server, session, range, |shard, global| {
-        shard.check_can_read(&global.config)?;
+    let lists = in_each_shard(server, session, range, |shard, _| {
+        shard.check_can_read()?;
         let describe = |(name, address): (String, String)| {
-            let state = match shard.site.peer(name.as_str().into()) {
-                _ if name == shard.site.name().as_str() => "this site",
+            let state = match shard.host.site.peer(name.as_str().into()) {
+                _ if name == shard.host.site.name().as_str() => "this site",
                 Some(peer) if peer.is_linked() => "linked",
-                _ if shard.site.is_read_replica() => "in the log",
+                _ if shard.host.site.is_read_replica() => "in the log",
                 _ => "away",
             };
             array![
@@ -44,6 +44,7 @@ pub(super) fn members(
             ]
         };
         Ok(shard
+            .host
             .site
             .members()
             .into_iter()
@@ -61,16 +62,19 @@ pub(super) fn forget(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let counts = in_each_shard(server, session, range, |shard, global| {
-        shard.check_can_read(&global.config)?;
+    let counts = in_each_shard(server, session, range, |shard, _| {
+        shard.check_can_read()?;
         let name = NodeName::new(&text(args[0]));
         let is_voter =
             |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
-        if shard.site.election().is_some_and(is_voter) && !shard.site.is_reachable(ELECTED) {
+        if shard.host.site.election().is_some_and(is_voter)
+            && !shard.host.site.is_reachable(ELECTED)
+        {
             return Err(NO_MAJORITY.into());
         }
 
         let was_member = shard
+            .host
             .site
             .forget(&text(args[0]))
             .map_err(|error| format!("ERR {error}"))?;
@@ -90,11 +94,10 @@ pub(super) fn wait(
     if server.site(range)?.is_read_replica() {
         return Err("ERR WAIT cannot be used with replica instances.".into());
     }
-    let wanted = integer(args[0])?;
+    let sites = usize::try_from(integer(args[0])?).unwrap_or(0);
     let millis = timeout(args[1])?;
 
-    let positions = commit_writes(server, session, range);
-    let wait_for = WaitFor::Sites { wanted, positions };
+    let wait_for = begin_barrier(server, session, range, Barrier::Replicated { sites });
     session.wait(server, server.shard(range)?, wait_for, millis);
     Ok(Response::Written)
 }
@@ -119,55 +122,33 @@ pub(super) fn waitaof(
         return Err("ERR WAITAOF cannot be used with replica instances.".into());
     }
 
-    let positions = commit_writes(server, session, range);
-    for &(range, position) in &positions {
-        let (shard, _) = server.shard_mut(range)?;
-        if here {
-            shard.site.syncs.request_here(position);
-            shard.request_commit();
-        }
-        if sites > 0 {
-            shard
-                .site
-                .syncs
-                .request_elsewhere(position.max(WalOffset(1)));
-            shard.notify_progress();
-        }
-    }
-
-    let wait_for = WaitFor::Synced {
-        here,
-        sites,
-        positions,
-    };
+    let wait_for = begin_barrier(server, session, range, Barrier::Synced { here, sites });
     session.wait(server, server.shard(range)?, wait_for, millis);
     Ok(Response::Written)
 }
 
-/// Commits each shard to which a client has written, and returns the positions that cover the client's changes. For a
-/// client without changes, it returns offset 0 in the WAL of `range`.
-fn commit_writes(server: &mut Server, session: &Session, range: u16) -> Positions {
-    let mut positions = Vec::new();
-    for (range, written) in session.written_offsets() {
-        // A shard that has moved away has passed its changes on.
-        if let Ok((shard, global)) = server.shard_mut(range) {
-            shard.commit(global);
-            // A command that changed nothing has not made a frame.
-            positions.push((range, written.min(shard.wal.end())));
-        }
+/// Begins a barrier in each shard to which a client has written. For a client without changes, that is the shard of
+/// `range`.
+fn begin_barrier(server: &mut Server, session: &Session, range: u16, barrier: Barrier) -> WaitFor {
+    let mut written = session.written_offsets();
+    // A shard that has moved away has passed its changes on.
+    written.retain(|range, _| server.shards.holds(*range));
+    if written.is_empty() {
+        written.insert(range, WalOffset::ZERO);
     }
 
-    if positions.is_empty() {
-        positions.push((range, WalOffset::ZERO));
-    }
-    positions.into_boxed_slice()
+    let positions = written.into_iter().filter_map(|(range, wrote)| {
+        let (shard, global) = server.shard_mut(range).ok()?;
+        Some((range, shard.begin_barrier(global, barrier, wrote)))
+    });
+    WaitFor::Barrier(barrier, positions.collect())
 }
 
 /// `QUIPU.TOKEN`: commits, and replies with an encoded version that covers all changes visible at this site.
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
-    Ok(hex(&wire::encode(&shard.site.frontier())).into())
+    Ok(hex(&wire::encode(&shard.host.site.frontier())).into())
 }
 
 /// `QUIPU.READ-AFTER`: waits until this site has all changes of a token.
@@ -228,20 +209,12 @@ pub(crate) fn move_home_unlogged(
     for shard in server
         .shards
         .iter_mut()
-        .filter(|shard| is_home(&shard.site))
+        .filter(|shard| is_home(&shard.host.site))
     {
-        shard.commit(&mut server.global);
-        let directory = shard.directory().to_owned();
-        shard
-            .home_health
-            .update_behind_mark(&mut shard.site, &shard.wal, &directory, true);
-
-        let is_unsafe =
-            shard.wal.disk().has_error() && !shard.site.can_hand_over_without_wal(&shard.wal);
-        let moved = if is_unsafe {
-            Err(CANNOT_MOVE.into())
+        let moved = if shard.drive(&mut server.global, ShardHost::prepare_unlogged_move) {
+            shard.host.site.move_home(args[1], args[2])
         } else {
-            shard.site.move_home(args[1], args[2])
+            Err(CANNOT_MOVE.into())
         };
         shard.commit(&mut server.global);
         result = Some(result.unwrap_or(Ok(())).and(moved));

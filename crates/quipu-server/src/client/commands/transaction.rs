@@ -91,9 +91,10 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             .filter(|command| command.is_store())
     };
     // A read replica has refused all commands that write, except scripts, which may only read.
-    let writes = store_commands().any(|command| command.writes) && !shard.site.is_read_replica();
+    let writes =
+        store_commands().any(|command| command.writes) && !shard.host.site.is_read_replica();
     let grows = store_commands().any(|command| command.grows);
-    if let Err(error) = shard.check_available(&server.global.config, writes, grows) {
+    if let Err(error) = shard.check_available(writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
 
@@ -105,7 +106,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         return Err(CROSS_SLOT.into());
     }
 
-    if session.transaction().has_changed_key(&shard.site) {
+    if session.transaction().has_changed_key(&shard.host.site) {
         session.out().null_array();
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
@@ -201,8 +202,8 @@ fn run_queue(
         }
 
         let (shard, global) = server.shard_mut(range)?;
-        shard.spill(&global.config);
-        if begins_batch && !session.transaction().has_changed_key(&shard.site) {
+        shard.spill(global);
+        if begins_batch && !session.transaction().has_changed_key(&shard.host.site) {
             // Skip the other commands. If `QUIPU.FROM` has failed, its error is the reply. Otherwise the batch has run
             // before, and the reply is null.
             if session.out().error_at(begin).is_some() {
@@ -215,7 +216,7 @@ fn run_queue(
         }
 
         if begins_batch {
-            batch = shard.site.begin_batch(&args);
+            batch = shard.host.site.begin_batch(&args);
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {

@@ -189,7 +189,7 @@ impl ServedProxy {
 
             let max_memory = global.config.max_memory;
             global.tracking.record_reads(
-                &mut shard.site,
+                &mut shard.host.site,
                 max_memory,
                 self.client.id,
                 request.database,

@@ -25,7 +25,7 @@ impl Session {
             args,
         } = call;
         let millis = command.timeout(&args[1..])?;
-        let site = &server.shard(range)?.site;
+        let site = &server.shard(range)?.host.site;
         if self.context(server, range).placement(site, command, args) == Placement::Several {
             return Err(SEVERAL.into());
         }
@@ -47,13 +47,13 @@ impl Session {
             }
         }
 
-        let result = shard.site.run_or_block(task.clone(), now());
+        let result = shard.host.site.run_or_block(task.clone(), now());
         shard.publish_events(global);
         match result {
             Ok(reply) => {
                 play(&reply, &mut self.out);
                 if self.out.is_full() {
-                    shard.site.put_back(&task, &reply);
+                    shard.host.site.put_back(&task, &reply);
                 }
                 self.finish_write(shard, global);
             }
@@ -65,8 +65,8 @@ impl Session {
                     task,
                 });
                 self.stop = Some(Stop::Wait(range, WaitFor::Element(number), millis));
-                if shard.site.may_forward() || shard.site.has_buyers() {
-                    shard.send_request(number);
+                if shard.host.site.may_forward() || shard.host.site.has_buyers() {
+                    shard.flush_request(global, number);
                 }
             }
         }
@@ -126,7 +126,6 @@ impl Session {
         self.abandon_blocking(server);
 
         if let Ok((shard, global)) = server.shard_mut(range) {
-            // The reply waits until the WAL has the result, and everything that the home knew.
             self.record_write(shard, global);
         }
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use quipu_site::{Wal, WalOffset};
+use quipu_site::{Dependency, WalOffset};
+use quipu_store::CommandSpec;
 
-use crate::config::Config;
 use crate::registry::Outgoing;
 use crate::server::Shards;
 use crate::shard::Shard;
@@ -13,41 +13,38 @@ use crate::shard::Shard;
 /// The shards that a client's commands have used since the last call of [`Self::hold`].
 pub(super) struct Dependencies {
     /// The shard of the latest command. It is kept after [`Self::hold`], for `WAIT` and `EXEC`.
-    latest: Dependency,
+    latest: ShardUse,
     /// The shards of the commands before it.
-    earlier: Vec<Dependency>,
+    earlier: Vec<ShardUse>,
     /// The end of the client's changes in each range, when it last left that range. It is kept for `WAIT`.
     written_before: BTreeMap<u16, WalOffset>,
-    /// The range and the end of its WAL when the latest result of a home arrived.
-    last_result: Option<(u16, WalOffset)>,
 }
 
 /// A client's use of one shard.
 #[derive(Clone, Copy, Default)]
-struct Dependency {
+struct ShardUse {
     range: u16,
-    /// The client's changes are before this position of the WAL.
-    written: WalOffset,
+    dependency: Dependency,
     needs_commit: bool,
 }
 
-impl Dependency {
+impl ShardUse {
     /// Returns the range and the end of the client's changes, if it has written.
     fn changes(self) -> Option<(u16, WalOffset)> {
-        (self.written > WalOffset::ZERO).then_some((self.range, self.written))
+        let wrote = self.dependency.wrote();
+        (wrote > WalOffset::ZERO).then_some((self.range, wrote))
     }
 }
 
 impl Dependencies {
     pub(super) fn new(range: u16) -> Self {
         Self {
-            latest: Dependency {
+            latest: ShardUse {
                 range,
-                ..Dependency::default()
+                ..ShardUse::default()
             },
             earlier: Vec::new(),
             written_before: BTreeMap::new(),
-            last_result: None,
         }
     }
 
@@ -63,9 +60,9 @@ impl Dependencies {
 
     #[inline(never)]
     fn switch_to(&mut self, range: u16) {
-        let next = Dependency {
+        let next = ShardUse {
             range,
-            ..Dependency::default()
+            ..ShardUse::default()
         };
         let previous = std::mem::replace(&mut self.latest, next);
         self.written_before.extend(previous.changes());
@@ -74,43 +71,49 @@ impl Dependencies {
 
     /// Records that the shard's next frame has changes of the client.
     #[inline]
-    pub(super) fn record_write(&mut self, shard: &Shard) {
+    pub(super) fn record_write(&mut self, shard: &mut Shard) {
         self.record_use(shard.range());
-        self.latest.written = shard.wal.end() + 1;
+        shard.host.record_write(&mut self.latest.dependency);
         self.latest.needs_commit = true;
     }
 
-    /// Records that the shard's WAL has the result of a request to a home.
-    pub(super) fn record_result(&mut self, shard: &Shard) {
-        self.last_result = Some((shard.range(), shard.wal.end()));
+    /// Records that the shard has the result of a request to a home.
+    pub(super) fn record_result(&mut self, shard: &mut Shard) {
+        self.record_use(shard.range());
+        shard.host.record_result(&mut self.latest.dependency);
+    }
+
+    /// Records that a command has only read from the shard.
+    #[inline]
+    pub(super) fn record_read(&mut self, shard: &Shard, command: &CommandSpec, call: &[&[u8]]) {
+        self.record_use(shard.range());
+        shard
+            .host
+            .record_read(&mut self.latest.dependency, command, call);
     }
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.
-    pub(super) fn hold(
-        &mut self,
-        shards: &mut Shards,
-        config: &Config,
-        replies: Option<&Rc<Outgoing>>,
-    ) {
-        for dependency in self.earlier.drain(..).chain([self.latest]) {
+    pub(super) fn hold(&mut self, shards: &mut Shards, replies: Option<&Rc<Outgoing>>) {
+        for used in self.earlier.drain(..).chain([self.latest]) {
             // A shard that has moved away has passed its changes on.
-            let Some(shard) = shards.get_mut(dependency.range) else {
+            let Some(shard) = shards.get_mut(used.range) else {
                 continue;
             };
-            if dependency.needs_commit {
-                shard.request_commit();
-            }
 
-            if let Some(replies) = replies {
-                let result_end = self
-                    .last_result
-                    .take_if(|(range, _)| *range == dependency.range)
-                    .map_or(WalOffset::ZERO, |(_, end)| end);
-                shard.hold_replies(config, replies, dependency.written, result_end);
+            let held = replies.filter(|_| shard.host.must_hold(used.dependency));
+            if let Some(replies) = held {
+                replies.hold();
+                shard.host.hold(Rc::clone(replies), used.dependency);
+            }
+            if used.needs_commit || held.is_some() {
+                shard.request_commit();
             }
         }
 
         self.latest.needs_commit = false;
+        if replies.is_some() {
+            self.latest.dependency.end_batch();
+        }
     }
 
     pub(super) const fn latest_range(&self) -> u16 {

@@ -114,8 +114,9 @@ impl Session {
             args,
         };
 
-        let may_forward = shard.site.may_forward()
+        let may_forward = shard.host.site.may_forward()
             && !shard
+                .host
                 .site
                 .is_certainly_local(self.database, command, &args[1..]);
         if (may_forward || self.needs_plan()) && !self.plan(server, call)? {
@@ -247,7 +248,7 @@ impl Session {
             args,
         } = call;
         let (shard, global) = server.shard_mut(range)?;
-        let database = shard.site.database(self.database)?;
+        let database = shard.host.site.database(self.database)?;
 
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..])
@@ -260,12 +261,15 @@ impl Session {
             is_no_touch: self.client.profile.is_no_touch.get(),
         };
         shard
+            .host
             .site
             .run_for(client, database, command, &args[1..], &mut self.out);
         shard.publish_events(global);
 
         if command.writes {
             self.finish_write(shard, global);
+        } else {
+            self.dependencies.record_read(shard, command, args);
         }
         Ok(())
     }
@@ -302,7 +306,7 @@ impl Session {
             global.tracking.set_caching_override(id, false);
         }
 
-        let now = shard.site.now();
+        let now = shard.host.site.now();
         // A script was already shown to monitors, before the commands that it has called.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
             self.show_to_monitors(server, now, call);

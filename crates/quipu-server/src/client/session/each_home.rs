@@ -57,16 +57,16 @@ impl Session {
 
         for range in ranges {
             let cx = self.context(server, range);
-            let (shard, global) = self.use_shard(server, range)?;
+            let (shard, _) = self.use_shard(server, range)?;
             let placement = if command.is_store() {
                 progress.next_range = range + 1;
-                cx.placement(&shard.site, command, args)
+                cx.placement(&shard.host.site, command, args)
             } else {
-                shard.check_available(&global.config, true, command.grows)?;
+                shard.check_available(true, command.grows)?;
                 progress.next_range = u16::MAX;
-                shard.site.placement_of_key(b"", Mode::Decisions)
+                shard.host.site.placement_of_key(b"", Mode::Decisions)
             };
-            self.destination = Destination::of(placement, &shard.site);
+            self.destination = Destination::of(placement, &shard.host.site);
 
             let start = self.out.bytes.len();
             if self.destination.is_none() {

@@ -22,7 +22,7 @@ use crate::client::transaction::{Queued, borrowed};
 use crate::clock::now;
 use crate::registry::Buffer;
 use crate::server::Server;
-use crate::shard::Shard;
+use crate::shard::{Global, Shard};
 
 /// The watched keys of a transaction, each with its digest.
 type WatchDigests = Vec<(ByteBuf, [u8; 20])>;
@@ -92,7 +92,7 @@ impl Session {
         }
 
         self.destination = None;
-        match self.forwarder.plan(&shard.site, &cx, command, args) {
+        match self.forwarder.plan(&shard.host.site, &cx, command, args) {
             Plan::Local => {}
             Plan::Forward(destination) => self.destination = Some(destination),
             Plan::Wait(Wait::Result) => self.stop = Some(Stop::Drain),
@@ -114,7 +114,8 @@ impl Session {
         };
 
         let cx = self.context(server, range);
-        self.forwarder.look_ahead(&shard.site, &cx, command, args)
+        self.forwarder
+            .look_ahead(&shard.host.site, &cx, command, args)
     }
 
     /// Returns true if the running command must wait for a [barrier](Self::send_barrier).
@@ -143,7 +144,7 @@ impl Session {
         }
 
         let is_muted = self.is_muted();
-        let site = &mut server.shard_mut(range)?.0.site;
+        let site = &mut server.shard_mut(range)?.0.host.site;
         self.forwarder.push_command(site, command, args, is_muted);
         if self.forwarder.should_flush() {
             self.stop = Some(Stop::Yield);
@@ -178,7 +179,7 @@ impl Session {
         queue: Vec<Queued>,
     ) -> Result<()> {
         let (shard, global) = server.shard_mut(range)?;
-        Forwarder::check_transaction(&shard.site, &queue)?;
+        Forwarder::check_transaction(&shard.host.site, &queue)?;
 
         let mut needs_reads = false;
         for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
@@ -191,7 +192,7 @@ impl Session {
         let watched = self
             .transaction
             .watched()
-            .map(|name| (ByteBuf::from(name), shard.site.watch_digest(name)))
+            .map(|name| (ByteBuf::from(name), shard.host.site.watch_digest(name)))
             .collect();
         self.open_batch(server, range, Some(watched))?;
         if needs_reads {
@@ -200,11 +201,11 @@ impl Session {
 
         let cx = self.context(server, range);
         let is_muted = self.is_muted();
-        let shard = server.shard_mut(range)?.0;
-        let request = self
-            .forwarder
-            .send_transaction(&mut shard.site, &cx, queue, is_muted, now());
-        self.register(shard, request);
+        let (shard, global) = server.shard_mut(range)?;
+        let request =
+            self.forwarder
+                .send_transaction(&mut shard.host.site, &cx, queue, is_muted, now());
+        self.register(shard, global, request);
         Ok(())
     }
 
@@ -238,11 +239,11 @@ impl Session {
             ..self.new_task(server)
         };
 
-        let shard = server.shard_mut(range)?.0;
+        let (shard, global) = server.shard_mut(range)?;
         let previous =
             self.forwarder
-                .open_batch(&mut shard.site, range, destination, task, now())?;
-        self.register(shard, previous);
+                .open_batch(&mut shard.host.site, range, destination, task, now())?;
+        self.register(shard, global, previous);
         Ok(())
     }
 
@@ -250,18 +251,18 @@ impl Session {
     #[inline]
     pub(in crate::client) fn send_forwarded(&mut self, server: &mut Server) {
         if self.forwarder.has_pending()
-            && let Some(shard) = server.shards.get_mut(self.forwarder.range())
+            && let Ok((shard, global)) = server.shard_mut(self.forwarder.range())
         {
-            let request = self.forwarder.flush(&mut shard.site, now());
-            self.register(shard, request);
+            let request = self.forwarder.flush(&mut shard.host.site, now());
+            self.register(shard, global, request);
         }
     }
 
     /// Makes the shard send a new request, if there is one, and wake this client when its outcome arrives.
-    fn register(&self, shard: &mut Shard, request: Option<SentRequest>) {
+    fn register(&self, shard: &mut Shard, global: &mut Global, request: Option<SentRequest>) {
         if let Some(SentRequest { number, task }) = request {
             shard.requests.forward(number, &self.client, &task);
-            shard.send_request(number);
+            shard.flush_request(global, number);
         }
         self.report_forwarded_bytes();
     }
@@ -357,7 +358,6 @@ impl Session {
             self.out.discard_from(start);
         }
 
-        // The replies wait until the WAL has the result, and everything that the home knew.
         self.dependencies.record_result(shard);
         self.record_write(shard, global);
     }

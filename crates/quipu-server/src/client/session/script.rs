@@ -72,12 +72,12 @@ impl ScriptClient<'_> {
             .clients
             .get(self.id)
             .ok_or("ERR the client of this script was disconnected")?;
-        let mut acl = AclCheck::new(self.acl, self.global, self.shard.site.now());
+        let mut acl = AclCheck::new(self.acl, self.global, self.shard.host.site.now());
         Ok(acl.check(client, command, args, CallContext::Script)?)
     }
 
     fn show_to_monitors(&mut self, args: &[&[u8]]) {
-        let now = self.shard.site.now();
+        let now = self.shard.host.site.now();
         self.monitors
             .show(now, self.database, "lua", args, args.len());
     }
@@ -85,7 +85,7 @@ impl ScriptClient<'_> {
 
 impl ScriptHost for ScriptClient<'_> {
     fn site(&mut self) -> &mut Site {
-        &mut self.shard.site
+        &mut self.shard.host.site
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
@@ -105,22 +105,22 @@ impl ScriptHost for ScriptClient<'_> {
         {
             return out.error(IN_SCRIPT);
         }
-        let needs_memory = command.grows && !shard.site.script_allows_oom();
-        if let Err(error) = shard.check_available(&global.config, command.writes, needs_memory) {
+        let needs_memory = command.grows && !shard.host.site.script_allows_oom();
+        if let Err(error) = shard.check_available(command.writes, needs_memory) {
             return out.error(&error.to_string());
         }
 
         shard.track_reads(global, *id, *database, command, args);
-        let database = match shard.site.database(*database) {
+        let database = match shard.host.site.database(*database) {
             Ok(database) => database,
             Err(error) => return out.error(&error),
         };
-        if let Err(error) = shard.site.check_home(database, command, &args[1..]) {
+        if let Err(error) = shard.host.site.check_home(database, command, &args[1..]) {
             return out.error(&error.to_string());
         }
 
         shard.run(global, database, command, args, out);
-        shard.spill(&global.config);
+        shard.spill(global);
         self.show_to_monitors(args);
     }
 
@@ -144,7 +144,7 @@ impl ScriptHost for ScriptClient<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.shard.site.rejection(true).is_some()
+        self.shard.host.site.rejection(true).is_some()
     }
 
     fn gauges(&self) -> Gauges {
@@ -158,13 +158,13 @@ impl ScriptHost for ScriptClient<'_> {
 
         if let Err(error) = self.check_permission(command, args) {
             out.error(&error);
-        } else if let Err(error) = self.shard.site.check_publication(args) {
+        } else if let Err(error) = self.shard.host.site.check_publication(args) {
             out.error(&error.to_string());
         } else if let Some(message) = Publication::of_call(args) {
             out.integer(self.shard.publish(self.global, message));
             self.show_to_monitors(args);
         } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
-            self.shard.site.run_pubsub_command(args, out);
+            self.shard.host.site.run_pubsub_command(args, out);
         } else {
             out.error("ERR This Redis command is not allowed from script");
         }
@@ -198,7 +198,9 @@ impl Session {
         self.show_to_monitors(server, server.site(range)?.now(), call);
 
         let (shard, global) = server.shard_mut(range)?;
-        if global.config.ranges.is_some() && shard.site.script_refuses_cluster(command, args[1]) {
+        if global.config.ranges.is_some()
+            && shard.host.site.script_refuses_cluster(command, args[1])
+        {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
 
@@ -217,6 +219,8 @@ impl Session {
             recheck_if_full(server, range);
         }
         let mut script = server.site_mut(range)?.begin_script(command, &args[1..])?;
+        self.dependencies
+            .record_read(server.shard(range)?, command, args);
         let mut caller = self.script_client(server, range)?;
         if self.transaction.is_running() {
             caller.run_to_end(&mut script, &mut self.out);

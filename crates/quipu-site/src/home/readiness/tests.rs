@@ -4,7 +4,7 @@ use quipu_store::{FORMAT, Frame, Reply, Store};
 use serde_bytes::Bytes;
 
 use crate::protocol::{MonotonicTime, WallTime};
-use crate::testing::{self, Host, write};
+use crate::testing::{self, TestSite, write};
 use crate::{Hello, HomeState, Input, Message, Now, Settings};
 
 fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
@@ -30,7 +30,7 @@ fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
     (write(&mut paris, "INCR n"), write(&mut paris, "INCR n"))
 }
 
-impl Host {
+impl TestSite {
     /// Opens a site with these frames, and ticks a second later. `is_behind` marks it as restored from a backup.
     fn start(name: &str, frames: &[Frame], peers: &[&str], is_behind: bool) -> Self {
         let settings = Settings {
@@ -76,7 +76,7 @@ impl Host {
 fn a_home_waits_for_a_linked_site_however_long_that_takes() {
     let (backup, later) = history(&["tokyo"]);
     let mut tokyo = store("tokyo", 1, &[backup.clone(), later.clone()].concat());
-    let mut paris = Host::start("paris", &backup, &[], false);
+    let mut paris = TestSite::start("paris", &backup, &[], false);
     paris.receive_heartbeat_of(&tokyo);
     assert!(!paris.decides_after(3_600_000));
     let state = HomeState::CatchingUp {
@@ -97,7 +97,7 @@ fn a_home_waits_for_a_linked_site_however_long_that_takes() {
 #[test]
 fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
     let (backup, later) = history(&["tokyo", "oslo"]);
-    let mut paris = Host::start("paris", &backup, &[], false);
+    let mut paris = TestSite::start("paris", &backup, &[], false);
     paris.receive_heartbeat_of(&store("oslo", 1, &backup));
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
     paris.receive_heartbeat_of(&store("tokyo", 1, &[backup, later.clone()].concat()));
@@ -109,13 +109,13 @@ fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
 #[test]
 fn a_restored_home_waits_for_every_member_or_for_its_operator() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let fixes: [fn(&mut Host, &[Frame]); 3] = [
+    let fixes: [fn(&mut TestSite, &[Frame]); 3] = [
         |paris, backup| paris.receive_heartbeat_of(&store("tokyo", 1, backup)),
         |paris, _| assert_eq!(paris.forget("tokyo"), Ok(true)),
         |paris, _| paris.store.set_home(b"", "paris", true),
     ];
     for fix in fixes {
-        let mut paris = Host::start("paris", &backup, &[], true);
+        let mut paris = TestSite::start("paris", &backup, &[], true);
         paris.receive_heartbeat_of(&store("oslo", 1, &backup));
         assert!(!paris.decides_after(3_600_000) && paris.is_behind());
         fix(&mut paris, &backup);
@@ -127,7 +127,7 @@ fn a_restored_home_waits_for_every_member_or_for_its_operator() {
 #[test]
 fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let mut paris = Host::start("paris", &backup, &[], true);
+    let mut paris = TestSite::start("paris", &backup, &[], true);
     paris.receive_heartbeat_of(&store("oslo", 1, &backup));
     paris.step(Input::Unlinked("oslo".into()));
     paris.receive_heartbeat_of(&store("tokyo", 1, &backup));
@@ -139,7 +139,7 @@ fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
 #[test]
 fn a_backup_from_before_other_sites_joined_waits_for_them() {
     let (backup, later) = history(&[]);
-    let mut paris = Host::start("paris", &backup, &["tokyo"], true);
+    let mut paris = TestSite::start("paris", &backup, &["tokyo"], true);
     assert!(!paris.decides_after(60_000));
     paris.receive_heartbeat_of(&store(
         "tokyo",
@@ -149,7 +149,7 @@ fn a_backup_from_before_other_sites_joined_waits_for_them() {
     paris.receive_frames(&later);
     assert!(paris.decides_after(0));
     // Without an address, the others have time to link.
-    let mut paris = Host::start("paris", &backup, &[], true);
+    let mut paris = TestSite::start("paris", &backup, &[], true);
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
 }
 
@@ -158,7 +158,7 @@ fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
     let (backup, _) = history(&["tokyo", "oslo"]);
     let (mut paris, mut tokyo) = (
         store("paris", 3, &backup),
-        Host::start("tokyo", &backup, &[], true),
+        TestSite::start("tokyo", &backup, &[], true),
     );
     tokyo.receive_heartbeat_of(&paris);
     assert!(!tokyo.decides_after(0));
@@ -171,7 +171,7 @@ fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
 #[test]
 fn after_a_forced_move_the_home_first_catches_up_with_linked_sites() {
     let (backup, later) = history(&["tokyo", "oslo"]);
-    let mut oslo = Host::start("oslo", &backup, &[], false);
+    let mut oslo = TestSite::start("oslo", &backup, &[], false);
     oslo.decides_after(5000);
     let mut tokyo = store("tokyo", 1, &[backup, later.clone()].concat());
     write(&mut tokyo, "INCR n");
@@ -183,7 +183,7 @@ fn after_a_forced_move_the_home_first_catches_up_with_linked_sites() {
 }
 
 /// Lets two linked sites exchange what they know.
-fn exchange(paris: &mut Host, tokyo: &mut Host) {
+fn exchange(paris: &mut TestSite, tokyo: &mut TestSite) {
     for _ in 0..2 {
         paris.tick_towards(tokyo);
         tokyo.tick_towards(paris);
@@ -193,13 +193,14 @@ fn exchange(paris: &mut Host, tokyo: &mut Host) {
 #[test]
 fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     // The clock of tokyo is ahead, so it has to wait before it decides.
-    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
-        now: Now {
-            wall: WallTime(wall),
-            monotonic: MonotonicTime(10_000),
-        },
-        ..Host::new(name)
-    });
+    let [mut paris, mut tokyo] =
+        [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| TestSite {
+            now: Now {
+                wall: WallTime(wall),
+                monotonic: MonotonicTime(10_000),
+            },
+            ..TestSite::new(name)
+        });
     paris.connect(&mut tokyo);
     exchange(&mut paris, &mut tokyo);
     paris.store.set_home(b"", "tokyo", false);
@@ -215,13 +216,14 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
 
 #[test]
 fn a_new_home_extends_the_locks_by_its_lag_and_then_uses_its_own_clock() {
-    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
-        now: Now {
-            wall: WallTime(wall),
-            monotonic: MonotonicTime(10_000),
-        },
-        ..Host::new(name)
-    });
+    let [mut paris, mut tokyo] =
+        [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| TestSite {
+            now: Now {
+                wall: WallTime(wall),
+                monotonic: MonotonicTime(10_000),
+            },
+            ..TestSite::new(name)
+        });
     paris.connect(&mut tokyo);
     exchange(&mut paris, &mut tokyo);
     paris.call("SET lock me NX PXAT 20000");
@@ -244,7 +246,7 @@ fn a_new_home_extends_the_locks_by_its_lag_and_then_uses_its_own_clock() {
 
 #[test]
 fn a_home_that_was_handed_over_before_a_start_does_not_change_the_clock() {
-    let mut paris = Host::new("paris");
+    let mut paris = TestSite::new("paris");
     paris.at(10_000).store.pass_home(b"", "paris", 10_000);
     paris.at(60_000).step(Input::Tick);
     assert_eq!(

@@ -3,7 +3,7 @@
 use quipu_store::Reply;
 
 use super::*;
-use crate::testing::{Host, store};
+use crate::testing::{TestSite, store};
 use crate::{Effect, Input, MemoryWal, Settings, Wal};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
@@ -12,7 +12,7 @@ const HALVES: fn(usize, usize) -> bool = |one, other| one % 2 == other % 2;
 
 /// Sites whose WALs keep only what their members need.
 struct Cluster {
-    sites: Vec<Host>,
+    sites: Vec<TestSite>,
     rng: fastrand::Rng,
     now: u64,
     merges: usize,
@@ -20,7 +20,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(count: usize, seed: u64) -> Self {
-        let sites = NAMES[..count].iter().copied().map(Host::new).collect();
+        let sites = NAMES[..count].iter().copied().map(TestSite::new).collect();
         Self {
             sites,
             rng: fastrand::Rng::with_seed(seed),
@@ -87,7 +87,7 @@ impl Cluster {
 }
 
 /// Drops the whole WAL of a site, as after a snapshot.
-fn drop_wal(host: &mut Host) {
+fn drop_wal(host: &mut TestSite) {
     let end = host.wal.end();
     host.step(Input::SnapshotSaved(end, Some(0)));
     host.wal.memory = MemoryWal {
@@ -173,7 +173,7 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
 fn a_site_that_has_joined_goes_on_serving_when_the_snapshot_of_a_slower_peer_arrives() {
     let mut cluster = Cluster::new(2, 0);
     let mut total = cluster.run(20, |_, _| true, true);
-    let mut oslo = Host::open(
+    let mut oslo = TestSite::open(
         store("oslo", 1),
         Settings {
             cluster: None,

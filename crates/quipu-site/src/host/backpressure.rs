@@ -1,0 +1,72 @@
+//! Backpressure from the disk: writes wait while too many changes are not synced yet.
+//!
+//! A short command can make a large change, as `BITOP` and `COPY` do. It stays in memory until it is on disk.
+
+use super::{Action, Context, Disk, Host};
+use crate::protocol::{MonotonicTime, WalOffset};
+
+/// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
+const MAX_UNCOMMITTED: usize = 2 << 20;
+
+/// The unsynced bytes from which writes wait for the disk: a quarter of `maxmemory`, within these bounds.
+const MIN_UNSYNCED: u64 = 16 << 20;
+const MAX_UNSYNCED: u64 = 64 << 20;
+
+impl<D: Disk, C> Host<D, C> {
+    /// Returns true while writes must wait for a commit or for the disk. [`Action::ResumeWrites`] ends the wait.
+    #[inline]
+    pub const fn is_backlogged(&self) -> bool {
+        self.is_backlogged
+    }
+
+    /// Returns true if the changes of a running transaction or script are so large that it must [spill](Self::spill).
+    #[inline]
+    pub fn must_spill(&self, max_memory: u64) -> bool {
+        self.site.pending_bytes() as u64 > max_unsynced(max_memory) && !self.wal.has_error()
+    }
+
+    /// Moves the complete frames of a running transaction or script to the disk, and leaves the open one. A
+    /// transaction cannot yield, so this blocks until they are synced.
+    #[cold]
+    pub fn spill(&mut self, now: MonotonicTime) {
+        for frame in self.site.store.outbox.take_sealed() {
+            self.wal.append(frame, now);
+        }
+
+        self.wal.write(true);
+        self.wal.sync_blocking();
+        self.wal.free_frames(WalOffset::ZERO);
+        self.actions.push_back(Action::Progress);
+    }
+
+    #[inline]
+    pub(super) fn has_large_commit(&self) -> bool {
+        self.site.pending_bytes() > MAX_UNCOMMITTED
+    }
+
+    /// Begins or ends a backlog after a commit or a sync. Requests a sync if too much of the WAL is unsynced.
+    pub(super) fn update_backpressure(&mut self, cx: Context) {
+        let is_unsynced = self.wal.end().since(self.wal.synced()) > max_unsynced(cx.max_memory);
+        // A disk that fails makes the server refuse writes instead.
+        let waits_for_disk = is_unsynced && !self.wal.has_error();
+        if waits_for_disk {
+            self.wal.request_sync();
+        }
+
+        let was_backlogged = self.is_backlogged;
+        self.is_backlogged = waits_for_disk || self.has_large_commit();
+        if was_backlogged && !self.is_backlogged {
+            self.actions.push_back(Action::ResumeWrites);
+        }
+    }
+}
+
+/// Returns the size of the unsynced WAL from which writes wait, in bytes.
+#[inline]
+fn max_unsynced(max_memory: u64) -> u64 {
+    if max_memory == 0 {
+        MAX_UNSYNCED
+    } else {
+        (max_memory / 4).clamp(MIN_UNSYNCED, MAX_UNSYNCED)
+    }
+}

@@ -1,0 +1,60 @@
+//! The interface through which the host reaches its data directory.
+
+use crate::protocol::WalOffset;
+use crate::wal::Wal;
+
+/// The state that a change must reach before its client gets a reply. It follows from `--fsync`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Durability {
+    /// The operating system has the change, which therefore survives the end of the process.
+    Written,
+    /// The change is on disk, and survives a power cut.
+    Synced,
+    /// The shared log has the change, which survives the loss of the data directory.
+    SharedLog,
+}
+
+impl Durability {
+    /// Returns the position before which a WAL has done its part: the result of [`Wal::durable`].
+    pub fn offset_in(self, wal: &impl Wal) -> WalOffset {
+        match self {
+            Self::Synced => wal.synced(),
+            Self::Written | Self::SharedLog => wal.written(),
+        }
+    }
+}
+
+/// A WAL in a data directory. The disk works in the background, and the runtime reports its progress with
+/// [`Host::on_disk_progress`](super::Host::on_disk_progress).
+pub trait Disk: Wal {
+    /// Returns the durability that clients are promised.
+    fn durability(&self) -> Durability;
+
+    /// Begins to write the frames that were appended. If `is_urgent`, a client waits until they are durable.
+    fn write(&mut self, is_urgent: bool);
+
+    /// Begins to sync everything that [`Disk::write`] has received, whatever the durability.
+    fn request_sync(&mut self);
+
+    /// Syncs like [`Disk::request_sync`], and blocks until that is done or has timed out.
+    fn sync_blocking(&mut self);
+
+    /// Returns true from a failed write or sync until a retry succeeds.
+    fn has_error(&self) -> bool;
+
+    /// Frees the synced frames before a position, if they are cached in memory.
+    fn free_frames(&mut self, before: WalOffset);
+
+    /// Returns true if the disk can take another chunk of a snapshot.
+    fn has_room(&self) -> bool;
+
+    /// Takes the result of a snapshot that has ended since the last call: the position up to which it covers the WAL,
+    /// and its size in bytes unless it has failed.
+    fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)>;
+
+    /// Creates or removes the directory's [marker file](crate::data_dir::mark_behind).
+    ///
+    /// # Errors
+    /// An error of the disk.
+    fn mark_behind(&mut self, is_behind: bool) -> std::io::Result<()>;
+}

@@ -1,0 +1,150 @@
+//! The rule of acknowledgement: a reply is held until the changes that it depends on are durable.
+//!
+//! A reply always waits for its client's own changes. It also waits for those of other clients if it must not show
+//! anything that a crash can undo.
+
+use quipu_store::{CommandSpec, Mode};
+
+use super::{Action, Disk, Durability, Host};
+use crate::protocol::WalOffset;
+
+/// The changes on which the next replies of one client depend.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Dependency {
+    /// A position within the frame that has the client's latest write, or zero. If that write changed nothing, no such
+    /// frame is made.
+    wrote: WalOffset,
+    /// The end of the WAL when the latest result of a home arrived. It matters if the client's command made no frame.
+    decided: WalOffset,
+    /// True if the client has read something that must be linearizable.
+    is_linearizable: bool,
+}
+
+impl Dependency {
+    /// Returns the position of the client's latest write, or zero. A [barrier](Host::begin_barrier) waits for it.
+    pub const fn wrote(self) -> WalOffset {
+        self.wrote
+    }
+
+    /// Forgets what concerned only the replies so far.
+    pub fn end_batch(&mut self) {
+        *self = Self {
+            wrote: self.wrote,
+            ..Self::default()
+        };
+    }
+}
+
+/// The held replies of one client.
+pub(super) struct HeldReply<C> {
+    client: C,
+    dependency: Dependency,
+    /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
+    position: Option<WalOffset>,
+}
+
+impl<C> HeldReply<C> {
+    /// Returns true if the WAL is `durable` far enough. If it `is_stuck`, only the client's own changes count.
+    fn is_due(&self, durable: WalOffset, is_stuck: bool) -> bool {
+        let Some(position) = self.position else {
+            return false;
+        };
+
+        // A command that changed nothing has not made a frame.
+        let Dependency { wrote, decided, .. } = self.dependency;
+        let own = if wrote <= position { wrote } else { decided };
+        durable >= position || (is_stuck && durable >= own)
+    }
+}
+
+impl<D: Disk, C> Host<D, C> {
+    /// Records that a client has run a write, whose changes will be in the next frame. A large one begins a
+    /// [backlog](Self::is_backlogged).
+    #[inline]
+    pub fn record_write(&mut self, dependency: &mut Dependency) {
+        self.is_backlogged |= self.has_large_commit();
+        dependency.wrote = self.wal.end() + 1;
+    }
+
+    /// Records that a client's request has its result. The reply waits until the WAL has that result, and all that the
+    /// home knew. If this site has become the home meanwhile, the changes are still to be committed.
+    pub fn record_result(&mut self, dependency: &mut Dependency) {
+        dependency.decided = self.wal.end();
+        self.record_write(dependency);
+    }
+
+    /// Records that a client has run a command that wrote nothing. `call` begins with its name.
+    ///
+    /// A script and the read of a strong key are linearizable, so a kill must not undo what they have shown.
+    #[inline]
+    pub fn record_read(&self, dependency: &mut Dependency, command: &CommandSpec, call: &[&[u8]]) {
+        let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
+        dependency.is_linearizable |= match command.only_key(&call[1..]) {
+            Some(key) => is_strong(key),
+            None => command.is_script() || command.keys_of(call).into_iter().any(is_strong),
+        };
+    }
+
+    /// Returns true if a client's replies must be [held](Self::hold).
+    ///
+    /// If more than [`Durability::Written`] is promised, replies to all reads wait, because they can show changes of
+    /// other clients. The same holds if all keys are strong, even for commands that name none.
+    #[inline]
+    pub fn must_hold(&self, dependency: Dependency) -> bool {
+        dependency.wrote > self.wal.written()
+            || dependency.is_linearizable
+            || self.wal.durability() != Durability::Written
+            || self.site.home_map().mode_of(b"") == Mode::Strong
+    }
+
+    /// Keeps a client until the next commit is durable, and then returns it in an [`Action::Release`]. The runtime must
+    /// commit soon.
+    pub fn hold(&mut self, client: C, dependency: Dependency) {
+        self.held.push(HeldReply {
+            client,
+            dependency,
+            position: None,
+        });
+    }
+
+    /// Returns true if any client waits for its replies.
+    pub const fn has_held_replies(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Makes the replies that were held since the previous commit wait for the present end of the WAL.
+    pub(super) fn position_held_replies(&mut self) {
+        let end = self.wal.end();
+        let held = self.held.iter_mut().rev();
+        for held in held.take_while(|held| held.position.is_none()) {
+            held.position = Some(end);
+        }
+    }
+
+    /// Releases the held replies whose changes are durable.
+    pub(super) fn release_replies(&mut self) {
+        if self.held.is_empty() {
+            return;
+        }
+
+        let mut durable = self.wal.durable();
+        // Reads go on while the WAL is stuck, so they cannot wait for the writes of others.
+        let mut is_stuck = self.wal.has_error();
+
+        // A power cut must not undo a sale, whatever the durability of other writes.
+        if self.site.replica.holdback().has_unsynced_escrow(&self.wal) {
+            durable = durable.min(self.wal.synced());
+        }
+        if self.wal.durability() == Durability::SharedLog {
+            let confirmed = self.site.shared_log_confirmed_offset();
+            is_stuck |= confirmed.is_none();
+            durable = durable.min(confirmed.unwrap_or(WalOffset::ZERO));
+        }
+
+        let due = self
+            .held
+            .extract_if(.., |held| held.is_due(durable, is_stuck));
+        self.actions
+            .extend(due.map(|held| Action::Release(held.client)));
+    }
+}

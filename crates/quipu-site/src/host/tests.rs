@@ -1,0 +1,204 @@
+//! The rules of the host that need large values or a paused script. The simulator checks the others.
+
+use quipu_store::{CommandSpec, Database, Frame, Replies};
+
+use super::{Action, Context, Dependency, Disk, Durability, Host};
+use crate::protocol::{MonotonicTime, Now, WalOffset, WallTime};
+use crate::testing::{call, store};
+use crate::{Entry, Settings, Site, Wal};
+
+const IDLE: Context = Context {
+    now: Now {
+        wall: WallTime(1),
+        monotonic: MonotonicTime(1),
+    },
+    is_script_paused: false,
+    max_memory: 0,
+};
+
+/// A disk that writes at once, and syncs when the test says so. Positions count bytes.
+#[derive(Default)]
+struct TestDisk {
+    end: WalOffset,
+    written: WalOffset,
+    synced: WalOffset,
+    has_sync_request: bool,
+}
+
+impl Wal for TestDisk {
+    fn begin(&self) -> WalOffset {
+        WalOffset::ZERO
+    }
+
+    fn end(&self) -> WalOffset {
+        self.end
+    }
+
+    fn written(&self) -> WalOffset {
+        self.written
+    }
+
+    fn synced(&self) -> WalOffset {
+        self.synced
+    }
+
+    fn read(&mut self, _: WalOffset) -> Option<Entry<'_>> {
+        None
+    }
+
+    fn append(&mut self, frame: Frame, _: MonotonicTime) {
+        self.end = self.end + frame.bytes.len() as u64;
+    }
+}
+
+impl Disk for TestDisk {
+    fn durability(&self) -> Durability {
+        Durability::Written
+    }
+
+    fn write(&mut self, _: bool) {
+        self.written = self.end;
+    }
+
+    fn request_sync(&mut self) {
+        self.has_sync_request = true;
+    }
+
+    fn sync_blocking(&mut self) {
+        self.synced = self.written;
+    }
+
+    fn has_error(&self) -> bool {
+        false
+    }
+
+    fn free_frames(&mut self, _: WalOffset) {}
+
+    fn has_room(&self) -> bool {
+        true
+    }
+
+    fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)> {
+        None
+    }
+
+    fn mark_behind(&mut self, _: bool) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+type TestHost = Host<TestDisk, &'static str>;
+
+fn host() -> TestHost {
+    let site = Site::open(store("paris", 1).into(), Settings::new("paris"), 7);
+    let mut host = Host::new(site, TestDisk::default());
+    host.commit(IDLE);
+    actions(&mut host);
+    host
+}
+
+/// Sets a key to a value of this many bytes, and returns the dependency of its reply.
+fn set(host: &mut TestHost, size: usize) -> Dependency {
+    let args: [&[u8]; 3] = [b"SET", b"key", &vec![b'v'; size]];
+    host.site
+        .execute(Database::STORED, &args, &mut Replies::default());
+
+    let mut dependency = Dependency::default();
+    host.record_write(&mut dependency);
+    dependency
+}
+
+fn actions(host: &mut TestHost) -> Vec<Action<&'static str>> {
+    std::iter::from_fn(|| host.next_action()).collect()
+}
+
+#[test]
+fn notifications_of_a_commit_precede_its_replies() {
+    let mut host = host();
+    let wrote = set(&mut host, 1);
+    assert!(host.must_hold(wrote));
+    host.hold("alice", wrote);
+
+    host.commit(IDLE);
+    let expected = [
+        Action::Committed,
+        Action::Progress,
+        Action::Release("alice"),
+    ];
+    assert_eq!(actions(&mut host), expected);
+    assert!(!host.must_hold(wrote));
+}
+
+#[test]
+fn only_linearizable_reads_wait_for_the_writes_of_others() {
+    let mut host = host();
+    call(
+        &mut host.site.store,
+        Database::STORED,
+        "QUIPU.CONSISTENCY lock: STRONG",
+    );
+    set(&mut host, 1);
+
+    let must_wait = |line: &str| {
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let mut dependency = Dependency::default();
+        host.record_read(&mut dependency, CommandSpec::find(&args).unwrap(), &args);
+        host.must_hold(dependency)
+    };
+    let lines = [
+        "GET key",
+        "MGET a b",
+        "GET lock:1",
+        "MGET a lock:1",
+        "EVAL_RO return 0",
+    ];
+    assert_eq!(lines.map(must_wait), [false, false, true, true, true]);
+}
+
+#[test]
+fn nothing_is_committed_while_a_script_is_paused() {
+    let mut host = host();
+    let end = host.wal.end();
+    let wrote = set(&mut host, 1);
+    host.hold("alice", wrote);
+
+    let paused = Context {
+        is_script_paused: true,
+        ..IDLE
+    };
+    host.commit(paused);
+    host.tick(false, paused);
+    host.expire(paused);
+    host.on_disk_progress(paused);
+    assert_eq!((host.wal.end(), actions(&mut host)), (end, Vec::new()));
+}
+
+#[test]
+fn writes_wait_for_the_commit_of_a_large_change() {
+    let mut host = host();
+    set(&mut host, 1 << 20);
+    assert!(!host.is_backlogged());
+    set(&mut host, 3 << 20);
+    assert!(host.is_backlogged());
+
+    host.commit(IDLE);
+    assert!(!host.is_backlogged());
+    assert!(actions(&mut host).contains(&Action::ResumeWrites));
+}
+
+#[test]
+fn writes_wait_for_a_sync_if_too_much_is_unsynced() {
+    let cx = Context {
+        max_memory: 1,
+        ..IDLE
+    };
+    let mut host = host();
+    set(&mut host, 17 << 20);
+    host.commit(cx);
+    assert!(host.is_backlogged() && host.wal.has_sync_request);
+    assert!(!actions(&mut host).contains(&Action::ResumeWrites));
+
+    host.wal.sync_blocking();
+    host.on_disk_progress(cx);
+    assert_eq!(actions(&mut host), [Action::ResumeWrites]);
+}

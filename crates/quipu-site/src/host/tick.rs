@@ -1,0 +1,84 @@
+//! The periodic work of the host, in its order.
+
+use super::{Context, Disk, Host};
+use crate::protocol::{Input, MonotonicTime, WalOffset};
+
+/// A sync that is due: the WAL's synced position, and the time since which that has not advanced.
+#[derive(Clone, Copy)]
+pub(super) struct PendingSync {
+    synced: WalOffset,
+    since: MonotonicTime,
+}
+
+impl<D: Disk, C> Host<D, C> {
+    /// Does the periodic work, every 100 ms. Afterwards, call [`Host::expire`] until it returns false.
+    ///
+    /// `has_connection` is true if the runtime has a connection to another site, even one in its handshake. An
+    /// [unverified](crate::Site::is_clock_unverified) clock then waits longer for that site's time.
+    pub fn tick(&mut self, has_connection: bool, cx: Context) {
+        if cx.is_script_paused {
+            return;
+        }
+
+        self.site.replica.set_link_expected(has_connection);
+        self.site.set_time(cx.now);
+        // The site's tick removes expired keys, so they are reported first.
+        self.report_expired();
+
+        if let Some((position, size)) = self.wal.take_saved_snapshot() {
+            self.step(Input::SnapshotSaved(position, size), cx);
+        }
+        // A site with a stuck disk does not lead, campaign, vote or accept Raft entries.
+        let is_stuck = self.is_disk_stuck(cx.now.monotonic);
+        self.site.election.set_unwritable(is_stuck);
+
+        self.step(Input::Tick, cx);
+        self.commit(cx);
+
+        self.update_behind_mark();
+        self.free_frames();
+    }
+
+    /// Removes a batch of expired keys whose TTL no member can extend any more, and commits. Returns true if there may
+    /// be more.
+    pub fn expire(&mut self, cx: Context) -> bool {
+        if cx.is_script_paused {
+            return false;
+        }
+
+        let has_more = self.site.expire(cx.now);
+        self.commit(cx);
+        has_more
+    }
+
+    /// Raises invalidations and keyspace events for the keys that have expired since the previous tick. Each site does
+    /// so for its own clients.
+    fn report_expired(&mut self) {
+        let store = &mut self.site.store;
+        let now = store.now();
+        let since = std::mem::replace(&mut self.expired_until, now);
+
+        if now < since {
+            // The clock was set back, and expired keys have appeared again.
+            store.tracking.on_all_changed();
+        }
+        if store.tracking.is_on() {
+            for name in store.keys.expired_between(since, now) {
+                store.tracking.on_change(&name);
+            }
+        }
+        quipu_store::raise_expired(store);
+    }
+
+    /// Returns true if the WAL cannot be written, or a due sync has made no progress for two election timeouts.
+    fn is_disk_stuck(&mut self, now: MonotonicTime) -> bool {
+        let synced = self.wal.synced();
+        let is_due = self.site.syncs.is_due(&self.wal);
+        let unchanged = self.pending_sync.filter(|sync| sync.synced == synced);
+        self.pending_sync = is_due.then(|| unchanged.unwrap_or(PendingSync { synced, since: now }));
+
+        let timeout = 2 * self.site.replica.settings().failover_after;
+        let is_overdue = |sync: PendingSync| now.since(sync.since) > timeout;
+        self.wal.has_error() || self.pending_sync.is_some_and(is_overdue)
+    }
+}

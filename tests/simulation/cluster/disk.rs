@@ -1,0 +1,317 @@
+//! A directory on a simulated disk, with the faults of a real one: torn writes, lost unsynced data, a full disk and
+//! failing syncs.
+//!
+//! Files and names each exist twice: as processes see them in the page cache, and as they are *saved* on the disk.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::rc::Rc;
+
+use quipu_site::data_dir::{File, Files};
+
+/// A directory. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Disk(Rc<RefCell<State>>);
+
+/// An open file. Clones share it.
+#[derive(Clone)]
+pub(crate) struct OpenFile {
+    disk: Disk,
+    /// The file's index in [`State::nodes`].
+    node: usize,
+}
+
+#[derive(Clone)]
+struct State {
+    rng: fastrand::Rng,
+    /// The inodes. They are never freed, so an open file outlives its name.
+    nodes: Vec<Node>,
+    /// The inode of each file name, as processes see it.
+    names: BTreeMap<String, usize>,
+    /// The inode of each file name, as it is on disk.
+    saved_names: BTreeMap<String, usize>,
+    /// The size after which a new segment of the WAL begins, in bytes.
+    segment_size: u64,
+    /// Number of bytes that can still be written.
+    room: usize,
+    /// Each sync fails with a chance of one in this number. 0 means never.
+    failing: usize,
+    /// Number of faults so far.
+    faults: usize,
+    /// The id of this disk. Each copy gets a new one.
+    number: u128,
+    /// The number of copies so far, shared by the original and all copies.
+    copies: Rc<Cell<u128>>,
+}
+
+/// An inode: the content of a file as processes see it (`bytes`), and as it is on disk (`saved`).
+#[derive(Clone, Default)]
+struct Node {
+    bytes: Vec<u8>,
+    saved: Vec<u8>,
+    /// Sectors that the operating system will write at some time.
+    dirty: BTreeSet<usize>,
+}
+
+/// The unit that the disk writes atomically, in bytes. It is tiny, so that short records are torn too.
+const SECTOR: usize = 16;
+
+impl Disk {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(Rc::new(RefCell::new(State {
+            rng: fastrand::Rng::with_seed(seed),
+            nodes: Vec::new(),
+            names: BTreeMap::new(),
+            saved_names: BTreeMap::new(),
+            segment_size: 150,
+            room: usize::MAX,
+            failing: 0,
+            faults: 0,
+            number: 0,
+            copies: Rc::default(),
+        })))
+    }
+
+    /// Returns an empty directory whose WAL has segments of this many bytes.
+    pub(crate) fn with_segments(size: u64) -> Self {
+        let disk = Self::new(0);
+        disk.0.borrow_mut().segment_size = size;
+        disk
+    }
+
+    /// Sets the number of bytes that can still be written.
+    pub(crate) fn set_room(&self, room: usize) {
+        self.0.borrow_mut().room = room;
+    }
+
+    /// Makes each sync fail with a chance of one in `one_of`, or never for 0.
+    pub(crate) fn set_failing(&self, one_of: usize) {
+        self.0.borrow_mut().failing = one_of;
+    }
+
+    /// Returns the number of failed writes and syncs, plus the unsynced sectors and names that power cuts have saved.
+    pub(crate) fn faults(&self) -> usize {
+        self.0.borrow().faults
+    }
+
+    /// Returns an independent copy of the directory as processes see it, with everything synced.
+    pub(crate) fn copy(&self) -> Self {
+        let mut state = self.0.borrow().clone();
+        for node in &mut state.nodes {
+            node.saved = node.bytes.clone();
+            node.dirty = BTreeSet::new();
+        }
+        state.saved_names = state.names.clone();
+        state.copies.set(state.copies.get() + 1);
+        state.number = state.copies.get();
+        Self(Rc::new(RefCell::new(state)))
+    }
+
+    /// Begins a new sequence of random faults.
+    pub(crate) fn set_seed(&self, seed: u64) {
+        self.0.borrow_mut().rng = fastrand::Rng::with_seed(seed);
+    }
+
+    /// Applies `change` to the content of each WAL segment, both in the page cache and on disk.
+    pub(crate) fn change_wals(&self, mut change: impl FnMut(&mut Vec<u8>)) {
+        let State { nodes, names, .. } = &mut *self.0.borrow_mut();
+        for node in names
+            .iter()
+            .filter(|(name, _)| name.starts_with("log-0"))
+            .map(|(_, node)| *node)
+        {
+            let node = &mut nodes[node];
+            change(&mut node.bytes);
+            node.saved.clone_from(&node.bytes);
+        }
+    }
+
+    /// Simulates a power cut. Each unsynced sector and name is saved or lost at random, independently of the others.
+    pub(crate) fn cut_power(&self) {
+        let State {
+            rng,
+            nodes,
+            names,
+            saved_names,
+            faults,
+            ..
+        } = &mut *self.0.borrow_mut();
+        for node in nodes.iter_mut() {
+            let dirty = std::mem::take(&mut node.dirty);
+            *faults += node.save(dirty.into_iter().filter(|_| rng.bool()));
+            node.bytes = node.saved.clone();
+        }
+
+        let all: BTreeSet<String> = names.keys().chain(saved_names.keys()).cloned().collect();
+        for name in all {
+            if names.get(&name) != saved_names.get(&name) && rng.bool() {
+                *faults += 1;
+                match names.get(&name) {
+                    Some(node) => saved_names.insert(name, *node),
+                    None => saved_names.remove(&name),
+                };
+            }
+        }
+        *names = saved_names.clone();
+    }
+}
+
+impl OpenFile {
+    /// Returns the whole content.
+    pub(crate) fn bytes(&self) -> Vec<u8> {
+        self.disk.0.borrow().nodes[self.node].bytes.clone()
+    }
+}
+
+impl Node {
+    /// Writes sectors to the disk, and returns their number. A file becomes as long as its last sector needs.
+    fn save(&mut self, sectors: impl Iterator<Item = usize>) -> usize {
+        let mut count = 0;
+        for sector in sectors {
+            count += 1;
+            let from = sector * SECTOR;
+            let until = self.bytes.len().min((sector + 1) * SECTOR);
+            if from < until {
+                self.saved.resize(self.saved.len().max(until), 0);
+                self.saved[from..until].copy_from_slice(&self.bytes[from..until]);
+            }
+        }
+        count
+    }
+}
+
+impl Files for Disk {
+    type File = OpenFile;
+
+    const SECTOR: usize = SECTOR;
+
+    fn segment_size(&self) -> u64 {
+        self.0.borrow().segment_size
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        Ok(self.0.borrow().names.keys().cloned().collect())
+    }
+
+    fn open(&self, name: &str) -> io::Result<OpenFile> {
+        let node = *self.0.borrow().names.get(name).ok_or(ErrorKind::NotFound)?;
+        Ok(OpenFile {
+            disk: self.clone(),
+            node,
+        })
+    }
+
+    fn create(&self, name: &str) -> io::Result<OpenFile> {
+        let mut state = self.0.borrow_mut();
+        if state.room == 0 {
+            state.faults += 1;
+            return Err(ErrorKind::StorageFull.into());
+        }
+        state.nodes.push(Node::default());
+        let node = state.nodes.len() - 1;
+        state.names.insert(name.to_owned(), node);
+        Ok(OpenFile {
+            disk: self.clone(),
+            node,
+        })
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut state = self.0.borrow_mut();
+        let node = state.names.remove(from).ok_or(ErrorKind::NotFound)?;
+        state.names.insert(to.to_owned(), node);
+        Ok(())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.0
+            .borrow_mut()
+            .names
+            .remove(name)
+            .map(|_| ())
+            .ok_or(ErrorKind::NotFound.into())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut state = self.0.borrow_mut();
+        if state.fails() {
+            // A file system that cannot write its journal accepts no further change, so names are not lost silently.
+            return Err(io::Error::other("the names cannot be synced"));
+        }
+        state.saved_names = state.names.clone();
+        Ok(())
+    }
+}
+
+impl State {
+    /// Draws whether the next sync fails, and counts the fault.
+    fn fails(&mut self) -> bool {
+        let fails = self.failing > 0 && self.rng.usize(..self.failing) == 0;
+        self.faults += usize::from(fails);
+        fails
+    }
+}
+
+impl File for OpenFile {
+    fn read(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
+        let bytes = &self.disk.0.borrow().nodes[self.node].bytes;
+        let from = bytes
+            .len()
+            .min(usize::try_from(at).expect("files are small"));
+        let length = into.len().min(bytes.len() - from);
+        into[..length].copy_from_slice(&bytes[from..from + length]);
+        Ok(length)
+    }
+
+    fn append(&self, bytes: &[u8]) -> io::Result<()> {
+        let state = &mut *self.disk.0.borrow_mut();
+        let length = bytes.len().min(state.room);
+        state.room -= length;
+
+        let node = &mut state.nodes[self.node];
+        let begin = node.bytes.len();
+        node.bytes.extend_from_slice(&bytes[..length]);
+        node.dirty
+            .extend(begin / SECTOR..node.bytes.len().div_ceil(SECTOR));
+        if length < bytes.len() {
+            state.faults += 1;
+            return Err(ErrorKind::StorageFull.into());
+        }
+        Ok(())
+    }
+
+    fn cut(&self, length: u64) -> io::Result<()> {
+        let node = &mut self.disk.0.borrow_mut().nodes[self.node];
+        node.bytes
+            .truncate(usize::try_from(length).expect("files are small"));
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let state = &mut *self.disk.0.borrow_mut();
+        let fails = state.fails();
+        let node = &mut state.nodes[self.node];
+        let dirty = std::mem::take(&mut node.dirty);
+        if !fails {
+            node.save(dirty.into_iter());
+            node.saved.truncate(node.bytes.len());
+            return Ok(());
+        }
+
+        // The operating system drops what it could not write. It may still show it, but will not write it again.
+        let rng = &mut state.rng;
+        node.save(dirty.into_iter().filter(|_| rng.bool()));
+        if rng.bool() {
+            let length = node.bytes.len();
+            node.bytes.clone_from(&node.saved);
+            node.bytes.resize(length, 0);
+        }
+        Err(io::Error::other("a sync has failed"))
+    }
+
+    /// Returns the file's identity, which differs in each copy of the disk.
+    fn mark(&self) -> io::Result<u128> {
+        Ok(self.disk.0.borrow().number << 64 | self.node as u128)
+    }
+}

@@ -1,0 +1,65 @@
+//! The search: it runs the seeds of a test, and reports the first one that fails.
+
+use std::ops::Range;
+
+use crate::cluster::{Cluster, Tally};
+use crate::profile::Profile;
+
+/// The number of events that are shown before a failure. `QUIPU_SEED` prints all of them.
+const SHOWN_EVENTS: usize = 60;
+
+/// Runs `count` seeds, unless the environment asks for others. The seed selects the profile, round robin.
+pub(crate) fn search(count: u64, profiles: &[Profile]) {
+    let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
+    search_with(count, profile, |cluster, _| {
+        (cluster.profile.scenario)(cluster)
+    });
+}
+
+/// Like [`search`], with a function for the profile of a seed, and one in place of the profile's scenario.
+pub(crate) fn search_with(
+    count: u64,
+    profile: impl Fn(u64) -> Profile,
+    mut scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
+) {
+    let mut run = |seed, is_traced| {
+        let mut cluster = Cluster::new(profile(seed), seed, is_traced);
+        let result = cluster.play(|cluster| scenario(cluster, seed));
+        (result, cluster)
+    };
+
+    let mut tally = Tally::new();
+    for seed in seeds(count) {
+        let (result, cluster) = run(seed, setting("QUIPU_SEED").is_some());
+        for event in cluster.events.iter().flatten() {
+            println!("{event}");
+        }
+        for (name, count) in &cluster.tally {
+            *tally.entry(name).or_default() += count;
+        }
+
+        if let Err(violation) = result {
+            let events = run(seed, true).1.events.unwrap_or_default();
+            let thread = std::thread::current();
+            panic!(
+                "{}\nseed {seed} ({}): {violation}\n\
+                 To replay it: QUIPU_SEED={seed} cargo test -p quipu-simulation -- --exact {}",
+                events[events.len().saturating_sub(SHOWN_EVENTS)..].join("\n"),
+                cluster.profile.name,
+                thread.name().unwrap_or_default(),
+            );
+        }
+    }
+    println!("{tally:?}");
+}
+
+/// Returns the seeds that the environment asks for, or the first `count`.
+pub(crate) fn seeds(count: u64) -> Range<u64> {
+    let first = setting("QUIPU_FIRST_SEED").unwrap_or(1);
+    let count = setting("QUIPU_SEEDS").unwrap_or(count);
+    setting("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)
+}
+
+fn setting(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}

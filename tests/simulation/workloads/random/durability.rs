@@ -1,0 +1,194 @@
+//! The promises that replies make, and the faults that exceed them.
+//!
+//! | the client has | its write survives |
+//! |---|---|
+//! | a reply | a kill |
+//! | a reply with `--fsync always`, or one to `WAITAOF` | also a power cut |
+//! | a reply with `--fsync log`, or one to `WAIT` | also the loss of its site's directory |
+//!
+//! With `--fsync always` or `log`, the reply to a read makes the same promise for all that it has shown.
+
+use quipu_crdt::{ReplicaId, VersionVector};
+use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
+use quipu_store::FORMAT;
+
+use super::history::{History, Operation};
+use crate::cluster::Cluster;
+
+const BARRIERS: [Barrier; 3] = [
+    Barrier::Replicated { sites: 1 },
+    Barrier::Synced {
+        here: true,
+        sites: 0,
+    },
+    Barrier::Synced {
+        here: false,
+        sites: 1,
+    },
+];
+
+/// A client that waits until a batch of its commands has passed a barrier.
+pub(super) struct OpenBarrier {
+    at: usize,
+    barrier: Barrier,
+    position: WalOffset,
+    incarnation: ReplicaId,
+    batch: u64,
+}
+
+impl History {
+    /// Returns true if a client waits for a barrier at a site.
+    pub(crate) fn has_barrier(&self, at: usize) -> bool {
+        self.barriers.iter().any(|open| open.at == at)
+    }
+
+    fn operations_of(&mut self, incarnation: ReplicaId) -> impl Iterator<Item = &mut Operation> {
+        let all = self.operations.iter_mut();
+        all.filter(move |op| op.incarnation == incarnation)
+    }
+}
+
+impl Cluster {
+    /// Ends a batch of commands at a site, and replies to its client. Some clients then wait for a barrier.
+    pub(super) fn acknowledge_operations(&mut self, at: usize) {
+        let incarnation = self.machines[at].incarnation();
+        let batch = self.history.batches;
+        self.history.batches += 1;
+
+        if self.has_barriers() && self.rng.u8(..4) == 0 {
+            self.begin_barrier(at, batch);
+        }
+        self.reply_to_write(at, move |cluster| {
+            cluster.trace(|| format!("s{at} acknowledges batch {batch}"));
+            cluster.promise(incarnation, |op| op.batch == batch);
+        });
+    }
+
+    /// Lets a client read all that the site's own clients have written.
+    pub(crate) fn read_all(&mut self, at: usize) {
+        let incarnation = self.machines[at].incarnation();
+        let batches = self.history.batches;
+
+        self.reply_to_read(at, "KEYS *", move |cluster| {
+            let host = cluster.host(at);
+            // Reads go on while the WAL is stuck, and then promise nothing.
+            let is_stuck = host.wal.has_error() || host.lacks_shared_log();
+            if cluster.timing.durability != Durability::Written && !is_stuck {
+                cluster.trace(|| format!("s{at} shows the batches before {batches}"));
+                cluster.promise(incarnation, |op| op.batch < batches);
+            }
+        });
+    }
+
+    /// Ends the barriers of a site whose condition holds.
+    pub(crate) fn pass_barriers(&mut self, at: usize) {
+        let host = self.machines[at].host.as_ref().expect("the site runs");
+        let is_passed =
+            |open: &mut OpenBarrier| open.at == at && host.has_passed(open.barrier, open.position);
+        let passed: Vec<_> = self.history.barriers.extract_if(.., is_passed).collect();
+
+        for open in passed {
+            self.trace(|| format!("batch {} has passed {:?}", open.batch, open.barrier));
+            self.count_event("barriers");
+            let operations = self.history.operations_of(open.incarnation);
+            for op in operations.filter(|op| op.batch == open.batch) {
+                op.must_survive = true;
+                match open.barrier {
+                    Barrier::Replicated { .. } => op.is_replicated = true,
+                    Barrier::Synced { .. } => op.is_synced = true,
+                }
+            }
+        }
+    }
+
+    /// Forgets the barriers and the uncommitted operations of a process that has ended.
+    pub(crate) fn drop_uncommitted(&mut self, at: usize, incarnation: ReplicaId) {
+        self.history.barriers.retain(|open| open.at != at);
+
+        let is_lost = |op: &mut Operation| op.incarnation == incarnation && op.frame.is_none();
+        let lost: Vec<_> = self.history.operations.extract_if(.., is_lost).collect();
+        if let Some(op) = lost.iter().find(|op| op.must_survive) {
+            self.fail(format!("s{at} has acknowledged {op:?} before its commit"));
+        }
+    }
+
+    /// Before a power cut: lets the site's unsynced writes be lost, unless a reply has promised that they are on disk.
+    pub(crate) fn excuse_unsynced_writes(&mut self, at: usize) {
+        let machine = &self.machines[at];
+        let host = machine.host.as_ref().expect("the site runs");
+        let frames = host.wal.unsynced_frames();
+
+        for frame in frames.filter(|frame| frame.incarnation.node == machine.name) {
+            let operations = self.history.operations_of(frame.incarnation);
+            for op in operations.filter(|op| op.frame == Some(frame.last)) {
+                op.must_survive &= op.is_synced;
+            }
+        }
+    }
+
+    /// After a site has lost its directory: lets the writes be lost that no other running site has, unless `WAIT` has
+    /// promised that one has them.
+    pub(crate) fn excuse_lost_directory(&mut self, at: usize) {
+        if !self.profile.workload.has_history() {
+            return;
+        }
+
+        let mut versions: Vec<VersionVector> = Vec::new();
+        for other in self.running() {
+            self.sync(other);
+            versions.push(self.site(other).inspect().version());
+        }
+
+        let name = self.machines[at].name;
+        for op in &mut self.history.operations {
+            // The promise of `WAIT` is good for one lost directory.
+            let is_promised = std::mem::take(&mut op.is_replicated) && op.incarnation.node == name;
+            op.must_survive &= is_promised || versions.iter().any(|version| op.is_in(version));
+        }
+        // A confirmation of the lost directory may still be in flight.
+        self.history.barriers.clear();
+    }
+
+    /// Checks that a site has all operations that must survive.
+    pub(super) fn check_durability(&mut self, at: usize) -> Result<(), String> {
+        let version = self.site(at).inspect().version();
+        let mut operations = self.history.operations.iter();
+        match operations.find(|op| op.must_survive && !op.is_in(&version)) {
+            Some(lost) => Err(format!("s{at} lacks {lost:?}")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns true if barriers mean something: the sites have disks, their release syncs on request, and the links
+    /// lose no such request.
+    fn has_barriers(&self) -> bool {
+        self.timing.durability != Durability::SharedLog
+            && self.profile.format == FORMAT
+            && !self.profile.loses_messages
+    }
+
+    fn begin_barrier(&mut self, at: usize, batch: u64) {
+        let barrier = self.draw(&BARRIERS);
+        let wrote = self.finish_write(at).wrote();
+        let position = self.drive(at, |host, cx| host.begin_barrier(barrier, wrote, cx));
+
+        self.history.barriers.push(OpenBarrier {
+            at,
+            barrier,
+            position,
+            incarnation: self.machines[at].incarnation(),
+            batch,
+        });
+        self.pass_barriers(at);
+    }
+
+    /// Records that a reply has promised some operations of an incarnation.
+    fn promise(&mut self, incarnation: ReplicaId, is_promised: impl Fn(&Operation) -> bool) {
+        let is_synced = self.timing.durability == Durability::Synced;
+        let operations = self.history.operations_of(incarnation);
+        for op in operations.filter(|op| is_promised(op)) {
+            op.must_survive = true;
+            op.is_synced |= is_synced;
+        }
+    }
+}
