@@ -39,6 +39,7 @@ const ARROWS: [(&str, &[&str]); 19] = [
             "quipu-sim",
         ],
     ),
+    ("quipu-admin", &["quipu-harness", "quipu-server"]),
     (
         "quipu-study",
         &["quipu-crdt", "quipu-harness", "quipu-node", "quipu-sim"],
@@ -67,6 +68,7 @@ const ARROWS: [(&str, &[&str]); 19] = [
     (
         "quipu",
         &[
+            "quipu-admin",
             "quipu-crdt",
             "quipu-engines",
             "quipu-harness",
@@ -167,7 +169,7 @@ const RUNTIMES: [&str; 4] = ["tokio", "async-std", "smol", "futures-executor"];
 const ASYNC_CRATES: [(&str, &str); 3] = [
     ("quipu-engines", "tokio"),
     ("quipu-server", "tokio"),
-    ("quipu", "tokio"),
+    ("quipu-admin", "tokio"),
 ];
 
 /// A dependency in a manifest.

@@ -1,5 +1,5 @@
-//! The parts of the command line that need the feature `server`: its commands, the dashboard, tests of
-//! Redis-compatible servers, and the allocator.
+//! The parts of the command line that need the feature `server`: the flags and the output of its commands, tests of
+//! Redis-compatible servers, and the allocator. `quipu-server` and `quipu-admin` do the work of the commands.
 //!
 //! The rest of the crate uses only the items of this file. `without_server.rs` has a stand-in for each.
 
@@ -7,6 +7,7 @@ mod backup;
 mod connection;
 mod dashboard;
 mod doctor;
+mod home;
 mod import;
 mod memory;
 mod repair;
@@ -18,13 +19,16 @@ mod token;
 pub(crate) use backup::BackupCommand;
 pub(crate) use dashboard::show as show_dashboard;
 pub(crate) use doctor::DoctorCommand;
+pub(crate) use home::HomeCommand;
 pub(crate) use import::ImportCommand;
 pub(crate) use quipu_harness::world::servers::Address;
 pub(crate) use repair::RepairCommand;
 pub(crate) use serve::{ServeCommand, respell};
-pub(crate) use sites::{ForgetCommand, HomeCommand, MembersCommand, MoveCommand};
+pub(crate) use sites::{ForgetCommand, MembersCommand, MoveCommand};
 pub(crate) use testing::{check_workload, run_test};
 pub(crate) use token::TokenCommand;
+
+use quipu_admin::AdminError;
 
 use crate::exit::Exit;
 
@@ -39,27 +43,12 @@ pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Formats a size with a decimal unit, for progress lines and totals.
-fn format_size(bytes: u64) -> String {
-    match bytes {
-        ..1000 => format!("{bytes} B"),
-        1000..1_000_000 => format!("{} kB", bytes / 1000),
-        _ => format!("{:.1} MB", bytes as f64 / 1e6),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_megabyte_is_a_million_bytes() {
-        assert_eq!(format_size(100 << 20), "104.9 MB");
-    }
-
-    #[test]
-    fn a_small_size_is_not_rounded_to_zero() {
-        let sizes = [1, 999, 1000, 49_999, 1_000_000].map(format_size);
-        assert_eq!(sizes, ["1 B", "999 B", "1 kB", "49 kB", "1.0 MB"]);
+impl From<AdminError> for Exit {
+    fn from(error: AdminError) -> Self {
+        if error.is_usage() {
+            Self::usage(error)
+        } else {
+            Self::crash(error)
+        }
     }
 }

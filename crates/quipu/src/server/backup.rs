@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::backup;
+use quipu_admin::data_dir::{backup, default_data};
+use quipu_admin::format_size;
 
-use super::format_size;
 use crate::exit::Exit;
 use crate::terminal::{ProgressLine, print_line};
 
@@ -23,14 +23,6 @@ pub struct BackupCommand {
     /// Data directory of the server
     #[arg(long, value_name = "DIR", env = "QUIPU_DATA", default_value_os_t = default_data())]
     data: PathBuf,
-}
-
-/// Returns the default data directory: `$QUIPU_DEFAULT_DATA`, which a container image sets, or `quipu-data`.
-fn default_data() -> PathBuf {
-    std::env::var_os("QUIPU_DEFAULT_DATA")
-        .filter(|dir| !dir.is_empty())
-        .unwrap_or_else(|| "quipu-data".into())
-        .into()
 }
 
 const EXAMPLES: &str = "\

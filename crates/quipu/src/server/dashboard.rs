@@ -1,16 +1,25 @@
-//! `quipu demo --sites`: three servers and a page that controls them. The page's files are in `commands/demo`.
-//!
-//! The page is a small shop, with a counter of likes, a cart, a stock of lamps (a bounded counter) and a lock.
-//!
-//! - `page.rs` serves the page and its requests.
-//! - `sites.rs` runs the servers, and polls them.
-//! - `state.rs` has the result of a poll. `story.rs` describes its changes in sentences.
-//! - `temp_dir.rs` has the directory for the servers' data.
+//! `quipu demo --sites`: three servers and a page that controls them.
 
-mod page;
-mod sites;
-mod state;
-mod story;
-mod temp_dir;
+use quipu_admin::dashboard::{self, DashboardError};
 
-pub(crate) use page::show;
+use crate::browser;
+use crate::exit::Exit;
+use crate::terminal::{eprint_line, print_line};
+
+/// Starts the sites and serves the page until Ctrl-C.
+pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
+    let ready = |address: &str| {
+        print_line(format!(
+            "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
+        ));
+        if open_browser && let Err(error) = browser::open(address) {
+            eprint_line(error.to_string());
+        }
+    };
+
+    match dashboard::show(port, &ready) {
+        Ok(()) => Ok(0),
+        Err(error @ DashboardError::Listen(_)) => Err(Exit::usage(error)),
+        Err(error) => Err(Exit::crash(error)),
+    }
+}

@@ -1,26 +1,13 @@
-//! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
-//!
-//! - `survey.rs` collects the answers of the sites.
-//! - `races.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
-//! - `report.rs` has the findings, and prints them.
-
-mod health;
-mod races;
-mod report;
-mod settings;
-mod survey;
-#[cfg(test)]
-mod tests;
+//! `quipu doctor`: reports races, faults and unsafe settings.
 
 use std::process::ExitCode;
 
 use clap::Args;
+use quipu_admin::doctor::{Survey, diagnose};
 
-use super::connection::Access;
+use super::connection::AccessFlags;
 use crate::exit::Exit;
-use crate::terminal::print_line;
-use report::Report;
-use survey::Survey;
+use crate::terminal::{Paint, print_line, text_width};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -54,28 +41,18 @@ pub struct DoctorCommand {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    access: Access,
+    server: AccessFlags,
 }
 
 impl DoctorCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let survey = Survey::collect(&self.access, self.reset)?;
+        let survey = Survey::collect(&self.server.access(), self.reset)?;
         let report = diagnose(&survey, &self.ignore);
         print_line(if self.json {
             format!("{:#}", report.json())
         } else {
-            report.text()
+            report.text(text_width(), &|line| Paint::of_stdout().bold(line))
         });
         Ok(ExitCode::from(report.exit_code()))
     }
-}
-
-/// Derives all findings from a survey, except the races on keys with an `ignored` prefix.
-fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
-    let findings = [
-        health::check(survey),
-        races::check(survey, ignored),
-        settings::check(survey),
-    ];
-    Report::new(survey, findings.into_iter().flatten().collect())
 }

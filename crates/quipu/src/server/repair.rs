@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::{Repaired, repair};
+use quipu_admin::data_dir::{Repaired, repair, repair_target};
 
 use crate::exit::Exit;
 use crate::terminal::{ProgressLine, eprint_line, print_line};
@@ -39,11 +39,10 @@ Examples:
 
 impl RepairCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let target = self.to.clone().unwrap_or_else(|| {
-            let mut name = self.directory.components().as_path().as_os_str().to_owned();
-            name.push("-repaired");
-            name.into()
-        });
+        let target = self
+            .to
+            .clone()
+            .unwrap_or_else(|| repair_target(&self.directory));
 
         let mut line = ProgressLine::new();
         let progress = |file: &str| line.update(|| format!("reading {file}"));

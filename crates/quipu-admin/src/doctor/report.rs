@@ -3,9 +3,8 @@
 use serde_json::{Map, Value, json};
 
 use super::survey::{SiteStatus, Survey};
-use crate::server::format_size;
-use crate::server::sites::election::Election;
-use crate::terminal::{Paint, text_width};
+use crate::sites::Election;
+use crate::units::format_size;
 
 /// The importance of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,13 +81,18 @@ impl Finding {
     }
 
     /// Returns the finding as lines for the terminal.
-    fn lines(&self) -> Vec<String> {
-        let heading = wrapped(&format!("{}: {}", self.severity.name(), self.summary), "");
-        let mut lines: Vec<_> = heading
-            .iter()
-            .map(|line| Paint::of_stdout().bold(line))
-            .collect();
-        lines.extend(self.details.iter().flat_map(|detail| wrapped(detail, "  ")));
+    fn lines(&self, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<String> {
+        let heading = wrapped(
+            &format!("{}: {}", self.severity.name(), self.summary),
+            "",
+            width,
+        );
+        let mut lines: Vec<_> = heading.iter().map(|line| bold(line)).collect();
+        lines.extend(
+            self.details
+                .iter()
+                .flat_map(|detail| wrapped(detail, "  ", width)),
+        );
         lines.extend(
             self.command
                 .iter()
@@ -99,7 +103,7 @@ impl Finding {
 }
 
 /// The sites of a cluster, and all findings in the order of their severity.
-pub(super) struct Report<'a> {
+pub struct Report<'a> {
     survey: &'a Survey,
     findings: Vec<Finding>,
 }
@@ -114,7 +118,7 @@ impl<'a> Report<'a> {
     }
 
     /// Returns 1 if there is a warning, else 2 if something could not be checked, else 0.
-    pub(super) fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> u8 {
         match self.findings.first().map(|finding| finding.severity) {
             Some(Severity::Warning) => 1,
             Some(Severity::Unknown) => 2,
@@ -122,7 +126,8 @@ impl<'a> Report<'a> {
         }
     }
 
-    pub(super) fn json(&self) -> Value {
+    /// Returns the report for scripts.
+    pub fn json(&self) -> Value {
         let answered = self.survey.sites.iter().map(|site| {
             json!({
                 "name": site.name(),
@@ -146,7 +151,8 @@ impl<'a> Report<'a> {
         })
     }
 
-    pub(super) fn text(&self) -> String {
+    /// Returns the report for a terminal with `width` columns. `bold` styles the headings.
+    pub fn text(&self, width: usize, bold: &dyn Fn(&str) -> String) -> String {
         let mut parts = vec![self.table()];
         let elections = self.survey.elections();
         let lines: Vec<_> = elections
@@ -159,7 +165,7 @@ impl<'a> Report<'a> {
         parts.extend(
             self.findings
                 .iter()
-                .map(|finding| finding.lines().join("\n")),
+                .map(|finding| finding.lines(width, bold).join("\n")),
         );
 
         let [warnings, unknown, notes] = Severity::ALL.map(|severity| {
@@ -259,8 +265,7 @@ fn printable(text: &str) -> String {
 }
 
 /// Breaks a paragraph into indented lines that fit the terminal. Later lines are indented by two more spaces.
-fn wrapped(paragraph: &str, indent: &str) -> Vec<String> {
-    let width = text_width();
+fn wrapped(paragraph: &str, indent: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in printable(paragraph).split(' ') {
         match lines.last_mut() {

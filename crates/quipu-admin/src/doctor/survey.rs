@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use quipu_server::{Mode, RaceKind};
 
-use crate::exit::Exit;
-use crate::server::connection::Access;
-use crate::server::sites::election::Election;
-use crate::terminal::now;
+use crate::connection::Access;
+use crate::error::AdminError;
+use crate::sites::Election;
+use crate::units::now;
 
 /// The time within which a site must answer all requests.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of a cluster, as its sites report it.
 #[derive(Default)]
-pub(super) struct Survey {
+pub struct Survey {
     /// The sites that have answered, beginning with `--server`.
     pub(super) sites: Vec<SiteStatus>,
     /// The members that have not answered.
@@ -66,13 +66,11 @@ pub(super) struct RaceEntry {
 impl Survey {
     /// Queries a server, and then in parallel all other servers that it names. Fails if the first does not answer.
     ///
-    /// With `reset_races`, each site in [`Self::sites`] clears its races after it has reported them.
-    pub(super) fn collect(access: &Access, reset_races: bool) -> Result<Self, Exit> {
+    /// With `reset_races`, each site in the survey clears its races after it has reported them.
+    pub fn collect(access: &Access, reset_races: bool) -> Result<Self, AdminError> {
         let start = now();
         let fetch = move |access: &Access| SiteStatus::fetch(access, start);
-        let first = Probe::spawn(access.clone(), fetch)
-            .wait()
-            .map_err(Exit::usage)?;
+        let first = Probe::spawn(access.clone(), fetch).wait()?;
 
         let spawn = |(name, address): &(String, String)| {
             (
@@ -174,20 +172,8 @@ impl Survey {
 /// The queries to one site. They run on a thread, because connecting to an unreachable host can block for minutes.
 struct Probe<T> {
     address: String,
-    answer: Receiver<Result<T, ProbeError>>,
+    answer: Receiver<Result<T, AdminError>>,
     deadline: Instant,
-}
-
-/// The reason why a probe has no result.
-#[derive(Debug, thiserror::Error)]
-enum ProbeError {
-    #[error("{}", access.describe_error(source))]
-    Failed {
-        access: Box<Access>,
-        source: io::Error,
-    },
-    #[error("no answer from {address} within {} seconds", TIMEOUT.as_secs())]
-    TimedOut { address: String },
 }
 
 impl<T: Send + 'static> Probe<T> {
@@ -198,11 +184,7 @@ impl<T: Send + 'static> Probe<T> {
         let (sender, answer) = channel();
         let address = access.address();
         std::thread::spawn(move || {
-            let result = query(&access);
-            let result = result.map_err(|source| ProbeError::Failed {
-                access: Box::new(access),
-                source,
-            });
+            let result = query(&access).map_err(|error| access.failed(error));
             // After the deadline, nobody waits for the answer.
             let _ = sender.send(result);
         });
@@ -215,12 +197,13 @@ impl<T: Send + 'static> Probe<T> {
     }
 
     /// Waits for the result until the deadline.
-    fn wait(self) -> Result<T, ProbeError> {
+    fn wait(self) -> Result<T, AdminError> {
         let timeout = self.deadline.saturating_duration_since(now());
         match self.answer.recv_timeout(timeout) {
             Ok(result) => result,
-            Err(_) => Err(ProbeError::TimedOut {
+            Err(_) => Err(AdminError::NoAnswer {
                 address: self.address,
+                timeout: TIMEOUT,
             }),
         }
     }

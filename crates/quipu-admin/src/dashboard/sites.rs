@@ -14,11 +14,11 @@ use quipu_harness::world::servers::{Cluster, Start};
 use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
+use super::error::DashboardError;
 use super::state::{Content, Fence, NAMES, Phase, State};
 use super::story::Story;
 use super::temp_dir::TempDir;
-use crate::exit::Exit;
-use crate::terminal::now;
+use crate::units::now;
 
 /// The first of the sites' consecutive ports, if those are free.
 const FIRST_PORT: u16 = 7001;
@@ -86,7 +86,7 @@ pub(super) struct Sites {
 
 impl Sites {
     /// Starts the sites, and waits until they serve.
-    pub(super) fn start(dir: &TempDir) -> Result<Self, Exit> {
+    pub(super) fn start(dir: &TempDir) -> Result<Self, DashboardError> {
         let sites = Self::launch(dir, Some(FIRST_PORT))?;
         if sites.initialize(dir).is_ok() {
             return Ok(sites);
@@ -100,11 +100,8 @@ impl Sites {
     }
 
     /// Spawns the servers, without waiting for them. Without `first_port`, they get any free ports.
-    fn launch(dir: &TempDir, first_port: Option<u16>) -> Result<Self, Exit> {
-        let program = std::env::current_exe()
-            .map_err(Exit::crash)?
-            .display()
-            .to_string();
+    fn launch(dir: &TempDir, first_port: Option<u16>) -> Result<Self, DashboardError> {
+        let program = std::env::current_exe()?.display().to_string();
 
         // Unset the user's own `QUIPU_*` variables, which are meant for other servers.
         let is_plain = |name: &str| {
@@ -129,7 +126,8 @@ impl Sites {
             directories: dir.path.clone(),
         };
         let names = NAMES.map(str::to_owned).to_vec();
-        let cluster = Cluster::start(start, names, first_port).map_err(Exit::crash)?;
+        let cluster = Cluster::start(start, names, first_port)
+            .map_err(|error| DashboardError::Launch(error.into()))?;
         let ports = cluster.ports().to_vec();
         let (updates, _) = watch::channel(String::new());
         let (wake_sender, wake_receiver) = channel();
@@ -144,9 +142,9 @@ impl Sites {
     }
 
     /// Waits until the sites are linked and have elected a home, and loads the demo's data.
-    fn initialize(&self, dir: &TempDir) -> Result<(), Exit> {
+    fn initialize(&self, dir: &TempDir) -> Result<(), DashboardError> {
         self.wait_until(dir, |state| state.is_settled() && state.can_fail_over())?;
-        self.load_demo_data().map_err(Exit::crash)?;
+        self.load_demo_data()?;
         // A site's share of the stock replicates only once it is on disk. A partition before that would leave a site
         // without lamps.
         self.wait_until(dir, |state| {
@@ -160,7 +158,11 @@ impl Sites {
 
     /// Polls until `is_ready` returns true. Fails if a site exits, or after [`STARTUP_POLLS`] polls.
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
-    fn wait_until(&self, dir: &TempDir, is_ready: fn(&State) -> bool) -> Result<(), Exit> {
+    fn wait_until(
+        &self,
+        dir: &TempDir,
+        is_ready: fn(&State) -> bool,
+    ) -> Result<(), DashboardError> {
         let mut connections = [const { None }; 3];
         for _ in 0..STARTUP_POLLS {
             self.poll(&mut connections);
@@ -169,8 +171,10 @@ impl Sites {
             if let Some(site) = (0..3).find(|site| !self.cluster().is_running(node_index(*site))) {
                 let log =
                     fs::read_to_string(dir.path.join(format!("n{site}.log"))).unwrap_or_default();
-                let message = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
-                return Err(Exit::crash(message));
+                return Err(DashboardError::Exited {
+                    site: NAMES[site],
+                    log: log.trim_end().to_owned(),
+                });
             }
             if is_ready(&state) {
                 return Ok(());
@@ -178,7 +182,7 @@ impl Sites {
             thread::sleep(FAST_POLL_INTERVAL);
         }
 
-        Err(Exit::crash("the sites did not become ready in time"))
+        Err(DashboardError::NotReady)
     }
 
     /// Gives the sites ten lamps to sell, and the function that releases a lock.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use quipu_server::NodeName;
 use serde_json::{Value, json};
 
-use crate::exit::Exit;
-use crate::server::connection::Access;
-use crate::terminal::now;
+use crate::connection::Access;
+use crate::error::AdminError;
+use crate::units::now;
 
 /// The longest time for which a command waits for the voters.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -22,10 +22,11 @@ fn is_same_site(one: &str, other: &str) -> bool {
 
 /// One site's view of the election in one range of keys, or in all keys.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::server) struct Election {
+pub struct Election {
     /// The number of the range, if the keys are sharded.
     range: Option<u16>,
-    pub(super) leader: Option<String>,
+    /// The leader, if the site knows one.
+    pub leader: Option<String>,
     term: u64,
     /// The voters, including witnesses.
     voters: Vec<String>,
@@ -34,7 +35,7 @@ pub(in crate::server) struct Election {
 
 impl Election {
     /// Reads the elections in the fields of `INFO`: one, or one for each range. A fixed home has none.
-    pub(in crate::server) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
+    pub(crate) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
         let of_range = |(name, line): &(&str, &str)| {
             let range = name.strip_prefix("home_range")?.parse().ok()?;
             let parts: Vec<_> = line
@@ -90,7 +91,7 @@ impl Election {
     }
 
     /// Returns true if there are too few voters to survive the loss of one.
-    pub(super) const fn lacks_voters(&self) -> bool {
+    pub const fn lacks_voters(&self) -> bool {
         self.voters.len() < 3
     }
 
@@ -111,7 +112,7 @@ impl Election {
     }
 
     /// Returns one line with the leader, the term and the voters.
-    pub(in crate::server) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let range = self
             .range
             .map(|range| format!("range {range}: "))
@@ -131,7 +132,8 @@ impl Election {
         )
     }
 
-    pub(in crate::server) fn json(&self) -> Value {
+    /// Returns the election for scripts.
+    pub fn json(&self) -> Value {
         let Self {
             range,
             leader,
@@ -151,7 +153,7 @@ pub(super) fn parse_info_fields(info: &str) -> Vec<(&str, &str)> {
 }
 
 /// Returns the elections of the ranges that a server holds.
-pub(super) fn fetch_elections(server: &Access) -> Result<Vec<Election>, Exit> {
+pub(super) fn fetch_elections(server: &Access) -> Result<Vec<Election>, AdminError> {
     Ok(Election::parse(&parse_info_fields(
         &server.execute(&["INFO", "replication"])?.concat(),
     )))
@@ -164,7 +166,7 @@ pub(super) fn wait_for_elections(
     server: &Access,
     failure: &str,
     is_done: &dyn Fn(&Election) -> bool,
-) -> Result<Vec<Election>, Exit> {
+) -> Result<Vec<Election>, AdminError> {
     let begin = now();
     loop {
         let all = fetch_elections(server)?;
@@ -172,10 +174,10 @@ pub(super) fn wait_for_elections(
             return Ok(all);
         };
         if begin.elapsed() > TIMEOUT {
-            let state = pending.text();
-            return Err(Exit::crash(format!(
-                "{failure} ({state}): `quipu doctor` checks the voters"
-            )));
+            return Err(AdminError::ElectionTimedOut {
+                failure: failure.to_owned(),
+                state: pending.text(),
+            });
         }
         sleep(POLL_INTERVAL);
     }

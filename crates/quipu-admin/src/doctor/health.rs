@@ -7,7 +7,7 @@ use quipu_server::migration::OK_WITH_WARNING;
 use super::report::Severity::{Note, Unknown, Warning};
 use super::report::{Finding, shell_quote};
 use super::survey::{SiteStatus, Survey};
-use crate::server::format_size;
+use crate::units::format_size;
 
 /// The replication lag above which a linked site is reported, in bytes.
 const MAX_LAG: u64 = 10_000_000;

@@ -17,19 +17,17 @@ use quipu_server::{StartError, serve_router};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
+use super::error::DashboardError;
 use super::sites::Sites;
 use super::temp_dir::TempDir;
-use crate::browser;
-use crate::exit::Exit;
-use crate::terminal::{eprint_line, print_line};
 
 /// The page: one file without other resources.
 const PAGE: &str = concat!(
-    include_str!("../../commands/demo/page.html"),
+    include_str!("assets/page.html"),
     "<style>\n",
-    include_str!("../../commands/demo/page.css"),
+    include_str!("assets/page.css"),
     "</style>\n<script type=\"module\">\n",
-    include_str!("../../commands/demo/page.js"),
+    include_str!("assets/page.js"),
     "</script>\n"
 );
 
@@ -41,38 +39,33 @@ const PORT_COUNT: u16 = 20;
 /// Number of sites.
 const SITES: usize = super::state::NAMES.len();
 
-/// Starts the sites and serves the page until Ctrl-C.
-pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
+/// Starts the sites and serves the page until Ctrl-C. Calls `ready` with the page's URL.
+///
+/// The sites are child processes: this program, with the argument `serve`.
+pub fn show(port: Option<u16>, ready: &dyn Fn(&str)) -> Result<(), DashboardError> {
     let listener = listen(port)?;
-    let port = listener.local_addr().map_err(Exit::crash)?.port();
+    let port = listener.local_addr()?.port();
 
-    let dir = TempDir::new()
-        .map_err(|error| Exit::crash(format!("cannot create a temporary directory: {error}")))?;
+    let dir = TempDir::new().map_err(DashboardError::TempDir)?;
     // No signal handler is installed yet, so Ctrl-C ends this process. Child processes that wait for its end then
     // stop the sites and remove the directory.
     let sites = Arc::new(Sites::start(&dir)?);
 
-    let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP]).map_err(Exit::crash)?;
+    let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP])?;
     let polled = Arc::clone(&sites);
     thread::spawn(move || polled.poll_forever());
     let served = Arc::clone(&sites);
     thread::spawn(move || serve(listener, port, served));
 
-    let address = format!("http://127.0.0.1:{port}/");
-    print_line(format!(
-        "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
-    ));
-    if open_browser && let Err(error) = browser::open(&address) {
-        eprint_line(error.to_string());
-    }
+    ready(&format!("http://127.0.0.1:{port}/"));
 
     signals.forever().next();
     sites.stop();
-    Ok(0)
+    Ok(())
 }
 
 /// Binds a non-blocking listener on loopback: to the given port, or else to the first free one.
-fn listen(port: Option<u16>) -> Result<TcpListener, Exit> {
+fn listen(port: Option<u16>) -> Result<TcpListener, DashboardError> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match port {
         Some(port) => bind(port),
@@ -82,11 +75,7 @@ fn listen(port: Option<u16>) -> Result<TcpListener, Exit> {
             .unwrap_or_else(|| bind(0)),
     };
     let listener = listener.and_then(|listener| listener.set_nonblocking(true).map(|()| listener));
-    listener.map_err(|error| {
-        Exit::usage(format!(
-            "the dashboard cannot listen: {error}; choose another port with --port"
-        ))
-    })
+    listener.map_err(DashboardError::Listen)
 }
 
 fn serve(listener: TcpListener, port: u16, sites: Arc<Sites>) -> Result<(), StartError> {

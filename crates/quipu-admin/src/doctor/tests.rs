@@ -1,4 +1,4 @@
-//! Tests of the findings of `quipu doctor`, with synthetic replies. `tests/serve/doctor.rs` queries real servers.
+//! Tests of the findings of `quipu doctor`, with synthetic replies. The process tests query real servers.
 
 use quipu_server::Mode;
 use serde_json::Value;
@@ -291,7 +291,7 @@ fn no_answer_sends_control_characters_to_the_terminal() {
     survey.sites[0]
         .info
         .insert("log_problem".to_owned(), "\u{7}".to_owned());
-    let text = diagnose(&survey, &[]).text();
+    let text = diagnose(&survey, &[]).text(80, &str::to_owned);
     assert!(
         text.contains(r#""a:\u{1b}[2J\n""#) && !text.contains('\u{7}'),
         "{text}"

@@ -1,0 +1,26 @@
+//! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
+//!
+//! - `survey.rs` collects the answers of the sites.
+//! - `races.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
+//! - `report.rs` has the findings, and formats them.
+
+mod health;
+mod races;
+mod report;
+mod settings;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+pub use report::Report;
+pub use survey::Survey;
+
+/// Derives all findings from a survey, except the races on keys with an `ignored` prefix.
+pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
+    let findings = [
+        health::check(survey),
+        races::check(survey, ignored),
+        settings::check(survey),
+    ];
+    Report::new(survey, findings.into_iter().flatten().collect())
+}

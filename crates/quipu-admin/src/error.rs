@@ -1,0 +1,112 @@
+//! The failures of an operation on running servers.
+
+use std::io;
+use std::time::Duration;
+
+use quipu_server::migration::ImportError;
+use quipu_server::{RemoteErrorKind, explain_certificate_error};
+
+/// The reason why an operation on running servers has failed.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant")]
+pub enum AdminError {
+    #[error("{}", describe_call(address, source))]
+    Call { address: String, source: io::Error },
+    #[error("no answer from {address} within {} seconds", timeout.as_secs())]
+    NoAnswer { address: String, timeout: Duration },
+
+    #[error("there is no site `{0}`; see `quipu members`")]
+    UnknownSite(String),
+    #[error("there is no site `{site}`; did you mean {flag}?")]
+    FlagAsSite { site: String, flag: String },
+    #[error("{0} is linked and still running: stop it first")]
+    StillLinked(String),
+
+    #[error("{0} is a witness, which has no data and cannot lead")]
+    WitnessAsHome(String),
+    #[error(
+        "the home does not answer {0}: if it is lost, add --force; its latest decisions may then be made twice"
+    )]
+    SilentHome(String),
+    #[error(
+        "the elected home has no leader: restart the voters that `quipu members` names, or if a majority is \
+         lost for good, name a site and add --force; the latest decisions may then be made twice"
+    )]
+    NoLeader,
+    #[error("the home runs an older Quipu, which has no elections: upgrade all sites first")]
+    NoElections,
+    #[error("{failure} ({state}): `quipu doctor` checks the voters")]
+    ElectionTimedOut { failure: String, state: String },
+    #[error(
+        "no prefixes are known for `{0}`: `quipu home --for list` shows the packages, and `quipu doctor` finds the prefixes of others"
+    )]
+    UnknownPackage(String),
+
+    #[error("--server and --to are the same server")]
+    SameServer,
+    #[error("{address} does not hold range {range}, only {held}")]
+    RangeNotHeld {
+        address: String,
+        range: u16,
+        held: String,
+    },
+    #[error(
+        "this is the last range of its server: start another server with --hold, and stop this one"
+    )]
+    LastRange,
+    #[error("{address} cannot take range {range}: see its log")]
+    RangeRefused { address: String, range: u16 },
+    #[error("{address} has not released range {range}")]
+    RangeNotReleased { address: String, range: u16 },
+
+    #[error("keys keep the databases that they have in the file: remove the number from --server")]
+    DatabaseInUrl,
+    #[error("the cluster serves {served} of {total} slots: start all its servers first")]
+    MissingSlots { served: usize, total: usize },
+    #[error(transparent)]
+    ImportRefused(ImportError),
+}
+
+impl AdminError {
+    /// Returns true if the operator can fix the cause, and false if the cluster has failed to do its part.
+    pub const fn is_usage(&self) -> bool {
+        !matches!(
+            self,
+            Self::ElectionTimedOut { .. }
+                | Self::RangeNotReleased { .. }
+                | Self::MissingSlots { .. }
+        )
+    }
+}
+
+/// Describes an error of the connection to a server, or one that the server has replied with.
+fn describe_call(server: &str, error: &io::Error) -> String {
+    if let Some(hint) = hint(RemoteErrorKind::of(error)) {
+        return format!("{server} {hint}");
+    }
+
+    match (error.kind(), explain_certificate_error(error)) {
+        (io::ErrorKind::Other, _) => format!("{server} refuses: {error}"),
+        (io::ErrorKind::InvalidInput, _) => format!("cannot connect to {server}: {error}"),
+        (_, Some(cause)) => format!("no TLS with {server}: {cause}"),
+        _ => format!("no answer from {server}: {error}"),
+    }
+}
+
+/// Returns the cause and the fix of an error that another login or certificate can resolve.
+const fn hint(kind: RemoteErrorKind) -> Option<&'static str> {
+    Some(match kind {
+        RemoteErrorKind::PasswordRequired => "requires a password: set --requirepass",
+        RemoteErrorKind::TlsRequired => {
+            "accepts only TLS: set --cacert, or use a rediss:// address"
+        }
+        RemoteErrorKind::CertificateRequired => "requires a certificate: set --cert and --key",
+        RemoteErrorKind::UnknownIssuer => {
+            "has a certificate that is not signed by a CA in --cacert, or without it, by one of the system's"
+        }
+        RemoteErrorKind::TlsUnsupported => {
+            "does not use TLS: omit --cacert, and use no rediss:// address"
+        }
+        _ => return None,
+    })
+}

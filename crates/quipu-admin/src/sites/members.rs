@@ -1,0 +1,144 @@
+//! The members of a cluster, and the removal of one.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use quipu_server::RemoteErrorKind;
+
+use super::POLL_INTERVAL;
+use super::election::{Election, parse_info_fields, wait_for_elections};
+use crate::connection::Access;
+use crate::error::AdminError;
+use crate::units::now;
+
+/// Longest time for which the link to a stopped site can last. Sites end a link after five silent seconds.
+const LINK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The sites of a cluster, as one server sees them.
+pub struct Membership {
+    /// The members, followed by the witnesses.
+    pub members: Vec<Member>,
+    /// The election in each range that has an elected home.
+    pub elections: Vec<Election>,
+    /// The sites for which the cluster keeps an older format.
+    pub outdated: Vec<String>,
+    /// Sentences about the problems of the home.
+    pub problems: Vec<String>,
+    /// True if the server is a read replica, and so not a member itself.
+    pub is_read_replica: bool,
+}
+
+/// A site or a witness.
+pub struct Member {
+    /// The name.
+    pub name: String,
+    /// The address, or `-` for a witness.
+    pub address: String,
+    /// The state of the link to it: `this site`, `linked` or `away`.
+    pub state: String,
+    /// The role in the election, if there is exactly one.
+    pub role: Option<&'static str>,
+}
+
+impl Membership {
+    /// Asks a server for the sites of its cluster.
+    pub fn fetch(access: &Access) -> Result<Self, AdminError> {
+        let reply = access.execute(&["QUIPU.MEMBERS"])?;
+        let info = access.execute(&["INFO", "replication"])?.concat();
+        let fields = parse_info_fields(&info);
+        // Earlier releases lack some fields.
+        let field = |wanted: &str| {
+            fields
+                .iter()
+                .find(|(name, _)| *name == wanted)
+                .map_or("", |(_, value)| value)
+        };
+
+        let elections = Election::parse(&fields);
+        // A site can have a different role in each range, so a role is shown only if there is one election.
+        let role = |name| {
+            if let [election] = &elections[..] {
+                Some(election.role_of(name))
+            } else {
+                None
+            }
+        };
+
+        // Witnesses are not members, and have no lasting address.
+        let witnesses = (0..fields.len()).map_while(|index| {
+            let (name, link) = field(&format!("witness{index}"))
+                .strip_prefix("name=")?
+                .rsplit_once(",link=")?;
+            Some([name, "-", if link == "up" { "linked" } else { "away" }])
+        });
+        // A server lists the members of each of its ranges, so duplicates are removed.
+        let rows = reply.as_chunks::<3>().0;
+        let members = rows
+            .iter()
+            .enumerate()
+            .filter(|(at, row)| !rows[..*at].contains(row));
+        let members = members.map(|(_, member)| member.each_ref().map(String::as_str));
+        let members = members.map(|member| (member, role(member[0])));
+        let members = members.chain(witnesses.map(|witness| (witness, Some("witness"))));
+
+        let members = members.map(|([name, address, state], role)| Member {
+            name: name.to_owned(),
+            address: address.to_owned(),
+            state: state.to_owned(),
+            role,
+        });
+
+        let list = |name, separator: &str| {
+            field(name)
+                .split_terminator(separator)
+                .map(str::to_owned)
+                .collect()
+        };
+        Ok(Self {
+            members: members.collect(),
+            outdated: list("format_kept_for", ","),
+            problems: list("home_problem", "; "),
+            is_read_replica: field("slave_read_only") == "1",
+            elections,
+        })
+    }
+}
+
+/// Removes a stopped site from the members and from the voters. Returns the elections without it.
+pub fn forget(
+    access: &Access,
+    site: &str,
+    progress: &mut dyn FnMut(String),
+) -> Result<Vec<Election>, AdminError> {
+    if !remove_member(access, site, progress)? {
+        return Err(AdminError::UnknownSite(site.to_owned()));
+    }
+
+    let failure = format!("{site} was removed from the members, but is still a voter");
+    wait_for_elections(access, &failure, &|election| !election.has_voter(site))
+}
+
+/// Removes a site once its link has ended. Returns false if it is not a member.
+#[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+fn remove_member(
+    access: &Access,
+    site: &str,
+    progress: &mut dyn FnMut(String),
+) -> Result<bool, AdminError> {
+    let begin = now();
+    loop {
+        match access.call(&["QUIPU.FORGET", site]) {
+            Ok(reply) => return Ok(reply.concat() != "0"),
+            Err(error) if RemoteErrorKind::of(&error) != RemoteErrorKind::SiteLinked => {
+                return Err(access.failed(error));
+            }
+            Err(_) if begin.elapsed() > LINK_TIMEOUT => {
+                return Err(AdminError::StillLinked(site.to_owned()));
+            }
+            Err(_) => {
+                progress(format!("waiting for the link to {site} to end"));
+                sleep(POLL_INTERVAL);
+            }
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! The sites of a running cluster.
+//!
+//! - `members.rs` lists and removes sites. `ranges.rs` moves a range to another server.
+//! - `home.rs` changes homes and consistency modes, and `prefixes.rs` lists them.
+//! - `election.rs` reads the state of an elected home.
+
+mod election;
+mod home;
+mod members;
+mod prefixes;
+mod ranges;
+
+use std::time::Duration;
+
+pub use election::Election;
+pub use home::HomeChange;
+pub use members::{Member, Membership, forget};
+pub use prefixes::{Prefix, Prefixes};
+pub use ranges::{RangeMoved, move_range};
+
+/// The polling interval while a command waits for a link or a range.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
