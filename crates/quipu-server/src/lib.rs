@@ -58,6 +58,7 @@
 //! | `client` | connections, sessions, and the commands of the server |
 //! | `lifecycle` | start, background tasks, range moves, stop |
 //! | `replication` | the tasks of links and of the shared log |
+//! | `settings` | settings by name: their table, their sources, `redis.conf` |
 //! | `status` | `INFO` and Prometheus metrics |
 //! | `server` | all shards, and the state that clients share |
 //! | `shard`, `acl` | one range of keys: commits, effects, eviction; users and permissions |
@@ -92,6 +93,7 @@ mod pubsub;
 mod registry;
 mod replication;
 mod server;
+pub mod settings;
 mod shard;
 mod slots;
 mod status;
@@ -111,14 +113,12 @@ use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
-pub use client::commands::{is_ignored_setting, setting_names};
 pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{Http, ParseTlsRuleError, SharedLog, Tls, TlsRule, UnixSocket};
 pub use config::url::{Location, ParseUrlError, ServerUrl};
 pub use config::{
-    Config, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile, WriteSettings,
-    size,
+    Config, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile, size,
 };
 pub use error::StartError;
 pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};

@@ -10,9 +10,8 @@ pub(crate) mod url;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use quipu_site::Role;
@@ -102,18 +101,11 @@ pub struct Config {
     pub more: Vec<(String, String)>,
 }
 
-/// A function that writes settings and their values into a file. The third argument, if set, replaces the file's `user`
-/// lines.
-pub type WriteSettings = fn(&Path, &[(String, String)], Option<&str>) -> io::Result<()>;
-
 /// A file of settings.
 #[derive(Clone, Debug)]
 pub struct SettingsFile {
     /// The path.
     pub path: PathBuf,
-    /// The function that rewrites the file. It changes only the settings that it is given, which have the names and
-    /// values of `CONFIG GET`.
-    pub write: WriteSettings,
     /// False if some `user` lines come from an included file or from flags.
     pub has_all_users: bool,
 }

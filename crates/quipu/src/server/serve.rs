@@ -1,17 +1,13 @@
 //! `quipu serve`: turns flags, environment variables and a `redis.conf` into a [`Config`], and runs the server.
 //!
 //! - `sources.rs` merges the sources of settings. `values.rs` parses single values.
-//! - `file.rs` and `encoding.rs` read and rewrite the configuration file.
-//! - `directives.rs`, `redis_flags.rs` and `spelling.rs` accept the directives and the command line of `redis-server`.
+//! - `redis_flags.rs` and `spelling.rs` accept the command line of `redis-server`.
 //! - `failover.rs`, `http.rs`, `ranges.rs`, `service.rs`, `shared_log.rs`, `tls.rs` and `tunables.rs` each have a group
 //!   of flags. `help.rs` has their headings.
 //! - `processes.rs` supervises the worker processes of `--cores`.
 //! - `messages.rs` writes the log. `introduction.rs` has its first message.
 
-mod directives;
-mod encoding;
 mod failover;
-mod file;
 mod help;
 mod http;
 mod introduction;
@@ -33,6 +29,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use clap::Args;
+use quipu_server::settings::{LoadError, directives, file};
 use quipu_server::{
     Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket,
     serve,
@@ -93,6 +90,12 @@ pub struct ServeCommand {
     moved: bool,
     #[command(flatten)]
     redis: RedisFlags,
+}
+
+impl From<LoadError> for Exit {
+    fn from(error: LoadError) -> Self {
+        Self::usage(error)
+    }
 }
 
 const PORT: u16 = 6379;

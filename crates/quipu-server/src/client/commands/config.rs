@@ -1,12 +1,13 @@
 //! `CONFIG`: reads and changes settings.
 
-use super::settings::{SettingError, is_ignored_setting, read, setting_names, write};
 use super::{OK, Response, Result, text};
 use crate::acl::UserError;
 use crate::client::session::Session;
 use crate::error::StartError;
 use crate::metrics::counters::Counters;
 use crate::server::Server;
+use crate::settings::file;
+use crate::settings::table::{SettingError, is_ignored_setting, read, setting_names, write};
 
 /// The reason why `CONFIG SET` changes nothing. The texts are those of Redis.
 #[derive(Debug, thiserror::Error)]
@@ -160,7 +161,7 @@ pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
             .into());
     }
 
-    (file.write)(&file.path, &settings, users.as_deref())
+    file::write(&file.path, &settings, users.as_deref())
         .map_err(|error| format!("ERR Rewriting config file: {error}"))?;
     if let Some(users) = users {
         server.record_user_lines(users);

@@ -1,8 +1,7 @@
 //! Commands about the server, its clients and its sites. Commands on keys are in the store.
 //!
-//! `table.rs` has the specification of each command, `settings.rs` the settings of `CONFIG`, and `response.rs` the
-//! values that handlers return. The other files have the handlers, whose arguments begin after the name of the command
-//! or subcommand.
+//! `table.rs` has the specification of each command, and `response.rs` the values that handlers return. The other files
+//! have the handlers, whose arguments begin after the name of the command or subcommand.
 
 #![expect(clippy::unnecessary_wraps, reason = "all handlers have one signature")]
 
@@ -21,7 +20,6 @@ mod replay;
 mod response;
 mod script;
 mod sentinel;
-mod settings;
 pub(super) mod sites;
 mod table;
 mod tracking;
@@ -32,7 +30,6 @@ use quipu_store::ErrorReply;
 pub(crate) use config::set_all;
 use response::{OK, array, map};
 pub(super) use response::{Response, Result, respond};
-pub use settings::{is_ignored_setting, setting_names};
 pub(crate) use table::{catalog, find, find_by_name, run, specs};
 
 const SYNTAX: &str = "ERR syntax error";

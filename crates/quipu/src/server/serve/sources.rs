@@ -36,11 +36,11 @@ pub(super) fn combine(
     let flag_dir = last_value(&redis.lines, "dir").map(PathBuf::from);
     let mut lines = path
         .as_deref()
-        .map(file::read)
+        .map(|path| file::read(path, read_text))
         .transpose()?
         .unwrap_or_default();
     let is_file_empty = lines.is_empty();
-    lines.extend(file::expand_includes(redis.lines)?);
+    lines.extend(file::expand_includes(redis.lines, read_text)?);
 
     let mut classified = ClassifiedLines::new(&lines)?;
     if let Some(path) = &path
@@ -107,7 +107,6 @@ pub(super) fn combine(
         .all(|line| line.name != "user" || line.file == path);
     let file = path.map(|path| SettingsFile {
         path,
-        write: file::write,
         has_all_users,
     });
     let mut config = Config {
@@ -145,6 +144,10 @@ pub(super) fn combine(
         config,
         warnings,
     })
+}
+
+fn read_text(path: &Path) -> std::io::Result<String> {
+    quipu_harness::text_file::read(path).map_err(std::io::Error::other)
 }
 
 /// Returns the settings of `QUIPU_DEFAULT_BIND`, `QUIPU_DEFAULT_PORT` and `QUIPU_DEFAULT_DATA`. A container image sets
@@ -214,7 +217,7 @@ fn parse_rename(line: &Line) -> Result<Option<(String, String)>, Exit> {
         Some([old]) if line.value.ends_with(' ') => Ok(Some((text(old), String::new()))),
         _ => Err(line.error(
             "expected `rename-command NAME NEW-NAME`, with \"\" as the new name to disable the command",
-        )),
+        ).into()),
     }
 }
 
@@ -322,9 +325,11 @@ impl ClassifiedLines {
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
             _ if name == "rename-command" => self.renamed.extend(parse_rename(line)?),
             None => {
-                return Err(line.error(format!(
-                    "there is no setting `{name}`; see `quipu serve --help`"
-                )));
+                return Err(line
+                    .error(format!(
+                        "there is no setting `{name}`; see `quipu serve --help`"
+                    ))
+                    .into());
             }
             Some(Treatment::Setting { has_effect }) => {
                 self.config_set.push((name.to_owned(), line.value.clone()));
@@ -333,7 +338,9 @@ impl ClassifiedLines {
                 }
             }
             Some(Treatment::Refused(reason)) if is_last => {
-                return Err(line.error(format!("`{}` is refused, because {reason}", line.name)));
+                return Err(line
+                    .error(format!("`{}` is refused, because {reason}", line.name))
+                    .into());
             }
             Some(Treatment::Ignored) if is_last => self.ignore(name),
             Some(_) => {}
@@ -363,7 +370,7 @@ impl ClassifiedLines {
         // Clap does not know the line of an invalid value, so find the first one that fails by itself.
         for line in &self.flags {
             if let Err(error) = parse(std::slice::from_ref(line)) {
-                return Err(line.error(clap_message(&error)));
+                return Err(line.error(clap_message(&error)).into());
             }
         }
         Err(Exit::usage(clap_message(&error)))

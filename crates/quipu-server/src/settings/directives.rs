@@ -2,11 +2,11 @@
 //!
 //! A directive is ignored only if the server is then at least as safe as Redis with it. Otherwise it is refused.
 
-use quipu_server::{is_ignored_setting, setting_names};
+use super::table::{is_ignored_setting, setting_names};
 
 /// The treatment of a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Treatment {
+pub enum Treatment {
     /// The server always behaves as the directive says.
     Satisfied,
     /// The directive has no effect. The server lists it in a warning.
@@ -14,7 +14,10 @@ pub(super) enum Treatment {
     /// The server does not start. The text has the cause and the fix.
     Refused(&'static str),
     /// The server takes the directive as a setting of `CONFIG SET`.
-    Setting { has_effect: bool },
+    Setting {
+        /// False if the value is only stored.
+        has_effect: bool,
+    },
 }
 
 /// Other names of directives, each with the name that this server uses.
@@ -94,7 +97,7 @@ const IGNORED: &str = "\
     vset-force-single-threaded-execution";
 
 /// Returns the names of all directives. Some occur twice.
-pub(super) fn names() -> impl Iterator<Item = &'static str> {
+pub fn names() -> impl Iterator<Item = &'static str> {
     let special = ALIASES
         .iter()
         .map(|(name, _)| *name)
@@ -106,7 +109,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the name that this server uses for a directive.
-pub(super) fn canonical(name: &str) -> &str {
+pub fn canonical(name: &str) -> &str {
     ALIASES
         .iter()
         .find(|(alias, _)| *alias == name)
@@ -114,7 +117,7 @@ pub(super) fn canonical(name: &str) -> &str {
 }
 
 /// Converts a value of Redis to that of this server's flag. Returns `None` if the flag has no equivalent.
-pub(super) fn translate(name: &str, value: &str) -> Option<String> {
+pub fn translate(name: &str, value: &str) -> Option<String> {
     match (name, &*value.to_ascii_lowercase()) {
         ("log-format", "legacy") => Some("text".to_owned()),
         ("log-format", "logfmt") | ("loglevel", "nothing") | ("supervised", "upstart") => None,
@@ -125,7 +128,7 @@ pub(super) fn translate(name: &str, value: &str) -> Option<String> {
 
 /// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown. An empty value counts
 /// as the matching value of a directive in [`FIXED`].
-pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
+pub fn treatment(name: &str, value: &str) -> Option<Treatment> {
     if let Some((_, fixed_value, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
         let is_met =
             fixed_value.is_some_and(|fixed| fixed.eq_ignore_ascii_case(value) || value.is_empty());

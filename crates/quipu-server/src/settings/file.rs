@@ -10,24 +10,27 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use quipu_server::{glob_matches, split_args};
+use quipu_store::glob_matches;
 
 use super::directives::canonical;
 use super::encoding;
-use crate::commands::read_text;
-use crate::exit::Exit;
+use super::error::LoadError;
+use crate::net::resp::split_args;
 
 /// Settings with several values, which may be separated by spaces.
 const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
 
 /// Settings whose values can be any text, and are never shown.
-pub(super) const CREDENTIALS: [&str; 5] = [
+pub const CREDENTIALS: [&str; 5] = [
     "masterauth",
     "masteruser",
     "requirepass",
     "secret",
     "token-secret",
 ];
+
+/// A function that reads a text file.
+pub type ReadText = fn(&Path) -> io::Result<String>;
 
 /// The maximum depth of `include`.
 const MAX_DEPTH: usize = 16;
@@ -45,13 +48,15 @@ enum SyntaxError {
 
 /// A line that sets something, or a flag with one of Redis's directives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Line {
-    pub(super) name: String,
-    pub(super) value: String,
+pub struct Line {
+    /// The name, in lowercase.
+    pub name: String,
+    /// The value, without quotes and comment.
+    pub value: String,
     /// The text after the name and its separator, including quotes and a comment.
-    pub(super) raw_value: String,
+    pub raw_value: String,
     /// The file. `None` for a flag.
-    pub(super) file: Option<PathBuf>,
+    pub file: Option<PathBuf>,
     number: usize,
     /// The value as Redis reads it, if Redis finds the name and exactly one argument.
     redis_value: Option<Vec<u8>>,
@@ -59,7 +64,7 @@ pub(super) struct Line {
 
 impl Line {
     /// Creates the line that is equivalent to `--name value...`.
-    pub(super) fn of_flag(name: &str, values: &[&str]) -> Self {
+    pub fn of_flag(name: &str, values: &[&str]) -> Self {
         Self {
             name: name.to_owned(),
             value: values.join(" "),
@@ -68,7 +73,7 @@ impl Line {
     }
 
     /// Returns the same line with another name and value.
-    pub(super) fn with_setting(&self, name: &str, value: String) -> Self {
+    pub fn with_setting(&self, name: &str, value: String) -> Self {
         Self {
             name: name.to_owned(),
             value,
@@ -77,7 +82,7 @@ impl Line {
     }
 
     /// Returns the file and the line's number, or the flag.
-    pub(super) fn origin(&self) -> String {
+    pub fn origin(&self) -> String {
         match &self.file {
             Some(file) => format!("`{}`, line {}", file.display(), self.number),
             None => format!("--{}", self.name),
@@ -85,15 +90,18 @@ impl Line {
     }
 
     /// Returns a usage error that begins with the line's origin.
-    pub(super) fn error(&self, message: impl Display) -> Exit {
-        Exit::usage(format!("{}: {message}", self.origin()))
+    pub fn error(&self, message: impl Display) -> LoadError {
+        LoadError::Line {
+            origin: self.origin(),
+            message: message.to_string(),
+        }
     }
 
     /// Returns a warning if this line sets a credential that Redis would parse differently.
     ///
     /// Fails if this parser sees only a comment where Redis reads a value, or where the text looks like one, as in
     /// `requirepass=#abc`. The credential would be unset.
-    pub(super) fn ambiguity(&self) -> Result<Option<String>, Exit> {
+    pub fn ambiguity(&self) -> Result<Option<String>, LoadError> {
         let name = &self.name;
         let is_different = |value: &&[u8]| {
             *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#")
@@ -139,18 +147,23 @@ impl Line {
 }
 
 /// Reads the lines of a file that set something, and those of the files that it includes.
-pub(super) fn read(path: &Path) -> Result<Vec<Line>, Exit> {
-    expand_includes(parse_file(path)?)
+pub fn read(path: &Path, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
+    expand_includes(parse_file(path, read_text)?, read_text)
 }
 
 /// Replaces each `include` with the lines of its files.
-pub(super) fn expand_includes(lines: Vec<Line>) -> Result<Vec<Line>, Exit> {
+pub fn expand_includes(lines: Vec<Line>, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
     let mut all = Vec::new();
-    expand_into(lines, MAX_DEPTH, &mut all)?;
+    expand_into(lines, MAX_DEPTH, read_text, &mut all)?;
     Ok(all)
 }
 
-fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exit> {
+fn expand_into(
+    lines: Vec<Line>,
+    depth: usize,
+    read_text: ReadText,
+    all: &mut Vec<Line>,
+) -> Result<(), LoadError> {
     for line in lines {
         if line.name != "include" {
             all.push(line);
@@ -169,7 +182,7 @@ fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<()
             if let Err(error) = fs::metadata(&path) {
                 return Err(line.error(format!("cannot include `{}`: {error}", path.display())));
             }
-            expand_into(parse_file(&path)?, depth, all)?;
+            expand_into(parse_file(&path, read_text)?, depth, read_text, all)?;
         }
     }
     Ok(())
@@ -223,14 +236,17 @@ fn is_missing(path: &Path) -> bool {
 }
 
 /// Reads and parses one file, without following `include`. Its comments need not be valid UTF-8.
-fn parse_file(path: &Path) -> Result<Vec<Line>, Exit> {
-    let text = read_text(path).or_else(|error| {
+fn parse_file(path: &Path, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
+    let text = read_text(path).or_else(|source| {
         let is_other_text = |bytes: &Vec<u8>| !bytes.contains(&0) && str::from_utf8(bytes).is_err();
         fs::read(path)
             .ok()
             .filter(is_other_text)
             .map(|bytes| encoding::decode(&bytes))
-            .ok_or(error)
+            .ok_or_else(|| LoadError::Unreadable {
+                path: path.to_owned(),
+                source,
+            })
     })?;
 
     let mut lines = Vec::new();
@@ -258,7 +274,7 @@ fn parse_file(path: &Path) -> Result<Vec<Line>, Exit> {
 /// Rewrites a file atomically with new values for `settings`, for `CONFIG REWRITE`. Other lines and comments stay.
 ///
 /// `users`, if given, replaces all `user` lines.
-pub(super) fn write(
+pub(crate) fn write(
     path: &Path,
     settings: &[(String, String)],
     users: Option<&str>,
@@ -592,7 +608,7 @@ mod tests {
             assert!(
                 redis_value == line.value.as_bytes()
                     || is_separator
-                    || line.ambiguity() != Ok(None),
+                    || !matches!(line.ambiguity(), Ok(None)),
                 "{text}"
             );
             assert_eq!(
@@ -610,7 +626,7 @@ mod tests {
                 for value in ["#hunter2", "#hunter2 # comment"] {
                     let text = format!("{name}{separator}{value}");
                     assert!(
-                        matches!(ambiguity(&text), Err(Exit::Usage(message))
+                        matches!(ambiguity(&text), Err(LoadError::Line { message, .. })
                             if message.contains("in quotes") && !message.contains("hunter2")),
                         "{text}"
                     );
@@ -623,7 +639,11 @@ mod tests {
                 "\"\" #none",
                 "= '#hunter2'",
             ] {
-                assert_eq!(ambiguity(&format!("{name} {rest}")), Ok(None), "{rest}");
+                assert_eq!(
+                    ambiguity(&format!("{name} {rest}")).unwrap(),
+                    None,
+                    "{rest}"
+                );
             }
         }
     }

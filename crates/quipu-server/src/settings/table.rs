@@ -20,7 +20,7 @@ use crate::slots::numbers;
 /// The reason why a setting cannot take a value.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("{}", self.as_str())]
-pub(super) enum SettingError {
+pub(crate) enum SettingError {
     NotInteger,
     NotSize,
     NotYesOrNo,
@@ -47,7 +47,7 @@ pub(super) enum SettingError {
 
 impl SettingError {
     /// Returns the message. Some are Redis's, and the others are specific to this server.
-    pub(super) const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::NotInteger => "argument couldn't be parsed into an integer",
             Self::NotSize => "argument must be a memory value",
@@ -353,7 +353,7 @@ const IGNORED: &[(&str, &str)] = &[
 ];
 
 /// Returns the names of all settings of `CONFIG GET`.
-pub fn setting_names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn setting_names() -> impl Iterator<Item = &'static str> {
     SETTINGS
         .iter()
         .map(|setting| setting.name)
@@ -361,13 +361,13 @@ pub fn setting_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns true for a setting that is stored for `CONFIG GET`, and has no effect.
-pub fn is_ignored_setting(name: &str) -> bool {
+pub(crate) fn is_ignored_setting(name: &str) -> bool {
     // `REPLICAOF` reads the login.
     IGNORED.iter().any(|(known, _)| *known == name) && !name.starts_with("master")
 }
 
 /// Returns the current value of a setting, or `None` if the name is unknown.
-pub(super) fn read(server: &Server, name: &str) -> Option<String> {
+pub(crate) fn read(server: &Server, name: &str) -> Option<String> {
     if let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) {
         return Some((setting.read)(server));
     }
@@ -378,7 +378,7 @@ pub(super) fn read(server: &Server, name: &str) -> Option<String> {
 }
 
 /// Changes a setting. A fixed one accepts only its current value.
-pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
+pub(crate) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     match SETTINGS.iter().find(|setting| setting.name == name) {
         Some(Setting {
             write: Some(write), ..
