@@ -34,6 +34,8 @@ pub enum StartError {
     OpenHttp,
     /// The setting with this name has an invalid value, for this reason.
     Setting(String, &'static str),
+    /// The setting with this name cannot take its value.
+    Value(String, Box<dyn Error + Send + Sync>),
     /// The operating system does not provide the asynchronous runtime, signal handlers or random numbers.
     Runtime(io::Error),
     /// The server has stopped, and the disk refused its latest changes.
@@ -77,6 +79,7 @@ impl fmt::Display for StartError {
                 "other machines can reach the address of --http: set --requirepass (or --aclfile)",
             ),
             Self::Setting(name, reason) => write!(f, "setting `{name}`: {reason}"),
+            Self::Value(name, error) => write!(f, "setting `{name}`: {error}"),
             Self::Runtime(error) => write!(f, "cannot start: {error}"),
             Self::Unsaved { error, keys } => {
                 write!(f, "stopped, but the latest changes could not be written to disk: {error}")?;

@@ -3,44 +3,12 @@
 //! This crate is internal to Quipu: its items may change in any release.
 //!
 //! ```no_run
-//! use quipu_server::{Config, PreviousSite, Fsync, serve};
+//! use quipu_server::{Config, serve};
 //!
 //! let config = Config {
 //!     site: Some("paris".into()),
-//!     bind: vec!["127.0.0.1".parse().unwrap()],
-//!     port: 6379,
-//!     or_next_port: true,
-//!     unix_socket: None,
 //!     data: "./paris".into(),
-//!     peers: Vec::new(),
-//!     modes: Vec::new(),
-//!     failover: quipu_server::Failover::default(),
-//!     shared_log: None,
-//!     ranges: None,
-//!     announce: None,
-//!     fsync: Fsync::Everysec,
-//!     password: None,
-//!     secret: None,
-//!     max_clients: 10_000,
-//!     max_clients_per_address: 0,
-//!     max_commands: 0,
-//!     max_memory: 0,
-//!     policy: quipu_server::Policy::None,
-//!     samples: 5,
-//!     remember_ids: 24 * 3600,
-//!     alone: false,
-//!     has_moved: false,
-//!     previous_site: PreviousSite::default(),
-//!     allocated: None,
-//!     legacy: quipu_server::LegacyCredentials::default(),
-//!     tls: quipu_server::Tls::default(),
-//!     acl_file: None,
-//!     users: String::new(),
-//!     renamed_commands: Vec::new(),
-//!     http: quipu_server::Http::default(),
-//!     level: quipu_server::Level::Notice,
-//!     file: None,
-//!     more: Vec::new(),
+//!     ..Config::default()
 //! };
 //! serve(config, |ready| println!("listens on {}", ready.port), |level, message| println!("{level}: {message}"))?;
 //! # Ok::<(), quipu_server::StartError>(())
@@ -67,7 +35,7 @@
 //! | `registry` | connected clients, their buffers and their replies |
 //! | `nats`, `migration` | the client of JetStream; import from Redis |
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
-//! | `config`, and the files beside `lib.rs` | settings, clocks, logging, errors, tasks, hash slots |
+//! | `config`, and the files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
@@ -105,7 +73,7 @@ use std::io;
 use std::rc::Rc;
 
 use crate::acl::Renames;
-use crate::client::commands::{catalog, set_all};
+use crate::client::commands::catalog;
 use crate::client::listen;
 use crate::lifecycle::{background, start, stop};
 use crate::net::limits;
@@ -115,13 +83,17 @@ use crate::server::Startup;
 use crate::shard::Global;
 pub use config::failover::Failover;
 pub use config::holding::Holding;
-pub use config::network::{Http, ParseTlsRuleError, SharedLog, Tls, TlsRule, UnixSocket};
+pub use config::network::{
+    Http, MIN_TOKEN_SECRET, ParseTlsRuleError, SharedLog, Tls, TlsRule, UnixSocket,
+};
+pub use config::service::{LogFormat, ServiceConfig};
 pub use config::url::{Location, ParseUrlError, ServerUrl};
 pub use config::{
-    Config, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile, size,
+    Config, DEFAULT_PORT, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile,
+    size,
 };
 pub use error::StartError;
-pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};
+pub use http::{Claims, serve_router};
 use logging::Logger;
 pub use logging::{Level, ParseLevelError};
 pub use net::error::{PemError, TlsError};
@@ -222,7 +194,7 @@ async fn run(
     }
 
     let renames = Renames::new(catalog(), &config.renamed_commands, &mut notes)?;
-    let settings = std::mem::take(&mut config.more);
+    let deferred = std::mem::take(&mut config.more);
     let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else {
         return Ok(());
     };
@@ -249,7 +221,7 @@ async fn run(
         own_sender,
     )));
     server.borrow_mut().acl.renames = renames.into();
-    set_all(&mut server.borrow_mut(), &settings)?;
+    settings::running::write_all(&mut server.borrow_mut(), &deferred)?;
     for opened in &opened {
         start::prepare(&server, opened).await?;
     }

@@ -1,16 +1,18 @@
-//! The configuration of a server.
+//! The configuration of a server: the typed fields that the other layers read, and their defaults. The names, the help
+//! and the parsers of settings are in `settings/`.
 //!
-//! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges.
-//! `failover.rs` configures elections, and `url.rs` reads the addresses of other servers.
+//! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges. `failover.rs`
+//! configures elections, and `service.rs` the processes. `url.rs` reads the addresses of other servers.
 
 pub(crate) mod failover;
 pub(crate) mod holding;
 pub(crate) mod network;
+pub(crate) mod service;
 pub(crate) mod url;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -23,6 +25,10 @@ use crate::slots::Range;
 use failover::Failover;
 use holding::Holding;
 use network::{Http, SharedLog, Tls, UnixSocket};
+use service::ServiceConfig;
+
+/// The default port, which is that of Redis.
+pub const DEFAULT_PORT: u16 = 6379;
 
 /// Settings of a server.
 #[derive(Clone, Debug)]
@@ -97,8 +103,53 @@ pub struct Config {
     pub level: Level,
     /// The file of settings, for `CONFIG REWRITE`.
     pub file: Option<SettingsFile>,
-    /// Further settings by name, as for `CONFIG SET`.
+    /// The processes around the server.
+    pub service: ServiceConfig,
+    /// Further settings by name. The server applies them as `CONFIG SET` does, before it accepts clients.
     pub more: Vec<(String, String)>,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            site: None,
+            bind: vec![Ipv4Addr::LOCALHOST.into()],
+            port: DEFAULT_PORT,
+            or_next_port: true,
+            unix_socket: None,
+            data: "./quipu-data".into(),
+            peers: Vec::new(),
+            modes: Vec::new(),
+            failover: Failover::default(),
+            shared_log: None,
+            ranges: None,
+            announce: None,
+            fsync: Fsync::Everysec,
+            password: None,
+            secret: None,
+            max_clients: 10_000,
+            max_clients_per_address: 0,
+            max_commands: 0,
+            max_memory: 0,
+            policy: Policy::default(),
+            samples: 5,
+            remember_ids: 24 * 3600,
+            alone: false,
+            has_moved: false,
+            previous_site: PreviousSite::default(),
+            allocated: None,
+            legacy: LegacyCredentials::default(),
+            tls: Tls::default(),
+            acl_file: None,
+            users: String::new(),
+            renamed_commands: Vec::new(),
+            http: Http::default(),
+            level: Level::default(),
+            file: None,
+            service: ServiceConfig::default(),
+            more: Vec::new(),
+        }
+    }
 }
 
 /// A file of settings.
@@ -339,7 +390,7 @@ pub fn size(value: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(factor)
 }
 
-/// The settings that have no flag. `CONFIG SET` and the configuration file change them.
+/// Settings that nothing reads before the server has started.
 pub(crate) struct Tunables {
     /// `timeout`, in seconds. 0 disables it.
     pub(crate) idle_timeout: u32,
@@ -364,8 +415,11 @@ pub(crate) struct Tunables {
     pub(crate) master_name: String,
     /// `sentinel-replica-role`: true if `ROLE` reports a replica at a site that names another one as the master.
     pub(crate) has_replica_role: bool,
-    /// The values of settings that are only stored. They have no effect, except that `REPLICAOF` reads `masteruser`
-    /// and `masterauth`.
+    /// `masteruser`: the user as which `REPLICAOF` logs in.
+    pub(crate) source_user: String,
+    /// `masterauth`: the password of that user.
+    pub(crate) source_password: String,
+    /// The values of Redis's directives that are only stored.
     pub(crate) stored: BTreeMap<String, String>,
     /// The names of the settings that clients have changed.
     pub(crate) changed: BTreeSet<String>,
@@ -385,6 +439,8 @@ impl Default for Tunables {
             script_timeout: 5000,
             master_name: "mymaster".to_owned(),
             has_replica_role: false,
+            source_user: String::new(),
+            source_password: String::new(),
             stored: BTreeMap::new(),
             changed: BTreeSet::new(),
         }

@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use quipu_site::ON_SHARED_LOG;
 
+/// The minimum length of a secret that signs tokens, in bytes: that of the hash, as RFC 7518 requires.
+pub const MIN_TOKEN_SECRET: usize = 32;
+
 /// Settings of encrypted connections. They have the names of Redis.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use percent_encoding::percent_decode_str;
 
-const DEFAULT_PORT: u16 = 6379;
+use super::DEFAULT_PORT;
 
 /// The reason why a text is not a [`ServerUrl`]. It never quotes the text, which can have a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -63,7 +63,7 @@ use self::endpoint::Endpoint;
 use self::gateway::Gateway;
 use self::guard::Rules;
 use self::timeouts::TimedWriter;
-pub use self::token::{Claims, MIN_TOKEN_SECRET};
+pub use self::token::Claims;
 use crate::config::network::Http;
 use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};

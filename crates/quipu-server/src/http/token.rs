@@ -11,9 +11,6 @@ use sha2::Sha256;
 
 use super::error::{AccessError, TokenError};
 
-/// The minimum length of a secret, in bytes: that of the hash, as RFC 7518 requires.
-pub const MIN_TOKEN_SECRET: usize = 32;
-
 /// The only value of the claim `aud` that is accepted.
 const AUDIENCE: &str = "quipu";
 

@@ -1,28 +1,24 @@
-//! The treatment of `redis.conf` directives of Redis and Valkey that are not flags of this server.
+//! The treatment of `redis.conf` directives of Redis and Valkey that are not in the table of settings.
 //!
 //! A directive is ignored only if the server is then at least as safe as Redis with it. Otherwise it is refused.
 
-use super::table::{is_ignored_setting, setting_names};
+use super::table::all;
 
 /// The treatment of a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Treatment {
+pub(super) enum Treatment {
     /// The server always behaves as the directive says.
     Satisfied,
     /// The directive has no effect. The server lists it in a warning.
     Ignored,
     /// The server does not start. The text has the cause and the fix.
     Refused(&'static str),
-    /// The server takes the directive as a setting of `CONFIG SET`.
-    Setting {
-        /// False if the value is only stored.
-        has_effect: bool,
-    },
+    /// The directive has no effect, and `CONFIG` stores its value. The server lists it in a warning.
+    Stored,
 }
 
-/// Other names of directives, each with the name that this server uses.
-const ALIASES: [(&str, &str); 8] = [
-    ("appendfsync", "fsync"),
+/// The names of other versions of Redis and of Valkey, each with the name that this server uses. `--help` omits them.
+const SYNONYMS: [(&str, &str); 7] = [
     (
         "commandlog-execution-slower-than",
         "slowlog-log-slower-than",
@@ -53,7 +49,59 @@ const FIXED: &[(&str, Option<&str>, Treatment)] = &[
     ("unixsocketgroup", Some(""), Treatment::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
 ];
 
-/// Directives without an effect, whatever their values.
+/// The directives of [`FIXED`] whose matching value `CONFIG GET` reports, because tools ask for them.
+const REPORTED: [&str; 5] = [
+    "acl-pubsub-default",
+    "appendonly",
+    "databases",
+    "dbfilename",
+    "protected-mode",
+];
+
+/// Directives without an effect that `CONFIG` stores, with their defaults. Tools set them, and read them back.
+const STORED: &[(&str, &str)] = &[
+    ("active-expire-effort", "1"),
+    ("activedefrag", "no"),
+    ("activerehashing", "yes"),
+    ("aof-use-rdb-preamble", "yes"),
+    ("auto-aof-rewrite-min-size", "67108864"),
+    ("auto-aof-rewrite-percentage", "100"),
+    ("dynamic-hz", "yes"),
+    ("hash-max-listpack-entries", "512"),
+    ("hash-max-listpack-value", "64"),
+    ("hash-max-ziplist-entries", "512"),
+    ("hash-max-ziplist-value", "64"),
+    ("hll-sparse-max-bytes", "3000"),
+    ("hz", "10"),
+    ("io-threads", "1"),
+    ("lazyfree-lazy-eviction", "no"),
+    ("lazyfree-lazy-expire", "no"),
+    ("lazyfree-lazy-server-del", "no"),
+    ("lazyfree-lazy-user-del", "no"),
+    ("lazyfree-lazy-user-flush", "no"),
+    ("list-compress-depth", "0"),
+    ("list-max-listpack-size", "-2"),
+    ("list-max-ziplist-size", "-2"),
+    ("maxmemory-eviction-tenacity", "10"),
+    ("no-appendfsync-on-rewrite", "no"),
+    ("rdbchecksum", "yes"),
+    ("rdbcompression", "yes"),
+    ("repl-backlog-size", "1048576"),
+    ("repl-timeout", "60"),
+    ("save", ""),
+    ("set-max-intset-entries", "512"),
+    ("set-max-listpack-entries", "128"),
+    ("set-max-listpack-value", "64"),
+    ("stop-writes-on-bgsave-error", "yes"),
+    ("stream-node-max-bytes", "4096"),
+    ("tcp-backlog", "511"),
+    ("zset-max-listpack-entries", "128"),
+    ("zset-max-listpack-value", "64"),
+    ("zset-max-ziplist-entries", "128"),
+    ("zset-max-ziplist-value", "64"),
+];
+
+/// The other directives without an effect, whatever their values.
 const IGNORED: &str = "\
     active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes \
     active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper \
@@ -96,27 +144,53 @@ const IGNORED: &str = "\
     tls-prefer-server-ciphers tls-session-cache-size tls-session-cache-timeout tls-session-caching \
     vset-force-single-threaded-execution";
 
-/// Returns the names of all directives. Some occur twice.
+/// Returns the names of all directives that are neither a setting of the table nor its alias.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    let special = ALIASES
-        .iter()
-        .map(|(name, _)| *name)
-        .chain(FIXED.iter().map(|(name, ..)| *name));
-    special
-        .chain(["include", "rename-command", "user"])
-        .chain(setting_names())
+    let synonyms = SYNONYMS.iter().map(|(name, _)| *name);
+    synonyms
+        .chain(["dir", "include", "rename-command", "user"])
+        .chain(FIXED.iter().map(|(name, ..)| *name))
+        .chain(STORED.iter().map(|(name, _)| *name))
         .chain(IGNORED.split(' '))
 }
 
-/// Returns the name that this server uses for a directive.
+/// Returns the name that this server uses for a directive: that in the table, if it is an alias or a synonym.
 pub fn canonical(name: &str) -> &str {
-    ALIASES
-        .iter()
-        .find(|(alias, _)| *alias == name)
+    let synonyms = SYNONYMS.into_iter();
+    let aliases = all().filter_map(|setting| Some((setting.alias?, setting.name)));
+    synonyms
+        .chain(aliases)
+        .find(|(other, _)| *other == name)
         .map_or(name, |(_, name)| name)
 }
 
-/// Converts a value of Redis to that of this server's flag. Returns `None` if the flag has no equivalent.
+/// Returns the other names that Redis and Valkey have for a directive.
+pub(super) fn synonyms(name: &str) -> impl Iterator<Item = &'static str> {
+    let matching = SYNONYMS.iter().filter(move |(_, known)| *known == name);
+    matching.map(|(synonym, _)| *synonym)
+}
+
+/// Returns the names of the directives that `CONFIG GET` reports.
+pub(super) fn reported() -> impl Iterator<Item = &'static str> {
+    let stored = STORED.iter().map(|(name, _)| *name);
+    REPORTED.into_iter().chain(["dir"]).chain(stored)
+}
+
+/// Returns the value that `CONFIG GET` reports for a directive that has not been set.
+pub(super) fn reported_value(name: &str) -> Option<&'static str> {
+    match FIXED.iter().find(|(known, ..)| *known == name) {
+        Some((_, value, _)) => value.filter(|_| REPORTED.contains(&name)),
+        None => stored_default(name),
+    }
+}
+
+/// Returns the default of a directive that is only stored, or `None` for other names.
+pub(crate) fn stored_default(name: &str) -> Option<&'static str> {
+    let found = STORED.iter().find(|(known, _)| *known == name);
+    found.map(|(_, default)| *default)
+}
+
+/// Converts a value of Redis to that of this server's setting. Returns `None` if the setting has no equivalent.
 pub fn translate(name: &str, value: &str) -> Option<String> {
     match (name, &*value.to_ascii_lowercase()) {
         ("log-format", "legacy") => Some("text".to_owned()),
@@ -128,7 +202,7 @@ pub fn translate(name: &str, value: &str) -> Option<String> {
 
 /// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown. An empty value counts
 /// as the matching value of a directive in [`FIXED`].
-pub fn treatment(name: &str, value: &str) -> Option<Treatment> {
+pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
     if let Some((_, fixed_value, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
         let is_met =
             fixed_value.is_some_and(|fixed| fixed.eq_ignore_ascii_case(value) || value.is_empty());
@@ -138,10 +212,8 @@ pub fn treatment(name: &str, value: &str) -> Option<Treatment> {
             *otherwise
         });
     }
-    if setting_names().any(|known| known == name) {
-        return Some(Treatment::Setting {
-            has_effect: !is_ignored_setting(name),
-        });
+    if stored_default(name).is_some() {
+        return Some(Treatment::Stored);
     }
 
     IGNORED

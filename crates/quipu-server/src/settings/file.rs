@@ -15,19 +15,8 @@ use quipu_store::glob_matches;
 use super::directives::canonical;
 use super::encoding;
 use super::error::LoadError;
+use super::table::{find, is_credential};
 use crate::net::resp::split_args;
-
-/// Settings with several values, which may be separated by spaces.
-const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
-
-/// Settings whose values can be any text, and are never shown.
-pub const CREDENTIALS: [&str; 5] = [
-    "masterauth",
-    "masteruser",
-    "requirepass",
-    "secret",
-    "token-secret",
-];
 
 /// A function that reads a text file.
 pub type ReadText = fn(&Path) -> io::Result<String>;
@@ -46,34 +35,45 @@ enum SyntaxError {
     TextAfterQuote,
 }
 
-/// A line that sets something, or a flag with one of Redis's directives.
+/// A line that sets something, or a flag or an environment variable in the form of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Line {
+pub(super) struct Line {
     /// The name, in lowercase.
-    pub name: String,
+    pub(super) name: String,
     /// The value, without quotes and comment.
-    pub value: String,
+    pub(super) value: String,
     /// The text after the name and its separator, including quotes and a comment.
-    pub raw_value: String,
-    /// The file. `None` for a flag.
-    pub file: Option<PathBuf>,
+    pub(super) raw_value: String,
+    /// The file. `None` for a flag or a variable.
+    pub(super) file: Option<PathBuf>,
     number: usize,
+    /// The name of the environment variable.
+    variable: Option<String>,
     /// The value as Redis reads it, if Redis finds the name and exactly one argument.
     redis_value: Option<Vec<u8>>,
 }
 
 impl Line {
-    /// Creates the line that is equivalent to `--name value...`.
-    pub fn of_flag(name: &str, values: &[&str]) -> Self {
+    /// Creates the line that is equivalent to `--name value`.
+    pub(super) fn of_flag(name: &str, value: &str) -> Self {
         Self {
             name: name.to_owned(),
-            value: values.join(" "),
+            value: value.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Creates a line with the value of an environment variable, and without the name of a setting yet.
+    pub(super) fn of_variable(variable: String, value: String) -> Self {
+        Self {
+            value,
+            variable: Some(variable),
             ..Self::default()
         }
     }
 
     /// Returns the same line with another name and value.
-    pub fn with_setting(&self, name: &str, value: String) -> Self {
+    pub(super) fn with_setting(&self, name: &str, value: String) -> Self {
         Self {
             name: name.to_owned(),
             value,
@@ -81,16 +81,17 @@ impl Line {
         }
     }
 
-    /// Returns the file and the line's number, or the flag.
-    pub fn origin(&self) -> String {
-        match &self.file {
-            Some(file) => format!("`{}`, line {}", file.display(), self.number),
-            None => format!("--{}", self.name),
+    /// Returns the file and the line's number, the variable, or the flag.
+    pub(super) fn origin(&self) -> String {
+        match (&self.file, &self.variable) {
+            (Some(file), _) => format!("`{}`, line {}", file.display(), self.number),
+            (_, Some(variable)) => variable.clone(),
+            (None, None) => format!("--{}", self.name),
         }
     }
 
-    /// Returns a usage error that begins with the line's origin.
-    pub fn error(&self, message: impl Display) -> LoadError {
+    /// Returns an error that begins with the line's origin.
+    pub(super) fn error(&self, message: impl Display) -> LoadError {
         LoadError::Line {
             origin: self.origin(),
             message: message.to_string(),
@@ -101,12 +102,12 @@ impl Line {
     ///
     /// Fails if this parser sees only a comment where Redis reads a value, or where the text looks like one, as in
     /// `requirepass=#abc`. The credential would be unset.
-    pub fn ambiguity(&self) -> Result<Option<String>, LoadError> {
+    pub(super) fn ambiguity(&self) -> Result<Option<String>, LoadError> {
         let name = &self.name;
         let is_different = |value: &&[u8]| {
             *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#")
         };
-        if !CREDENTIALS.contains(&canonical(name)) {
+        if !is_credential(name) {
             return Ok(None);
         }
         let redis_value = self.redis_value.as_deref().filter(is_different);
@@ -147,12 +148,15 @@ impl Line {
 }
 
 /// Reads the lines of a file that set something, and those of the files that it includes.
-pub fn read(path: &Path, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
+pub(super) fn read(path: &Path, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
     expand_includes(parse_file(path, read_text)?, read_text)
 }
 
 /// Replaces each `include` with the lines of its files.
-pub fn expand_includes(lines: Vec<Line>, read_text: ReadText) -> Result<Vec<Line>, LoadError> {
+pub(super) fn expand_includes(
+    lines: Vec<Line>,
+    read_text: ReadText,
+) -> Result<Vec<Line>, LoadError> {
     let mut all = Vec::new();
     expand_into(lines, MAX_DEPTH, read_text, &mut all)?;
     Ok(all)
@@ -428,12 +432,12 @@ fn parse(line: &str) -> Result<Option<Line>, SyntaxError> {
         let is_whole = |token: &Vec<u8>| !token.iter().any(u8::is_ascii_whitespace);
         let rules = joined().filter(|_| tokens.iter().all(is_whole));
         rules.ok_or(SyntaxError::InvalidUser)?
-    } else if LISTS.contains(&name.as_str()) {
+    } else if find(&name).is_some_and(|setting| setting.arity.is_list()) {
         normalize_list(&strip_comment(text))
     } else if text.starts_with(|first| closing_quotes(first).is_some()) && name != "rename-command"
     {
         // Fall back on Redis's reading, but never join several arguments into a password.
-        let may_join = redis_value.is_some() || !CREDENTIALS.contains(&canonical(&name));
+        let may_join = redis_value.is_some() || !is_credential(&name);
         match unquote(text) {
             Err(error) if may_join => joined().ok_or(error)?,
             unquoted => unquoted?,
@@ -621,7 +625,13 @@ mod tests {
     #[test]
     fn a_credential_that_looks_like_a_comment_is_refused() {
         let ambiguity = |text: &str| parse(text).unwrap().unwrap().ambiguity();
-        for name in CREDENTIALS {
+        for name in [
+            "masterauth",
+            "masteruser",
+            "requirepass",
+            "secret",
+            "token-secret",
+        ] {
             for separator in [" ", "=", " = ", " =", "= ", ":", ": ", " : "] {
                 for value in ["#hunter2", "#hunter2 # comment"] {
                     let text = format!("{name}{separator}{value}");

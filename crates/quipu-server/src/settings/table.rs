@@ -1,465 +1,574 @@
-//! The table of the settings that `CONFIG` and the configuration file can name, with their getters and setters.
+//! The table of all settings. CONTRIBUTING.md explains how to add one.
+//!
+//! An entry first describes the setting for people. Its last lines connect it to a field:
+//!
+//! | line | at the start | `CONFIG GET` | `CONFIG SET` |
+//! |---|---|---|---|
+//! | `.field(fixed!(config.FIELD, parser))` | yes | yes | |
+//! | `.field(live!(config.FIELD, parser))`, or `server.FIELD` | yes | yes | yes |
+//! | `.at_start(…)` | yes | | |
+//! | `.get(…)` | | yes | |
+//! | `.set(…)` | unless there is `.at_start` | | yes |
 
-use std::path::PathBuf;
+use quipu_site::Role;
+use quipu_store::Policy;
 
-use quipu_site::{EvictionSettings, LfuSettings, Role, Site};
-use quipu_store::{DATABASES, parse_integer};
-
-use crate::cluster::{HoldError, Ranges};
+use super::directives::canonical;
+use super::setters;
+use super::setting::Arity::{BareSwitch, List, Repeated, SpacedList, Words};
+use super::setting::Privacy::{Credential, Redacted};
+use super::setting::{Field, Section, Setting, fixed, live, setting, switch};
+use super::values::{self, Show, any_text, natural, optional_path, parse, path, positive, yes_no};
+use crate::cluster::Ranges;
 use crate::config::holding::format_ranges;
-use crate::config::network::ParseTlsRuleError;
-use crate::config::size;
+use crate::config::network::{SharedLog, TlsRule, UnixSocket};
+use crate::config::{Config, Fsync};
 use crate::logging::Level;
-use crate::net::limits::reserve_files;
-use crate::net::resp::MAX_ARG_LENGTH;
-use crate::registry::buffers::LimitError;
 use crate::server::Server;
-use crate::shard::saves::NAME;
-use crate::slots::numbers;
 
-/// The reason why a setting cannot take a value.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("{}", self.as_str())]
-pub(crate) enum SettingError {
-    NotInteger,
-    NotSize,
-    NotYesOrNo,
-    NotOneWord,
-    InvalidPolicy,
-    InvalidLevel,
-    InvalidPercentiles,
-    InvalidRanges,
-    InvalidEventClass,
-    InvalidSavePoints,
-    BulkTooSmall,
-    NotSharded,
-    TooFewFiles,
-    AlwaysProtected,
-    NeedsPassword,
-    Fixed,
-    Unknown,
-    Duplicate,
-    Certificates,
-    Limit(LimitError),
-    Hold(HoldError),
-    TlsRule(ParseTlsRuleError),
+/// All settings, under their headings.
+#[rustfmt::skip]
+pub const SECTIONS: &[Section] = &[
+    Section { heading: "Network", settings: NETWORK },
+    Section { heading: "Storage", settings: STORAGE },
+    Section { heading: "Replication", settings: REPLICATION },
+    Section { heading: "Automatic failover", settings: FAILOVER },
+    Section { heading: "Shared log", settings: SHARED_LOG },
+    Section { heading: "Sharding", settings: SHARDING },
+    Section { heading: "Memory", settings: MEMORY },
+    Section { heading: "Clients", settings: CLIENTS },
+    Section { heading: "Commands", settings: COMMANDS },
+    Section { heading: "HTTP API", settings: HTTP },
+    Section { heading: "Security", settings: SECURITY },
+    Section { heading: "TLS", settings: TLS },
+    Section { heading: "Logging and monitoring", settings: MONITORING },
+    Section { heading: "Running as a service", settings: SERVICE },
+];
+
+/// Returns the setting with this name, alias or synonym of Redis.
+pub fn find(name: &str) -> Option<&'static Setting> {
+    let name = canonical(name);
+    all().find(|setting| setting.name == name)
 }
 
-impl SettingError {
-    /// Returns the message. Some are Redis's, and the others are specific to this server.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::NotInteger => "argument couldn't be parsed into an integer",
-            Self::NotSize => "argument must be a memory value",
-            Self::NotYesOrNo => "argument must be 'yes' or 'no'",
-            Self::NotOneWord => "argument must be one word of ASCII characters",
-            Self::InvalidPolicy => {
-                "argument must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, \
-                allkeys-lru, allkeys-lfu, allkeys-random, noeviction"
-            }
-            Self::InvalidLevel => {
-                "argument must be one of the following: debug, verbose, notice, warning"
-            }
-            Self::InvalidPercentiles => "percentiles must be numbers between 0.0 and 100.0",
-            Self::InvalidRanges => "expected range numbers, such as 0-3 or 0,2,5",
-            Self::InvalidEventClass => "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
-            Self::InvalidSavePoints => "Invalid save parameters",
-            Self::BulkTooSmall => "argument must be at least 1mb",
-            Self::NotSharded => "the server was started without --ranges",
-            Self::TooFewFiles => "the system does not allow enough open files",
-            Self::AlwaysProtected => "other machines always need a password",
-            Self::NeedsPassword => "other machines can reach this server",
-            Self::Fixed => "this server cannot change it while it runs",
-            Self::Unknown => "there is no such setting",
-            Self::Duplicate => "duplicate parameter",
-            Self::Certificates => "Unable to update TLS configuration. Check server logs.",
-            Self::Limit(error) => error.as_str(),
-            Self::Hold(error) => error.as_str(),
-            Self::TlsRule(error) => error.as_str(),
-        }
-    }
+/// Returns true for the name of a setting whose value can be any text, and is never shown.
+pub fn is_credential(name: &str) -> bool {
+    find(name).is_some_and(|setting| setting.privacy == Credential)
 }
 
-/// A setting that has an effect here.
-struct Setting {
-    name: &'static str,
-    read: fn(&Server) -> String,
-    /// The setter. Without one, the setting accepts only its current value.
-    write: Option<WriteSetting>,
+pub(super) fn all() -> impl Iterator<Item = &'static Setting> {
+    SECTIONS.iter().flat_map(|section| section.settings)
 }
 
-/// Sets a value, or returns the reason for which it cannot.
-type WriteSetting = fn(&mut Server, &str) -> Result<(), SettingError>;
-
-const fn setting(name: &'static str, read: fn(&Server) -> String, write: WriteSetting) -> Setting {
-    Setting {
-        name,
-        read,
-        write: Some(write),
-    }
+const fn config(server: &Server) -> &Config {
+    &server.global.config
 }
 
-/// Returns a setting that cannot change while the server runs.
-const fn fixed(name: &'static str, read: fn(&Server) -> String) -> Setting {
-    Setting {
-        name,
-        read,
-        write: None,
-    }
-}
-
-/// Returns a setting for a numeric field of the server, with a minimum.
-macro_rules! number {
-    ($name:literal, $min:literal, $($field:ident).+) => {
-        setting($name, |server| server.$($field).+.to_string(), |server, value| {
-            number(value, $min).map(|number| server.$($field).+ = number)
-        })
-    };
-}
-
-/// Returns a setting for a TLS file. The file is read after all settings of the command were changed.
-macro_rules! tls_file {
-    ($name:literal, $field:ident) => {
-        setting(
-            $name,
-            |server| display_path(server.global.config.tls.$field.as_ref()),
-            |server, value| {
-                server.global.config.tls.$field = (!value.is_empty()).then(|| value.into());
-                Ok(())
-            },
-        )
-    };
+const fn shared_log(server: &Server) -> Option<&SharedLog> {
+    server.global.config.shared_log.as_ref()
 }
 
 #[rustfmt::skip]
-const SETTINGS: &[Setting] = &[
-    fixed("acl-pubsub-default", |_| "resetchannels".to_owned()),
-    fixed("aclfile", |server| display_path(server.global.config.acl_file.as_ref())),
-    number!("acllog-max-len", 0, acl.log.max_len),
-    fixed("appendfsync", |server| server.global.config.fsync.name().to_owned()),
-    fixed("appendonly", |_| "yes".to_owned()),
-    fixed("bind", |server| join_with_spaces(&server.global.config.bind)),
-    number!("busy-reply-threshold", 0, tunables.script_timeout),
-    setting("client-output-buffer-limit", |server| server.global.clients.budget().limits(), |server, value| {
-        server.global.clients.budget().set_limits(value).map_err(SettingError::Limit)
-    }),
-    fixed("databases", |_| DATABASES.to_string()),
-    fixed("dbfilename", |_| NAME.to_owned()),
-    fixed("dir", |server| server.global.config.data.display().to_string()),
-    fixed("failover", |server| yes_or_no(server.global.config.failover.elects)),
-    fixed("failover-after", |server| server.global.config.failover.after.to_string()),
-    setting("latency-monitor-threshold", |server| server.global.latency.threshold().to_string(), |server, value| {
-        number(value, 0).map(|millis| server.global.latency.set_threshold(millis))
-    }),
-    setting("latency-tracking", |server| yes_or_no(server.command_stats.durations.are_kept), |server, value| {
-        parse_yes_no(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SettingError::NotYesOrNo)
-    }),
-    setting("latency-tracking-info-percentiles", |server| join_with_spaces(&server.command_stats.durations.shown), |server, value| {
-        let percent = |word: &str| word.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
-        let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
-        server.command_stats.durations.shown = percentiles.ok_or(SettingError::InvalidPercentiles)?;
-        Ok(())
-    }),
-    setting("hold", |server| format_ranges(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
-        let wanted = numbers(value).ok_or(SettingError::InvalidRanges)?;
-        let ranges = server.ranges.as_mut().ok_or(SettingError::NotSharded)?;
-        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some()).map_err(SettingError::Hold)
-    }),
-    number!("http-client-rate", 0, tunables.http_client_rate),
-    number!("http-client-streams", 0, tunables.http_client_streams),
-    number!("http-key-rate", 0, tunables.http_key_rate),
-    setting("http-max-key-size", |server| server.tunables.http_max_key_size.to_string(), |server, value| {
-        size(value).map(|bytes| server.tunables.http_max_key_size = bytes).ok_or(SettingError::NotSize)
-    }),
-    number!("http-timeout", 1, tunables.http_timeout),
-    setting("lfu-decay-time", |server| site(server).lfu_settings().decay_minutes.to_string(), |server, value| {
-        let settings = LfuSettings { decay_minutes: number(value, 0)?, ..site(server).lfu_settings() };
-        server.shards.sites_mut().for_each(|site| site.set_lfu_settings(settings));
-        Ok(())
-    }),
-    setting("lfu-log-factor", |server| site(server).lfu_settings().log_factor.to_string(), |server, value| {
-        let settings = LfuSettings { log_factor: number(value, 0)?, ..site(server).lfu_settings() };
-        server.shards.sites_mut().for_each(|site| site.set_lfu_settings(settings));
-        Ok(())
-    }),
-    setting("loglevel", |server| server.global.logger.level().to_string(), |server, value| {
-        let level = value.parse().map_err(|_| SettingError::InvalidLevel);
-        level.map(|level| server.global.logger.set_level(level))
-    }),
-    number!("lua-time-limit", 0, tunables.script_timeout),
-    setting("maxclients", |server| server.global.config.max_clients.to_string(), |server, value| {
-        let clients = number(value, 1)?;
-        if reserve_files(clients) < clients {
-            return Err(SettingError::TooFewFiles);
-        }
-        server.global.config.max_clients = clients;
-        Ok(())
-    }),
-    number!("maxclients-per-address", 0, global.config.max_clients_per_address),
-    number!("maxcommands-per-second", 0, global.config.max_commands),
-    setting("maxmemory", |server| server.global.config.max_memory.to_string(), |server, value| {
-        server.global.config.max_memory = size(value).ok_or(SettingError::NotSize)?;
-        wake_eviction(server);
-        Ok(())
-    }),
-    setting("maxmemory-clients", |server| server.global.clients.budget().max_total(), |server, value| {
-        server.global.clients.budget().set_max_total(value).map_err(SettingError::Limit)
-    }),
-    setting("maxmemory-policy", |server| site(server).eviction_settings().policy.to_string(), |server, value| {
-        let policy = value.parse().map_err(|_| SettingError::InvalidPolicy)?;
-        server.shards.sites_mut().for_each(|site| site.set_eviction_settings(EvictionSettings { policy, ..site.eviction_settings() }));
-        wake_eviction(server);
-        Ok(())
-    }),
-    setting("maxmemory-samples", |server| site(server).eviction_settings().samples.to_string(), |server, value| {
-        let samples = number(value, 1)?;
-        server.shards.sites_mut().for_each(|site| site.set_eviction_settings(EvictionSettings { samples, ..site.eviction_settings() }));
-        Ok(())
-    }),
-    setting("notify-keyspace-events", |server| server.global.broker.events().flags(), |server, value| {
-        let is_valid = server.global.broker.events_mut().set(value);
-        if !is_valid {
-            return Err(SettingError::InvalidEventClass);
-        }
-        server.apply_event_filter();
-        Ok(())
-    }),
-    setting("notify-remote-writes", |server| yes_or_no(server.global.broker.events().has_remote_writes()), |server, value| {
-        server.global.broker.events_mut().set_remote_writes(parse_yes_no(value).ok_or(SettingError::NotYesOrNo)?);
-        server.apply_event_filter();
-        Ok(())
-    }),
-    fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
-    setting("protected-mode", |_| "yes".to_owned(), |_, value| {
-        if parse_yes_no(value) == Some(true) { Ok(()) } else { Err(SettingError::AlwaysProtected) }
-    }),
-    setting("proto-max-bulk-len", |server| server.tunables.max_bulk.to_string(), |server, value| {
-        let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or(SettingError::BulkTooSmall)?;
-        server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(MAX_ARG_LENGTH);
-        if bytes > MAX_ARG_LENGTH as u64 {
-            server.global.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
-        }
-        Ok(())
-    }),
-    setting("remember-ids", |server| server.global.config.remember_ids.to_string(), |server, value| {
-        let seconds = number::<u32>(value, 0)?.into();
-        server.global.config.remember_ids = seconds;
-        server.shards.sites_mut().for_each(|site| site.set_id_retention(1000 * seconds));
-        Ok(())
-    }),
-    setting("requirepass", |server| server.global.config.password.clone().unwrap_or_default(), |server, value| {
-        if value.is_empty() && !server.global.config.is_local() {
-            return Err(SettingError::NeedsPassword);
-        }
-        server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
-        server.global.config.legacy.password = None;
-        server.reload_users();
-        Ok(())
-    }),
-    setting("sentinel-master-name", |server| server.tunables.master_name.clone(), |server, value| {
-        // Clients split the message about a new master at spaces.
-        let is_word = !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
-        if !is_word {
-            return Err(SettingError::NotOneWord);
-        }
-        value.clone_into(&mut server.tunables.master_name);
-        Ok(())
-    }),
-    setting("sentinel-replica-role", |server| yes_or_no(server.tunables.has_replica_role), |server, value| {
-        parse_yes_no(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or(SettingError::NotYesOrNo)
-    }),
-    number!("slowlog-log-slower-than", -1, slow_log.settings.slower_than),
-    number!("slowlog-max-len", 0, slow_log.settings.max_len),
-    setting("stream-node-max-entries", |server| site(server).stream_node_entries().to_string(), |server, value| {
-        number(value, 0).map(|entries| server.shards.sites_mut().for_each(|site| site.set_stream_node_entries(entries)))
-    }),
-    setting("tcp-keepalive", |server| server.tunables.tcp_keepalive.to_string(), |server, value| {
-        number(value, 0).map(|seconds: u32| server.tunables.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
-    }),
-    number!("timeout", 0, tunables.idle_timeout),
-    setting("tls-auth-clients", |server| server.global.config.tls.auth_clients().name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)).map_err(SettingError::TlsRule)
-    }),
-    tls_file!("tls-ca-cert-dir", ca_cert_dir),
-    tls_file!("tls-ca-cert-file", ca_cert_file),
-    tls_file!("tls-cert-file", cert_file),
-    tls_file!("tls-client-cert-file", client_cert_file),
-    tls_file!("tls-client-key-file", client_key_file),
-    tls_file!("tls-key-file", key_file),
-    setting("tls-cluster", |server| server.global.config.tls.cluster.name().to_owned(), |server, value| {
-        value.parse().map(|rule| server.global.config.tls.cluster = rule).map_err(SettingError::TlsRule)
-    }),
-    fixed("tls-port", |server| server.global.config.tls.port.unwrap_or(0).to_string()),
-    setting("tls-protocols", |server| server.global.config.tls.protocols.clone(), |server, value| {
-        value.clone_into(&mut server.global.config.tls.protocols);
-        Ok(())
-    }),
-    setting("tls-replication", |server| yes_or_no(server.global.config.tls.replication), |server, value| {
-        parse_yes_no(value).map(|is_on| server.global.config.tls.replication = is_on).ok_or(SettingError::NotYesOrNo)
-    }),
-    setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
-        number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
-    }),
-    fixed("unixsocket", |server| display_path(server.global.config.unix_socket.as_ref().map(|socket| &socket.path))),
-    fixed("unixsocketperm", |server| format!("{:o}", server.global.config.unix_socket.as_ref().and_then(|socket| socket.mode).unwrap_or(0))),
-    fixed("vote", |server| yes_or_no(server.global.config.role() != Role::NonVoter)),
-    fixed("witness", |server| yes_or_no(server.global.config.is_witness())),
+const NETWORK: &[Setting] = &[
+    setting("port", "PORT")
+        .help("Port for clients and other sites")
+        .details("With --tls-port or --unixsocket, 0 disables this port. Without either, 0 opens a free port that the \
+                  operating system chooses.")
+        .default("6379, or the next free one")
+        .at_start(setters::port)
+        .get(|server| if config(server).has_only_tls() { 0 } else { server.startup.port }.show()),
+
+    setting("bind", "ADDRESS").arity(SpacedList)
+        .help("Address to listen on; repeatable")
+        .details("An address that other machines can reach needs a password.")
+        .default("127.0.0.1")
+        .see("[Security](security.md)")
+        .at_start(|config, text| values::interfaces(text).map(|addresses| config.bind.extend(addresses)))
+        .get(|server| config(server).bind.show()),
+
+    setting("unixsocket", "FILE").in_dir()
+        .help("Unix socket for clients; with --port 0, the server does not listen on TCP")
+        .details("Several --cores cannot share it.")
+        .at_start(|config, text| path(text).map(|path| config.unix_socket = Some(UnixSocket { path, mode: None })))
+        .get(|server| config(server).unix_socket.as_ref().map(|socket| &socket.path).show()),
+
+    setting("unixsocketperm", "MODE")
+        .help("Permissions of the Unix socket in octal, such as 770")
+        .default("by the umask")
+        .at_start(setters::socket_permissions)
+        .get(|server| format!("{:o}", config(server).unix_socket.as_ref().and_then(|socket| socket.mode).unwrap_or(0))),
+
+    setting("announce", "HOST:PORT").privacy(Redacted)
+        .help("Address at which other sites reach this one")
+        .default("the first --bind with the port")
+        .field(fixed!(config.announce, values::host_and_port)),
 ];
 
-/// Redis settings that are only stored, with their defaults. Tools read them back. Apart from `masteruser` and
-/// `masterauth`, which `REPLICAOF` reads, they have no effect.
-const IGNORED: &[(&str, &str)] = &[
-    ("active-expire-effort", "1"),
-    ("activedefrag", "no"),
-    ("activerehashing", "yes"),
-    ("aof-use-rdb-preamble", "yes"),
-    ("auto-aof-rewrite-min-size", "67108864"),
-    ("auto-aof-rewrite-percentage", "100"),
-    ("dynamic-hz", "yes"),
-    ("hash-max-listpack-entries", "512"),
-    ("hash-max-listpack-value", "64"),
-    ("hash-max-ziplist-entries", "512"),
-    ("hash-max-ziplist-value", "64"),
-    ("hll-sparse-max-bytes", "3000"),
-    ("hz", "10"),
-    ("io-threads", "1"),
-    ("lazyfree-lazy-eviction", "no"),
-    ("lazyfree-lazy-expire", "no"),
-    ("lazyfree-lazy-server-del", "no"),
-    ("lazyfree-lazy-user-del", "no"),
-    ("lazyfree-lazy-user-flush", "no"),
-    ("list-compress-depth", "0"),
-    ("list-max-listpack-size", "-2"),
-    ("list-max-ziplist-size", "-2"),
-    ("masterauth", ""),
-    ("masteruser", ""),
-    ("maxmemory-eviction-tenacity", "10"),
-    ("no-appendfsync-on-rewrite", "no"),
-    ("rdbchecksum", "yes"),
-    ("rdbcompression", "yes"),
-    ("repl-backlog-size", "1048576"),
-    ("repl-timeout", "60"),
-    ("save", ""),
-    ("set-max-intset-entries", "512"),
-    ("set-max-listpack-entries", "128"),
-    ("set-max-listpack-value", "64"),
-    ("stop-writes-on-bgsave-error", "yes"),
-    ("stream-node-max-bytes", "4096"),
-    ("tcp-backlog", "511"),
-    ("zset-max-listpack-entries", "128"),
-    ("zset-max-listpack-value", "64"),
-    ("zset-max-ziplist-entries", "128"),
-    ("zset-max-ziplist-value", "64"),
+#[rustfmt::skip]
+const STORAGE: &[Setting] = &[
+    setting("data", "DIR")
+        .help("Data directory, for the write-ahead log and snapshots")
+        .details("Redis's --dir sets it too.")
+        .default("./quipu-data")
+        .field(fixed!(config.data, path)),
+
+    setting("fsync", "WHEN").alias("appendfsync")
+        .help("When writes become durable: always (on disk before the reply), everysec, no (left to the operating \
+               system), log (in the shared log before the reply)")
+        .default("everysec")
+        .see("[Durability](durability.md)")
+        .field(fixed!(config.fsync, parse::<Fsync>)),
 ];
 
-/// Returns the names of all settings of `CONFIG GET`.
-pub(crate) fn setting_names() -> impl Iterator<Item = &'static str> {
-    SETTINGS
-        .iter()
-        .map(|setting| setting.name)
-        .chain(IGNORED.iter().map(|(name, _)| *name))
-}
+#[rustfmt::skip]
+const REPLICATION: &[Setting] = &[
+    setting("site", "NAME")
+        .help("Name of this site (a replica that accepts writes), unique in its cluster")
+        .default("a random one, kept in the data directory")
+        .field(fixed!(config.site, values::site_name)),
 
-/// Returns true for a setting that is stored for `CONFIG GET`, and has no effect.
-pub(crate) fn is_ignored_setting(name: &str) -> bool {
-    // `REPLICAOF` reads the login.
-    IGNORED.iter().any(|(known, _)| *known == name) && !name.starts_with("master")
-}
+    setting("peer", "HOST:PORT").arity(List).privacy(Redacted)
+        .help("Address of any site in the cluster to join, or its `redis://` or `rediss://` URL; repeatable")
+        .details("New sites that all have the same list of all their addresses form one cluster.")
+        .see("[Add a site](README.md#add-a-site)")
+        .at_start(|config, text| values::peer(text).map(|url| config.peers.push(url.location.to_string())))
+        .get(|server| config(server).peers.show()),
 
-/// Returns the current value of a setting, or `None` if the name is unknown.
-pub(crate) fn read(server: &Server, name: &str) -> Option<String> {
-    if let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) {
-        return Some((setting.read)(server));
-    }
+    setting("consistency", "MODE").arity(List)
+        .help("Commands that run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong \
+               (all, as on one Redis)")
+        .details("PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. Each start sets these \
+                  modes for the whole cluster. `quipu home` shows and changes them while it runs.")
+        .default("decisions")
+        .see("[Consistency modes](consistency.md#consistency-modes)")
+        .at_start(|config, text| values::prefix_mode(text).map(|mode| config.modes.push(mode)))
+        .get(|server| config(server).modes.show()),
+];
 
-    let (name, default) = IGNORED.iter().find(|(known, _)| *known == name)?;
-    let stored = server.tunables.stored.get(*name);
-    Some(stored.map_or(*default, String::as_str).to_owned())
-}
+#[rustfmt::skip]
+const FAILOVER: &[Setting] = &[
+    switch("failover")
+        .help("Elect the home (the leader for locks, pops and scripts), and replace it if it fails")
+        .details("It applies at the site that bootstraps a cluster, and takes effect once there are three sites, or two \
+                  and a witness. For a cluster that exists, run `quipu home --auto`.")
+        .default("no")
+        .see("[Failover](failover.md)")
+        .field(fixed!(config.failover.elects, yes_no)),
 
-/// Changes a setting. A fixed one accepts only its current value.
-pub(crate) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
-    match SETTINGS.iter().find(|setting| setting.name == name) {
-        Some(Setting {
-            write: Some(write), ..
-        }) => write(server, value),
-        Some(Setting { read, .. }) if read(server).eq_ignore_ascii_case(value) => Ok(()),
-        Some(_) => Err(SettingError::Fixed),
-        None => write_ignored(server, name, value),
-    }
-}
+    setting("failover-after", "MS")
+        .help("Silence of the leader after which the voters elect another one, in milliseconds")
+        .details("Use the same value at all sites, and at least five round trips.")
+        .default("1000")
+        .field(fixed!(config.failover.after, values::election_timeout)),
 
-/// Checks and stores the value of one of the [`IGNORED`] settings.
-fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
-    let (_, default) = IGNORED
-        .iter()
-        .find(|(known, _)| *known == name)
-        .ok_or(SettingError::Unknown)?;
+    switch("witness")
+        .help("Run as a witness: a third voter for two sites, which stores no keys and serves no clients")
+        .default("no")
+        .see("[Two sites and a witness](failover.md#two-sites-and-a-witness)")
+        .at_start(|config, text| yes_no(text).map(|is_on| config.failover.role = is_on.then_some(Role::Witness)))
+        .get(|server| config(server).is_witness().show()),
 
-    let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
-    if parse_yes_no(default).is_some() && parse_yes_no(value).is_none() {
-        return Err(SettingError::NotYesOrNo);
-    } else if name == "save" && !is_save_points(value) {
-        return Err(SettingError::InvalidSavePoints);
-    } else if is_number(default) && !is_number(value) {
-        return Err(SettingError::NotInteger);
-    }
+    setting("vote", "yes|no")
+        .help("With no, this site never votes or leads")
+        .default("yes, except with --fsync log or --read-only")
+        .at_start(setters::vote)
+        .get(|server| (config(server).role() != Role::NonVoter).show()),
 
-    server
-        .tunables
-        .stored
-        .insert(name.to_owned(), value.to_owned());
-    Ok(())
-}
+    setting("sentinel-master-name", "NAME")
+        .help("Name under which clients of Redis Sentinel ask for this cluster")
+        .default("mymaster")
+        .see("[Sentinel clients](failover.md#sentinel-clients)")
+        .field(live!(server.tunables.master_name, values::word)),
 
-/// Returns true if a value of `save` is valid: pairs of seconds and numbers of changes.
-fn is_save_points(value: &str) -> bool {
-    let parts = || value.split_whitespace();
-    parts().count().is_multiple_of(2) && parts().all(|word| word.parse::<u64>().is_ok())
-}
+    switch("sentinel-replica-role")
+        .help("Report the role `slave` while Sentinel clients are sent to another site")
+        .default("no")
+        .field(live!(server.tunables.has_replica_role, yes_no)),
+];
 
-/// Returns the site of any shard. All have the same settings.
-const fn site(server: &Server) -> &Site {
-    &server.shards.first().host.site
-}
+#[rustfmt::skip]
+const SHARED_LOG: &[Setting] = &[
+    setting("log", "nats://HOST:PORT").alias("shared-log").privacy(Redacted)
+        .help("Replicate through a shared log in NATS JetStream instead of --peer; for many sites, or sites that cannot \
+               reach each other")
+        .details("`USER:PASSWORD@` or `TOKEN@` can precede the host. With `tls://`, the server trusts \
+                  --tls-ca-cert-file, and presents its certificate if NATS requests one.")
+        .see("[Shared log](scaling.md#shared-log)")
+        .at_start(|config, text| values::nats_urls(text).map(|urls| setters::shared_log(config).address = urls)),
 
-/// Wakes the eviction tasks. They run only after the current transaction has ended.
-fn wake_eviction(server: &Server) {
-    for shard in server.shards.iter() {
-        shard.eviction_waker().notify_one();
-    }
-}
+    setting("log-credentials", "FILE").alias("shared-log-credentials")
+        .help("NATS credentials for the shared log: a .creds file, or a file with an nkey seed")
+        .at_start(|config, text| path(text).map(|file| setters::shared_log(config).credentials = Some(file)))
+        .get(|server| shared_log(server).map(|log| &log.credentials).show()),
 
-fn parse_yes_no(value: &str) -> Option<bool> {
-    if value.eq_ignore_ascii_case("yes") {
-        Some(true)
-    } else if value.eq_ignore_ascii_case("no") {
-        Some(false)
-    } else {
-        None
-    }
-}
+    setting("shared-log-domain", "NAME")
+        .help("JetStream domain of the shared log, if it is not that of the NATS server, such as the hub's behind a leaf \
+               node")
+        .at_start(|config, text| any_text(text).map(|name| setters::shared_log(config).domain = Some(name)))
+        .get(|server| shared_log(server).map(|log| &log.domain).show()),
 
-fn yes_or_no(is_on: bool) -> String {
-    if is_on { "yes" } else { "no" }.to_owned()
-}
+    setting("shared-log-max-bytes", "SIZE")
+        .help("Size limit of each stream that the server creates in NATS, such as 10gb")
+        .default("none, unless the account requires one")
+        .at_start(|config, text| values::stream_size(text).map(|size| setters::shared_log(config).max_bytes = Some(size)))
+        .get(|server| shared_log(server).map(|log| &log.max_bytes).show()),
 
-fn join_with_spaces(values: &[impl ToString]) -> String {
-    values
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(" ")
-}
+    switch("read-only").arity(BareSwitch)
+        .help("Run as a read-only replica that follows the shared log; it does not join the cluster, and any number can \
+               run")
+        .default("no")
+        .see("[Read replicas](scaling.md#read-replicas)")
+        .at_start(setters::read_only)
+        .get(|server| config(server).is_read_replica().show()),
+];
 
-fn display_path(file: Option<&PathBuf>) -> String {
-    file.map_or_else(String::new, |file| file.display().to_string())
-}
+#[rustfmt::skip]
+const SHARDING: &[Setting] = &[
+    setting("cores", "N")
+        .help("Number of server processes on this machine, each with its own port and share of the keys; clients must \
+               support Redis Cluster")
+        .default("1")
+        .see("[Sharding](scaling.md#sharding)")
+        .field(fixed!(config.service.cores, values::range_count)),
 
-/// Parses an integer that is at least `min` and fits into `T`.
-fn number<T: TryFrom<i64>>(value: &str, min: i64) -> Result<T, SettingError> {
-    let number = parse_integer(value.as_bytes()).filter(|number| *number >= min);
-    number
-        .and_then(|number| T::try_from(number).ok())
-        .ok_or(SettingError::NotInteger)
-}
+    setting("ranges", "N")
+        .help("Number of ranges (shards of hash slots), the same on all machines; ranges can move between machines")
+        .default("--cores")
+        .field(fixed!(config.service.ranges, values::range_count)),
+
+    setting("hold", "NUMBERS")
+        .help("Ranges that this machine holds, such as 0-3 or 0,2,5")
+        .default("all")
+        .at_start(|config, text| values::range_numbers(text).map(|ranges| config.service.hold = Some(ranges)))
+        .get(|server| format_ranges(server.ranges.iter().flat_map(Ranges::wanted)))
+        .set(setters::hold),
+];
+
+#[rustfmt::skip]
+const MEMORY: &[Setting] = &[
+    setting("maxmemory", "SIZE")
+        .help("Maximum memory, such as 500mb or 2gb; see --maxmemory-policy")
+        .default("no limit")
+        .see("[Memory](memory.md)")
+        .field(fixed!(config.max_memory, values::memory_limit))
+        .set(setters::max_memory),
+
+    setting("maxmemory-policy", "POLICY")
+        .help("Eviction policy at the memory limit: noeviction (refuse writes), allkeys-lru, allkeys-lfu, \
+               allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl")
+        .default("noeviction")
+        .at_start(|config, text| parse::<Policy>(text).map(|policy| config.policy = policy))
+        .get(|server| setters::site(server).eviction_settings().policy.show())
+        .set(setters::eviction_policy),
+
+    setting("maxmemory-samples", "N")
+        .help("Number of keys sampled for each eviction")
+        .default("5")
+        .at_start(|config, text| parse::<usize>(text).map(|samples| config.samples = samples))
+        .get(|server| setters::site(server).eviction_settings().samples.show())
+        .set(setters::eviction_samples),
+
+    setting("lfu-log-factor", "N")
+        .help("Damping of the access counters of LFU eviction: the higher it is, the more slowly they grow")
+        .default("10")
+        .get(|server| setters::site(server).lfu_settings().log_factor.show())
+        .set(|server, text| natural(text).map(|factor| setters::change_lfu(server, |lfu| lfu.log_factor = factor))),
+
+    setting("lfu-decay-time", "MINUTES")
+        .help("Minutes after which the access counter of an unused key falls by one")
+        .default("1")
+        .get(|server| setters::site(server).lfu_settings().decay_minutes.show())
+        .set(|server, text| natural(text).map(|time| setters::change_lfu(server, |lfu| lfu.decay_minutes = time))),
+];
+
+#[rustfmt::skip]
+const CLIENTS: &[Setting] = &[
+    setting("maxclients", "N")
+        .help("Maximum number of clients")
+        .default("10000")
+        .field(fixed!(config.max_clients, parse::<usize>))
+        .set(setters::max_clients),
+
+    setting("maxclients-per-address", "N")
+        .help("Maximum number of clients from one IP address")
+        .default("no limit")
+        .field(fixed!(config.max_clients_per_address, parse::<usize>))
+        .set(|server, text| natural(text).map(|limit| server.global.config.max_clients_per_address = limit)),
+
+    setting("maxcommands-per-second", "N")
+        .help("Maximum number of commands per second for each client")
+        .default("no limit")
+        .field(fixed!(config.max_commands, parse::<u64>))
+        .set(|server, text| natural(text).map(|limit| server.global.config.max_commands = limit)),
+
+    setting("timeout", "SECONDS")
+        .help("Disconnect clients that are idle for this many seconds")
+        .default("0, never")
+        .field(live!(server.tunables.idle_timeout, natural)),
+
+    setting("tcp-keepalive", "SECONDS")
+        .help("Idle time after which TCP checks that a client is alive, in seconds; 0 disables it")
+        .default("300")
+        .field(live!(server.tunables.tcp_keepalive, values::keepalive)),
+
+    setting("proto-max-bulk-len", "SIZE")
+        .help("Maximum size of one argument of a command, from 1mb to 512mb")
+        .default("512mb")
+        .get(|server| server.tunables.max_bulk.show())
+        .set(setters::max_bulk),
+
+    setting("client-output-buffer-limit", "LIMIT").arity(Words)
+        .help("Limits on the replies that wait for a client, as CLASS HARD SOFT SECONDS; repeatable")
+        .details("Unlike in Redis, a hard limit of 0 selects a built-in limit.")
+        .default("normal 0 0 0 pubsub 32mb 8mb 60")
+        .see("[Limits](limits.md#clients)")
+        .get(|server| server.global.clients.budget().limits())
+        .set(|server, text| Ok(server.global.clients.budget().set_limits(text)?)),
+
+    setting("maxmemory-clients", "SIZE")
+        .help("Maximum size of all clients' buffers, or a percentage of --maxmemory")
+        .details("Unlike in Redis, 0 selects a built-in limit.")
+        .default("0")
+        .see("[Limits](limits.md#clients)")
+        .get(|server| server.global.clients.budget().max_total())
+        .set(|server, text| Ok(server.global.clients.budget().set_max_total(text)?)),
+
+    setting("tracking-table-max-keys", "N")
+        .help("Maximum number of keys that are tracked for client-side caching")
+        .default("1000000")
+        .see("[Client-side caching](commands.md#client-side-caching)")
+        .get(|server| server.global.tracking.max_keys().show())
+        .set(|server, text| natural(text).map(|keys| server.global.tracking.set_max_keys(keys))),
+];
+
+#[rustfmt::skip]
+const COMMANDS: &[Setting] = &[
+    setting("remember-ids", "SECONDS")
+        .help("How long the idempotency IDs of QUIPU.INCRBY are remembered, in seconds")
+        .default("86400, a day")
+        .see("[Idempotent increments](exactly-once.md#idempotent-increments)")
+        .field(fixed!(config.remember_ids, parse::<u32>))
+        .set(setters::id_retention),
+
+    setting("busy-reply-threshold", "MS")
+        .help("Run time of a script after which other commands get the error BUSY, in milliseconds; with 0, they wait")
+        .default("5000")
+        .field(live!(server.tunables.script_timeout, natural)),
+
+    setting("stream-node-max-entries", "N")
+        .help("Number of stream entries that approximate trimming removes at a time")
+        .default("100")
+        .get(|server| setters::site(server).stream_node_entries().show())
+        .set(setters::stream_node_entries),
+
+    setting("notify-keyspace-events", "FLAGS")
+        .help("Classes of keyspace notifications, as in Redis, such as Ex")
+        .see("[Keyspace notifications](pubsub.md#keyspace-notifications)")
+        .get(|server| server.global.broker.events().flags())
+        .set(setters::keyspace_events),
+
+    switch("notify-remote-writes")
+        .help("Raise keyspace notifications for the writes of other sites too")
+        .default("no")
+        .get(|server| server.global.broker.events().has_remote_writes().show())
+        .set(setters::remote_write_events),
+];
+
+#[rustfmt::skip]
+const HTTP: &[Setting] = &[
+    setting("http", "[ADDRESS:]PORT")
+        .help("Port, or address and port, of the HTTP API")
+        .see("[HTTP API](http.md)")
+        .field(fixed!(config.http.address, values::listen_address)),
+
+    setting("http-origin", "ORIGIN").arity(List)
+        .help("Origin whose web pages may call the HTTP API (CORS), such as `https://shop.example`; repeatable")
+        .at_start(|config, text| values::origin(text).map(|origin| config.http.origins.push(origin)))
+        .get(|server| config(server).http.origins.show()),
+
+    setting("token-secret", "SECRET").arity(Repeated).privacy(Credential)
+        .help("Secret of at least 32 bytes that signs the tokens of web pages; repeatable, to replace a secret")
+        .see("[Tokens](states.md#tokens)")
+        .at_start(|config, text| values::token_secret(text).map(|secret| config.http.token_secrets.push(secret))),
+
+    setting("http-timeout", "SECONDS")
+        .help("Time limit for the headers of a request, an idle connection or a pause, in seconds")
+        .default("60")
+        .see("[Limits](limits.md#http)")
+        .field(live!(server.tunables.http_timeout, positive)),
+
+    setting("http-max-key-size", "SIZE")
+        .help("Maximum size of a state, and of any other key that a token writes; 0 disables the limit")
+        .default("1mb")
+        .field(live!(server.tunables.http_max_key_size, values::bytes)),
+
+    setting("http-client-rate", "N")
+        .help("Maximum number of requests per second for the user of a token; 0 disables the limit")
+        .default("100")
+        .field(live!(server.tunables.http_client_rate, natural)),
+
+    setting("http-key-rate", "N")
+        .help("Maximum number of writes per second of all tokens to one key; 0 disables the limit")
+        .default("1000")
+        .field(live!(server.tunables.http_key_rate, natural)),
+
+    setting("http-client-streams", "N")
+        .help("Maximum number of event streams for the user of a token; 0 disables the limit")
+        .default("32")
+        .field(live!(server.tunables.http_client_streams, natural)),
+];
+
+#[rustfmt::skip]
+const SECURITY: &[Setting] = &[
+    setting("requirepass", "PASSWORD").privacy(Credential)
+        .help("Password that clients must send with AUTH")
+        .see("[Security](security.md)")
+        .field(fixed!(config.password, any_text))
+        .set(setters::password),
+
+    setting("aclfile", "FILE").in_dir()
+        .help("ACL file, as in Redis: one `user NAME RULE ...` per line")
+        .see("[Users in files](security.md#users-in-files)")
+        .field(fixed!(config.acl_file, path)),
+
+    setting("acllog-max-len", "N")
+        .help("Maximum number of entries in ACL LOG")
+        .default("128")
+        .field(live!(server.acl.log.max_len, natural)),
+
+    setting("secret", "SECRET").privacy(Credential)
+        .help("Shared secret with which the sites of a cluster authenticate each other")
+        .at_start(|config, text| any_text(text).map(|secret| config.secret = Some(secret))),
+
+    setting("masteruser", "NAME").arity(Words).privacy(Credential)
+        .help("User as which REPLICAOF logs in to Redis")
+        .see("[Live migration](migration.md#live-migration)")
+        .field(live!(server.tunables.source_user, any_text)),
+
+    setting("masterauth", "PASSWORD").arity(Words).privacy(Credential)
+        .help("Password with which REPLICAOF logs in to Redis")
+        .field(live!(server.tunables.source_password, any_text)),
+];
+
+/// `CONFIG SET` reads the files after it has changed all its settings, so that a certificate and its key change together.
+#[rustfmt::skip]
+const TLS: &[Setting] = &[
+    setting("tls-port", "PORT")
+        .help("Port that accepts only TLS; with --port 0, the only port. Without this setting, --port also accepts TLS")
+        .see("[TLS](security.md#tls)")
+        .at_start(|config, text| parse::<u16>(text).map(|port| config.tls.port = (port != 0).then_some(port)))
+        .get(|server| config(server).tls.port.unwrap_or(0).show()),
+
+    setting("tls-cert-file", "FILE").in_dir()
+        .help("Server certificate, in PEM format")
+        .field(live!(config.tls.cert_file, optional_path)),
+
+    setting("tls-key-file", "FILE").in_dir()
+        .help("Private key of the server certificate")
+        .field(live!(config.tls.key_file, optional_path)),
+
+    setting("tls-ca-cert-file", "FILE").in_dir()
+        .help("CA certificates for verifying clients, other sites, NATS and Redis")
+        .field(live!(config.tls.ca_cert_file, optional_path)),
+
+    setting("tls-ca-cert-dir", "DIR").in_dir()
+        .help("Directory with further CA certificates")
+        .field(live!(config.tls.ca_cert_dir, optional_path)),
+
+    setting("tls-client-cert-file", "FILE").in_dir()
+        .help("Certificate for connections to other sites, NATS and Redis")
+        .default("--tls-cert-file")
+        .field(live!(config.tls.client_cert_file, optional_path)),
+
+    setting("tls-client-key-file", "FILE").in_dir()
+        .help("Private key of that certificate")
+        .field(live!(config.tls.client_key_file, optional_path)),
+
+    setting("tls-protocols", "VERSIONS")
+        .help("Allowed versions of TLS")
+        .default("\"TLSv1.2 TLSv1.3\"")
+        .field(live!(config.tls.protocols, any_text)),
+
+    setting("tls-replication", "yes|no")
+        .help("Whether REPLICAOF connects to Redis with TLS")
+        .default("no")
+        .field(live!(config.tls.replication, yes_no)),
+
+    setting("tls-auth-clients", "WHEN")
+        .help("Whether clients need a certificate: yes, no, optional")
+        .default("yes with --tls-ca-cert-file")
+        .field(live!(config.tls.auth_clients, |text| parse::<TlsRule>(text).map(Some)))
+        .get(|server| config(server).tls.auth_clients().show()),
+
+    setting("tls-cluster", "WHEN")
+        .help("Whether links between sites use TLS: yes, no, optional (if the other site supports it)")
+        .default("no")
+        .see("[TLS between sites](security.md#tls-between-sites)")
+        .field(live!(config.tls.cluster, parse::<TlsRule>)),
+];
+
+#[rustfmt::skip]
+const MONITORING: &[Setting] = &[
+    setting("loglevel", "LEVEL")
+        .help("Minimum level of log messages: debug, verbose, notice, warning")
+        .default("notice")
+        .see("[Logging](monitoring.md#logging)")
+        .at_start(|config, text| parse::<Level>(text).map(|level| config.level = level))
+        .get(|server| server.global.logger.level().show())
+        .set(setters::log_level),
+
+    setting("logfile", "FILE").in_dir()
+        .help("File for log messages")
+        .default("stderr")
+        .field(fixed!(config.service.log_file, path)),
+
+    setting("log-format", "FORMAT")
+        .help("Format of log messages: text or json, both with timestamp and level")
+        .default("text, and only the message on a terminal")
+        .field(fixed!(config.service.log_format, values::log_format)),
+
+    setting("metrics", "[ADDRESS:]PORT")
+        .help("Port, or address and port, that serves only /metrics for Prometheus, /health and /ready, without a password")
+        .see("[Metrics](monitoring.md#metrics)")
+        .field(fixed!(config.http.metrics, values::listen_address)),
+
+    setting("slowlog-log-slower-than", "MICROSECONDS")
+        .help("Run time from which SLOWLOG records a command; -1 disables it")
+        .default("10000")
+        .field(live!(server.slow_log.settings.slower_than, |text| values::at_least(text, -1))),
+
+    setting("slowlog-max-len", "N")
+        .help("Maximum number of entries in SLOWLOG")
+        .default("128")
+        .field(live!(server.slow_log.settings.max_len, natural)),
+
+    setting("latency-monitor-threshold", "MS")
+        .help("Duration from which LATENCY records an event, in milliseconds")
+        .default("0, never")
+        .get(|server| server.global.latency.threshold().show())
+        .set(|server, text| natural(text).map(|millis| server.global.latency.set_threshold(millis))),
+
+    switch("latency-tracking")
+        .help("Keep a histogram of each command's run time")
+        .default("yes")
+        .field(live!(server.command_stats.durations.are_kept, yes_no)),
+
+    setting("latency-tracking-info-percentiles", "PERCENT").arity(Words)
+        .help("Percentiles of those histograms that INFO shows")
+        .default("50 99 99.9")
+        .field(live!(server.command_stats.durations.shown, values::percentiles)),
+];
+
+#[rustfmt::skip]
+const SERVICE: &[Setting] = &[
+    setting("pidfile", "FILE").in_dir()
+        .help("File that holds the process id while the server runs")
+        .field(fixed!(config.service.pid_file, path)),
+
+    setting("supervised", "MANAGER")
+        .help("Tell systemd when the server is ready, for units with Type=notify: systemd, auto, no")
+        .default("no")
+        .see("[systemd](deploy.md#systemd)")
+        .at_start(|config, text| values::supervised(text).map(|is_on| config.service.notifies_systemd = is_on))
+        .get(|server| if config(server).service.notifies_systemd { "systemd" } else { "no" }.to_owned()),
+];

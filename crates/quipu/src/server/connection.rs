@@ -71,14 +71,16 @@ impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser
     type Value = T;
 
     fn parse_ref(&self, _: &Command, arg: Option<&Arg>, value: &OsStr) -> Result<T, clap::Error> {
-        value.to_string_lossy().parse().map_err(|error| {
-            let message = format!(
-                "invalid value for --{}: {error}\n",
-                arg.and_then(Arg::get_long).unwrap_or_default()
-            );
-            clap::Error::raw(clap::error::ErrorKind::ValueValidation, message)
-        })
+        let parsed = value.to_string_lossy().parse();
+        parsed.map_err(|error| redacted_error(arg, &error))
     }
+}
+
+/// Returns the error for the invalid value of a flag, without that value.
+pub(super) fn redacted_error(arg: Option<&Arg>, reason: &dyn Display) -> clap::Error {
+    let name = arg.and_then(Arg::get_long).unwrap_or_default();
+    let message = format!("invalid value for --{name}: {reason}\n");
+    clap::Error::raw(clap::error::ErrorKind::ValueValidation, message)
 }
 
 /// Fails if a URL is given instead of a file. A message about the missing file would show its password.

@@ -3,11 +3,10 @@
 use super::{OK, Response, Result, text};
 use crate::acl::UserError;
 use crate::client::session::Session;
-use crate::error::StartError;
 use crate::metrics::counters::Counters;
 use crate::server::Server;
-use crate::settings::file;
-use crate::settings::table::{SettingError, is_ignored_setting, read, setting_names, write};
+use crate::settings::running::{self, read, write};
+use crate::settings::{SettingError, directives, file};
 
 /// The reason why `CONFIG SET` changes nothing. The texts are those of Redis.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +26,7 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
             quipu_store::glob_matches(&pattern.to_ascii_lowercase(), name.as_bytes())
         })
     };
-    let names = setting_names().filter(is_wanted);
+    let names = running::names().filter(is_wanted);
     Ok(Response::map(names.map(|name| {
         (name, read(server, name).unwrap_or_default())
     })))
@@ -55,7 +54,7 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     }
 
     for (name, old) in before {
-        if is_ignored_setting(&name) && read(server, &name) != Some(old) {
+        if directives::stored_default(&name).is_some() && read(server, &name) != Some(old) {
             server
                 .global
                 .logger
@@ -103,18 +102,6 @@ fn change(
     // This comes last, because it cannot be undone.
     if before.iter().any(|(name, _)| name == "requirepass") {
         server.apply_password().map_err(ConfigSetError::Password)?;
-    }
-    Ok(())
-}
-
-/// Applies the settings of the configuration file that are not flags.
-pub(crate) fn set_all(
-    server: &mut Server,
-    settings: &[(String, String)],
-) -> Result<(), StartError> {
-    for (name, value) in settings {
-        write(server, name, value)
-            .map_err(|error| StartError::Setting(name.clone(), error.as_str()))?;
     }
     Ok(())
 }

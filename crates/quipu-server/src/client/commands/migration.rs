@@ -214,9 +214,10 @@ fn start_following(server: &mut Server, session: &Session, args: &[&[u8]]) -> Re
 
 /// Describes the Redis at an address, with the current login and TLS settings.
 fn source(server: &Server, host: String, port: u16) -> Result<Source> {
-    let setting = |name: &str| server.tunables.stored.get(name).map_or("", String::as_str);
-    let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}")))
-        .with_login(setting("masteruser"), setting("masterauth"));
+    let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}"))).with_login(
+        &server.tunables.source_user,
+        &server.tunables.source_password,
+    );
 
     let tls = &server.global.config.tls;
     if tls.replication {

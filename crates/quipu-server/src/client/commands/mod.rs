@@ -27,7 +27,6 @@ mod transaction;
 
 use quipu_store::ErrorReply;
 
-pub(crate) use config::set_all;
 use response::{OK, array, map};
 pub(super) use response::{Response, Result, respond};
 pub(crate) use table::{catalog, find, find_by_name, run, specs};

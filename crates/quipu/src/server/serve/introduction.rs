@@ -2,9 +2,7 @@
 
 use std::path::PathBuf;
 
-use quipu_server::{Config, Fsync, Ready};
-
-use super::{PORT, tls};
+use quipu_server::{Config, DEFAULT_PORT, Fsync, Ready, Tls, TlsRule};
 
 /// The parts of the first message that depend on the settings.
 pub(super) struct Introduction {
@@ -56,7 +54,7 @@ impl Introduction {
             } else {
                 "INCR likes:42"
             },
-            tls: tls::hints(&config.tls, config.has_only_tls()),
+            tls: tls_hints(&config.tls, config.has_only_tls()),
         }
     }
 
@@ -91,7 +89,7 @@ impl Introduction {
         };
         let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
 
-        let option = if *port == PORT {
+        let option = if *port == DEFAULT_PORT {
             String::new()
         } else {
             format!(" -p {port}")
@@ -105,5 +103,20 @@ impl Introduction {
             "site {site} listens on {endpoint}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
             data.display()
         )
+    }
+}
+
+/// Returns the startup message's line about TLS, and the options that `redis-cli` needs to connect. Either can be
+/// empty.
+fn tls_hints(tls: &Tls, has_only_tls: bool) -> (String, &'static str) {
+    match tls.port {
+        Some(_) if has_only_tls && tls.auth_clients() == TlsRule::Yes => (
+            "\ntls    required".to_owned(),
+            " --tls --cacert CA_FILE --cert CERT_FILE --key KEY_FILE",
+        ),
+        Some(_) if has_only_tls => ("\ntls    required".to_owned(), " --tls --cacert CA_FILE"),
+        Some(port) => (format!("\ntls    port {port}"), ""),
+        None if tls.cert_file.is_some() => ("\ntls    accepted".to_owned(), ""),
+        None => (String::new(), ""),
     }
 }

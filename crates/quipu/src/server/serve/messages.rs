@@ -3,38 +3,15 @@
 use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use quipu_server::Level;
+use quipu_server::{Level, LogFormat};
 use serde_json::json;
 
-use super::values::InvalidValue;
 use crate::exit::Exit;
 
 const SECOND: u64 = 1000;
 const DAY: u64 = 86_400 * SECOND;
-
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LogFormat {
-    Text,
-    Json,
-}
-
-impl FromStr for LogFormat {
-    type Err = InvalidValue;
-
-    fn from_str(name: &str) -> Result<Self, InvalidValue> {
-        match name {
-            "text" => Ok(Self::Text),
-            "json" => Ok(Self::Json),
-            _ => Err(InvalidValue::LogFormat {
-                name: name.to_owned(),
-            }),
-        }
-    }
-}
 
 /// The destination and format of log messages.
 pub(super) struct Messages {

@@ -1,18 +1,11 @@
-//! Sharding: the flags `--cores`, `--ranges` and `--hold`, and the [`Plan`] that assigns ranges to processes.
+//! [`Plan`]: assigns the ranges of this machine to its processes.
 
 use std::fs;
 use std::path::Path;
-use std::str::FromStr;
 
-use clap::Args;
-use quipu_server::{Config, Holding, numbers};
+use quipu_server::{Config, Holding};
 
-use super::help::SHARDING;
-use super::{InvalidValue, OrEmpty, first, value};
 use crate::exit::Exit;
-
-/// The maximum number of ranges. Each has a stream in NATS, which is slow with more.
-pub(super) const MAX_RANGES: u16 = 1000;
 
 /// The environment variable with the index of a worker process.
 pub(super) const PROCESS_VARIABLE: &str = "QUIPU_PROCESS";
@@ -20,49 +13,6 @@ pub(super) const PROCESS_VARIABLE: &str = "QUIPU_PROCESS";
 /// Returns true in a worker process, which `processes::run` has started.
 pub(super) fn is_child() -> bool {
     std::env::var_os(PROCESS_VARIABLE).is_some()
-}
-
-#[derive(Args, Clone, Debug)]
-pub(super) struct RangeFlags {
-    /// Number of server processes on this machine, each with its own port and share of the keys; clients must support
-    /// Redis Cluster [default: 1]
-    #[arg(long, value_name = "N", env = "QUIPU_CORES", help_heading = SHARDING)]
-    cores: Option<OrEmpty<Count>>,
-    /// Number of ranges (shards of hash slots), the same on all machines; ranges can move between machines [default:
-    /// --cores]
-    #[arg(long, value_name = "N", env = "QUIPU_RANGES", help_heading = SHARDING)]
-    ranges: Option<OrEmpty<Count>>,
-    /// Ranges that this machine holds, such as 0-3 or 0,2,5 [default: all]
-    #[arg(long, value_name = "NUMBERS", env = "QUIPU_HOLD", help_heading = SHARDING)]
-    hold: Option<OrEmpty<Numbers>>,
-}
-
-/// A number of ranges or of processes.
-#[derive(Clone, Copy, Debug)]
-struct Count(u16);
-
-impl FromStr for Count {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let count = text
-            .parse()
-            .ok()
-            .filter(|count| (1..=MAX_RANGES).contains(count));
-        count.map(Self).ok_or(InvalidValue::RangeCount)
-    }
-}
-
-/// The numbers of some ranges, ascending.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Numbers(Vec<u16>);
-
-impl FromStr for Numbers {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        numbers(text).map(Self).ok_or(InvalidValue::RangeNumbers)
-    }
 }
 
 /// The ranges of a cluster, and those of each process on this machine.
@@ -74,24 +24,15 @@ pub(super) struct Plan {
     pub(super) processes: Vec<Vec<u16>>,
 }
 
-impl RangeFlags {
-    /// Returns these settings, with the missing ones taken from `other`.
-    pub(super) fn or(self, other: Self) -> Self {
-        Self {
-            cores: first(self.cores, other.cores),
-            ranges: first(self.ranges, other.ranges),
-            hold: first(self.hold, other.hold),
-        }
-    }
-
+impl Plan {
     /// Divides this machine's ranges evenly among its processes.
     ///
     /// Returns `None` without sharding. Fails if the flags conflict with other settings.
-    pub(super) fn plan(self, config: &Config) -> Result<Option<Plan>, Exit> {
+    pub(super) fn new(config: &Config) -> Result<Option<Self>, Exit> {
         let refuse = |message: &str| Err(Exit::usage(message));
-        let ranges = value(self.ranges).map(|count| count.0);
-        let wanted = value(self.hold);
-        let cores = value(self.cores).map_or(1, |count| count.0);
+        let ranges = config.service.ranges;
+        let wanted = config.service.hold.clone();
+        let cores = config.service.cores;
         let count = ranges.unwrap_or(cores);
 
         if ranges.is_none() && wanted.is_some() {
@@ -104,7 +45,7 @@ impl RangeFlags {
             return refuse("--read-only does not support ranges: omit --cores and --ranges");
         }
 
-        let held = wanted.map_or_else(|| (0..count).collect(), |numbers| numbers.0);
+        let held = wanted.unwrap_or_else(|| (0..count).collect());
         if held.last().is_some_and(|last| *last >= count) {
             return refuse(&format!(
                 "--hold: the ranges are numbered 0 to {}",
@@ -137,14 +78,12 @@ impl RangeFlags {
         let first_of = |process: usize| process * held.len() / usize::from(cores);
         let processes = (0..usize::from(cores))
             .map(|process| held[first_of(process)..first_of(process + 1)].to_vec());
-        Ok(Some(Plan {
+        Ok(Some(Self {
             count,
             processes: processes.collect(),
         }))
     }
-}
 
-impl Plan {
     /// Returns the index of this process in the plan, or `None` for the parent, which starts the others.
     pub(super) fn process_index(&self) -> Result<Option<usize>, Exit> {
         let Ok(index) = std::env::var(PROCESS_VARIABLE) else {
@@ -228,27 +167,19 @@ pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
-    use super::super::Settings;
-
-    #[derive(Parser)]
-    struct Flags {
-        #[command(flatten)]
-        settings: Settings,
-    }
+    use super::*;
 
     #[test]
     fn ports_are_consecutive_unless_they_are_0() {
-        for (flags, expected) in [
-            ("--http 0 --metrics 9000", [0, 9001]),
-            ("--http 8000 --metrics 0", [8001, 0]),
-        ] {
-            let line = format!("serve --cores 2 --port 7000 {flags}");
-            let settings = Flags::try_parse_from(line.split(' ')).unwrap().settings;
-            let ranges = settings.ranges.clone();
-            let config = settings.into_config();
-            let plan = ranges.plan(&config).unwrap().unwrap();
+        for (ports, expected) in [([0, 9000], [0, 9001]), ([8000, 0], [8001, 0])] {
+            let mut config = Config {
+                port: 7000,
+                ..Config::default()
+            };
+            config.service.cores = 2;
+            [config.http.address, config.http.metrics] =
+                ports.map(|port| Some(([127, 0, 0, 1], port).into()));
+            let plan = Plan::new(&config).unwrap().unwrap();
 
             let second = plan.process_config(config, 1);
             assert_eq!(second.port, 7001);

@@ -5,80 +5,12 @@ use std::cell::Cell;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::path::{Path, PathBuf};
-use std::str::FromStr;
+use std::path::PathBuf;
 use std::{env, fs, io, process};
 
-use clap::Args;
-use quipu_server::Level;
+use quipu_server::{Level, ServiceConfig};
 
-use super::help::SERVICE;
 use super::messages::Messages;
-use super::values::{InvalidValue, OrEmpty, first, resolve, value};
-
-#[derive(Args, Clone, Debug)]
-pub(super) struct ServiceFlags {
-    /// File that holds the process id while the server runs [default: none]
-    #[arg(long, value_name = "FILE", env = "QUIPU_PIDFILE", help_heading = SERVICE)]
-    pidfile: Option<OrEmpty<PathBuf>>,
-    /// Tell systemd when the server is ready, for units with Type=notify: systemd, auto, no [default: no]
-    #[arg(long, value_name = "MANAGER", env = "QUIPU_SUPERVISED", help_heading = SERVICE)]
-    supervised: Option<OrEmpty<Supervised>>,
-}
-
-impl ServiceFlags {
-    /// Returns these settings, with the missing ones taken from `other`.
-    pub(super) fn or(self, other: Self) -> Self {
-        Self {
-            pidfile: first(self.pidfile, other.pidfile),
-            supervised: first(self.supervised, other.supervised),
-        }
-    }
-
-    pub(super) fn resolve_paths(&mut self, dir: &Path) {
-        resolve(&mut self.pidfile, dir);
-    }
-
-    pub(super) fn into_service(self) -> Service {
-        let notifies_systemd = value(self.supervised).is_some_and(|supervised| supervised.0);
-        Service {
-            pidfile: value(self.pidfile),
-            notifies_systemd,
-            has_pidfile: Cell::new(false),
-        }
-    }
-}
-
-/// The value of `supervised`: true if systemd is notified.
-#[derive(Clone, Copy, Debug)]
-struct Supervised(bool);
-
-impl FromStr for Supervised {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match &*text.to_ascii_lowercase() {
-            "systemd" | "auto" => Ok(Self(true)),
-            "no" => Ok(Self(false)),
-            _ => Err(InvalidValue::Supervised),
-        }
-    }
-}
-
-/// The permissions of a file.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Permissions(pub(super) u32);
-
-impl FromStr for Permissions {
-    type Err = InvalidValue;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mode = u32::from_str_radix(text, 8)
-            .ok()
-            .filter(|mode| *mode <= 0o777);
-        mode.map(Self).ok_or(InvalidValue::Permissions)
-    }
-}
 
 /// The pid file and the notification of systemd. Dropping this removes the pid file.
 pub(super) struct Service {
@@ -90,6 +22,14 @@ pub(super) struct Service {
 }
 
 impl Service {
+    pub(super) fn new(config: &ServiceConfig) -> Self {
+        Self {
+            pidfile: config.pid_file.clone(),
+            notifies_systemd: config.notifies_systemd,
+            has_pidfile: Cell::new(false),
+        }
+    }
+
     /// Writes the pid file and notifies systemd. As in Redis, a failure is only logged.
     pub(super) fn report_ready(&self, messages: &Messages) {
         if let Some(path) = &self.pidfile {

@@ -5,10 +5,9 @@
 
 use std::ffi::OsString;
 
+use quipu_server::settings::directives::{canonical, translate};
+use quipu_server::settings::is_credential;
 use quipu_server::split_args;
-
-use super::directives::{canonical, translate};
-use super::file::CREDENTIALS;
 
 /// Returns a command line with the flags of `serve` in clap's spelling. Other subcommands stay unchanged.
 pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
@@ -66,7 +65,7 @@ fn to_clap_args(name: &str, mut values: Vec<String>) -> Vec<String> {
     let flag = match (canonical(name), &values[..]) {
         (_, []) => format!("--{name}"),
         ("bind" | "user", _) => format!("--{name}={}", std::mem::take(&mut values).join(" ")),
-        (directive, _) if CREDENTIALS.contains(&directive) => {
+        (directive, _) if is_credential(directive) => {
             format!("--{name}={}", values.remove(0))
         }
         (directive, [first, ..]) => {
