@@ -1,7 +1,7 @@
 //! The operation of Quipu's server: the work behind `quipu doctor`, `members`, `home`, `import` and the like.
 //!
 //! This crate is internal to Quipu: its items may change in any release. It has no flags. Its functions return their
-//! results, and pass their progress to a callback. The crate `quipu` prints both.
+//! results, and pass their progress to a callback. The crate `quipu` prints both. Only a service writes its own log.
 //!
 //! ```no_run
 //! use quipu_admin::Access;
@@ -18,6 +18,7 @@
 //! - `connection.rs`: the address and login of a running server. `error.rs`: the failures of an operation on it.
 //! - `sites/`: members, homes, elections and range moves. `doctor/`: the checks of a cluster.
 //! - `import.rs`: loads the files of Redis. `data_dir.rs`: backup and repair.
+//! - `service/`: runs a server with its log, its pid file and its worker processes.
 //! - `dashboard/`: `quipu demo --sites`.
 //! - `units.rs`: sizes and the clock.
 
@@ -27,6 +28,7 @@ pub mod data_dir;
 pub mod doctor;
 mod error;
 pub mod import;
+pub mod service;
 pub mod sites;
 mod units;
 

@@ -1,7 +1,10 @@
 //! The command line of Quipu: the programs `quipu` and `maelstrom-counter`.
 //!
-//! This crate contains the flags, the progress display and the printed text. Other crates do the work. The programs keep
-//! their commands and flags; the items of this library are internal, and may change in any release.
+//! This crate contains the flags, the progress display and the printed text of all commands. For the server's commands,
+//! that is all: `quipu-server` and `quipu-admin` do their work. The commands for tests and for the course also arrange
+//! their runs and build the learner's project here, on top of `quipu-harness` and `quipu-lessons`.
+//!
+//! The programs keep their commands and flags; the items of this library are internal, and may change in any release.
 //!
 //! ```
 //! use clap::Parser;

@@ -3,36 +3,24 @@
 //! `flags.rs` has the flags for the settings, and `spelling.rs` accepts the command line of `redis-server`.
 
 mod flags;
-mod introduction;
-mod messages;
-mod processes;
-mod ranges;
-mod service;
 mod spelling;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::rc::Rc;
 use std::{env, io};
 
 use clap::Args;
+use quipu_admin::service;
 use quipu_harness::text_file;
+use quipu_server::PreviousSite;
 use quipu_server::settings::{Loaded, Sources, load};
-use quipu_server::{Config, Level, PreviousSite, Ready, StartError, serve};
 
 use super::connection::reject_url;
 use super::memory::{allocated, spawn_purger};
 use crate::exit::Exit;
-use crate::terminal::print_line;
 use flags::SettingFlags;
-use introduction::Introduction;
-use messages::Messages;
-use ranges::{Plan, check_directory};
-use service::Service;
 pub(crate) use spelling::respell;
-
-const STOPPED: &str = "stopped; all changes are on disk";
 
 /// The heading of the flags that apply to one start only.
 const RESTORING: &str = "Starting from a backup or a copied data directory";
@@ -117,65 +105,12 @@ impl ServeCommand {
         };
 
         spawn_purger();
-        run(config, &warnings)
-    }
-}
-
-fn run(config: Config, warnings: &[String]) -> Result<ExitCode, Exit> {
-    let mut messages = Messages::new(config.service.log_format, config.service.log_file.clone());
-    messages.check_writable()?;
-    // Workers read the same settings as their parent, which has already logged the warnings.
-    if !ranges::is_child() {
-        messages.write(Level::Warning, &warnings.join("\n"));
-    }
-
-    let service = Rc::new(Service::new(&config.service));
-    let plan = Plan::new(&config)?;
-    check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
-    // With several processes, the parent returns in the `match` below, so only workers get past it.
-    let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
-    let config = match plan {
-        None => config,
-        Some(plan) => {
-            let Some(index) = plan.process_index()? else {
-                return processes::run(&config, &plan, &messages, &service);
-            };
-            if is_worker {
-                processes::end_with_parent();
-                messages.set_prefix(&format!("process {index}: "));
+        service::run(config, &warnings).map_err(|error| {
+            if error.is_usage() {
+                Exit::usage(error)
+            } else {
+                Exit::crash(error)
             }
-            plan.process_config(config, index)
-        }
-    };
-
-    let messages = Rc::new(messages);
-    let startup_log = Rc::clone(&messages);
-    let server_log = Rc::clone(&messages);
-    let level = config.level;
-    let introduction = Introduction::new(&config);
-    let ready_service = Rc::clone(&service);
-    let on_ready = move |ready: &Ready| {
-        for note in &ready.notes {
-            startup_log.write(Level::Warning, note);
-        }
-        if is_worker {
-            return print_line(processes::READY);
-        }
-        ready_service.report_ready(&startup_log);
-        if level <= Level::Notice {
-            startup_log.write(Level::Notice, &introduction.text(ready));
-        }
-    };
-
-    serve(config, on_ready, move |level, text| {
-        server_log.write(level, &text);
-    })
-    .map_err(|error| match error {
-        StartError::Unsaved { .. } => Exit::crash(error),
-        _ => Exit::usage(error),
-    })?;
-    if !is_worker && level <= Level::Notice {
-        messages.write(Level::Notice, STOPPED);
+        })
     }
-    Ok(ExitCode::SUCCESS)
 }

@@ -2,28 +2,28 @@
 //!
 //! A worker is this program with the same arguments, and with its index in [`PROCESS_VARIABLE`].
 
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitCode, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
 use quipu_server::{Config, Level};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use super::STOPPED;
+use super::error::ServiceError;
+use super::manager::Manager;
 use super::messages::Messages;
-use super::ranges::{PROCESS_VARIABLE, Plan};
-use super::service::Service;
-use crate::exit::Exit;
+use super::plan::{PROCESS_VARIABLE, Plan};
 
 /// Time before a process that has ended is started again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The line that a process writes to stdout when it is ready.
-pub(super) const READY: &str = "ready";
+const READY: &str = "ready";
 
 /// A worker process.
 struct Process {
@@ -67,6 +67,14 @@ impl Process {
     }
 }
 
+/// Tells the parent that this worker serves. Stops the worker if the parent has exited in the meantime.
+pub(super) fn report_ready() {
+    if writeln!(io::stdout(), "{READY}").is_err() {
+        // A process may always signal itself.
+        let _ = kill_process(getpid(), Signal::TERM);
+    }
+}
+
 /// Arranges that this process gets SIGTERM when its parent exits.
 #[cfg(target_os = "linux")]
 pub(super) fn end_with_parent() {
@@ -78,7 +86,7 @@ pub(super) fn end_with_parent() {
 #[cfg(not(target_os = "linux"))]
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn end_with_parent() {
-    use rustix::process::{getpid, getppid};
+    use rustix::process::getppid;
 
     const POLL_INTERVAL: Duration = Duration::from_millis(100);
     let parent = getppid();
@@ -101,19 +109,19 @@ pub(super) fn run(
     config: &Config,
     plan: &Plan,
     messages: &Messages,
-    service: &Service,
-) -> Result<ExitCode, Exit> {
+    manager: &Manager,
+) -> Result<ExitCode, ServiceError> {
     // Resolved once, because Linux appends " (deleted)" to the path after an upgrade has replaced the file.
-    let program = std::env::current_exe()
-        .map_err(|error| Exit::crash(format!("cannot start a process: {error}")))?;
-    let mut signals = Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(Exit::crash)?;
+    let program = std::env::current_exe().map_err(ServiceError::Spawn)?;
+    let mut signals =
+        Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(ServiceError::Spawn)?;
     let mut processes = Vec::new();
     for index in 0..plan.processes.len() {
         match Process::start(&program, index) {
             Ok(process) => processes.push(process),
             Err(error) => {
                 stop_all(processes);
-                return Err(Exit::crash(format!("cannot start a process: {error}")));
+                return Err(ServiceError::Spawn(error));
             }
         }
     }
@@ -122,7 +130,7 @@ pub(super) fn run(
         // The process has logged the reason.
         return Ok(stop_all(processes));
     }
-    service.report_ready(messages);
+    manager.report_ready(messages);
     if config.level <= Level::Notice {
         messages.write(Level::Notice, &introduction(config, plan));
     }
@@ -146,7 +154,7 @@ pub(super) fn run(
                     let message = format!("process {index} exited ({status}); restarting it");
                     messages.write(Level::Warning, &message);
                     sleep(RESTART_DELAY);
-                    processes.push(Process::start(&program, index).map_err(Exit::crash)?);
+                    processes.push(Process::start(&program, index).map_err(ServiceError::Spawn)?);
                 }
                 _ => processes.push(process),
             }

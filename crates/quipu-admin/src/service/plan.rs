@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quipu_server::{Config, Holding};
 
-use crate::exit::Exit;
+use super::error::ServiceError;
 
 /// The environment variable with the index of a worker process.
 pub(super) const PROCESS_VARIABLE: &str = "QUIPU_PROCESS";
@@ -28,51 +28,40 @@ impl Plan {
     /// Divides this machine's ranges evenly among its processes.
     ///
     /// Returns `None` without sharding. Fails if the flags conflict with other settings.
-    pub(super) fn new(config: &Config) -> Result<Option<Self>, Exit> {
-        let refuse = |message: &str| Err(Exit::usage(message));
+    pub(super) fn new(config: &Config) -> Result<Option<Self>, ServiceError> {
         let ranges = config.service.ranges;
         let wanted = config.service.hold.clone();
         let cores = config.service.cores;
         let count = ranges.unwrap_or(cores);
 
         if ranges.is_none() && wanted.is_some() {
-            return refuse("--hold needs --ranges, the total number of ranges");
+            return Err(ServiceError::HoldWithoutRanges);
         }
         if ranges.is_none() && count == 1 {
             return Ok(None);
         }
         if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
-            return refuse("--read-only does not support ranges: omit --cores and --ranges");
+            return Err(ServiceError::ShardedReadReplica);
         }
 
         let held = wanted.unwrap_or_else(|| (0..count).collect());
         if held.last().is_some_and(|last| *last >= count) {
-            return refuse(&format!(
-                "--hold: the ranges are numbered 0 to {}",
-                count - 1
-            ));
+            return Err(ServiceError::NoSuchRange { last: count - 1 });
         }
         if held.len() < usize::from(count) && config.shared_log.is_none() {
-            return refuse(
-                "--hold needs --shared-log, through which the machines learn where the other ranges are",
-            );
+            return Err(ServiceError::HoldWithoutLog);
         }
         if !config.peers.is_empty() {
-            return refuse("--cores and --ranges need --shared-log instead of --peer");
+            return Err(ServiceError::ShardedWithPeers);
         }
         if usize::from(cores) > held.len() {
-            return refuse(&format!(
-                "--cores: {} ranges can use at most as many processes",
-                held.len()
-            ));
+            return Err(ServiceError::TooManyCores { ranges: held.len() });
         }
         if cores > 1 && config.unix_socket.is_some() {
-            return refuse(
-                "several processes cannot share a Unix socket: omit --cores or --unixsocket",
-            );
+            return Err(ServiceError::SharedSocket);
         }
         if cores > 1 && config.port == 0 && !config.has_only_tls() {
-            return refuse("the processes use consecutive ports: give the first one with --port");
+            return Err(ServiceError::NoFirstPort);
         }
 
         let first_of = |process: usize| process * held.len() / usize::from(cores);
@@ -85,7 +74,7 @@ impl Plan {
     }
 
     /// Returns the index of this process in the plan, or `None` for the parent, which starts the others.
-    pub(super) fn process_index(&self) -> Result<Option<usize>, Exit> {
+    pub(super) fn process_index(&self) -> Result<Option<usize>, ServiceError> {
         let Ok(index) = std::env::var(PROCESS_VARIABLE) else {
             return Ok((self.processes.len() == 1).then_some(0));
         };
@@ -93,9 +82,7 @@ impl Plan {
             .parse()
             .ok()
             .filter(|index| *index < self.processes.len());
-        index.map(Some).ok_or_else(|| {
-            Exit::usage(format!("{PROCESS_VARIABLE} is not the number of a process"))
-        })
+        index.map(Some).ok_or(ServiceError::ProcessIndex)
     }
 
     /// Returns the configuration of one process. Its ports other than 0 are offset by `index`, and it gets an equal
@@ -138,7 +125,7 @@ impl Plan {
 }
 
 /// Fails if the data directory was created with another number of ranges. A `count` of 0 means no sharding.
-pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
+pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), ServiceError> {
     let Ok(files) = fs::read_dir(data) else {
         return Ok(());
     };
@@ -155,14 +142,10 @@ pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
         return Ok(());
     };
 
-    let mismatch = match other {
-        0 => "was created without ranges: omit --cores and --ranges".to_owned(),
-        _ => format!("has {other} ranges: start with --ranges {other}"),
-    };
-    Err(Exit::usage(format!(
-        "`{}` {mismatch}. To change the number of ranges, choose another directory with --data, and move the data with `quipu import`",
-        data.display()
-    )))
+    Err(ServiceError::OtherRanges {
+        data: data.to_owned(),
+        count: other,
+    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The server as a service: the file with its process id, and the notification of systemd.
+//! The contact with a service manager: the file with the process id, and the notification of systemd.
 
 use std::cell::Cell;
 #[cfg(target_os = "linux")]
@@ -13,7 +13,7 @@ use quipu_server::{Level, ServiceConfig};
 use super::messages::Messages;
 
 /// The pid file and the notification of systemd. Dropping this removes the pid file.
-pub(super) struct Service {
+pub(super) struct Manager {
     pidfile: Option<PathBuf>,
     notifies_systemd: bool,
     /// True once this process has written the pid file. A failed start must not remove the pid file of a running
@@ -21,7 +21,7 @@ pub(super) struct Service {
     has_pidfile: Cell<bool>,
 }
 
-impl Service {
+impl Manager {
     pub(super) fn new(config: &ServiceConfig) -> Self {
         Self {
             pidfile: config.pid_file.clone(),
@@ -49,7 +49,7 @@ impl Service {
     }
 }
 
-impl Drop for Service {
+impl Drop for Manager {
     fn drop(&mut self) {
         if let Some(path) = &self.pidfile
             && self.has_pidfile.get()

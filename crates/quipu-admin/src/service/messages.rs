@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quipu_server::{Level, LogFormat};
 use serde_json::json;
 
-use crate::exit::Exit;
+use super::error::ServiceError;
 
 const SECOND: u64 = 1000;
 const DAY: u64 = 86_400 * SECOND;
@@ -44,15 +44,13 @@ impl Messages {
     }
 
     /// Checks that the log file can be written, and creates it if it is missing.
-    pub(super) fn check_writable(&self) -> Result<(), Exit> {
+    pub(super) fn check_writable(&self) -> Result<(), ServiceError> {
         let Some(path) = &self.file else {
             return Ok(());
         };
-        append(path, "").map_err(|error| {
-            Exit::usage(format!(
-                "cannot write the logfile `{}`: {error}",
-                path.display()
-            ))
+        append(path, "").map_err(|source| ServiceError::LogFile {
+            path: path.clone(),
+            source,
         })
     }
 

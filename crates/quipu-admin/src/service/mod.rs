@@ -1,0 +1,84 @@
+//! The server as a service of the operating system: its processes, its log, and its service manager.
+//!
+//! - `plan.rs` assigns ranges to processes, and `processes.rs` supervises them.
+//! - `messages.rs` writes the log. `introduction.rs` has its first message.
+//! - `manager.rs` writes the pid file, and notifies systemd.
+
+mod error;
+mod introduction;
+mod manager;
+mod messages;
+mod plan;
+mod processes;
+
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use quipu_server::{Config, Level, Ready, serve};
+
+pub use error::ServiceError;
+use introduction::Introduction;
+use manager::Manager;
+use messages::Messages;
+use plan::{Plan, check_directory};
+
+const STOPPED: &str = "stopped; all changes are on disk";
+
+/// Logs the `warnings` about the settings, and runs the server until it is stopped.
+///
+/// With several cores, this process only supervises the workers. Each is this program with the same arguments, so it
+/// must call this function with the same configuration.
+pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError> {
+    let mut messages = Messages::new(config.service.log_format, config.service.log_file.clone());
+    messages.check_writable()?;
+    // Workers read the same settings as their parent, which has already logged the warnings.
+    if !plan::is_child() {
+        messages.write(Level::Warning, &warnings.join("\n"));
+    }
+
+    let manager = Rc::new(Manager::new(&config.service));
+    let plan = Plan::new(&config)?;
+    check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
+    // With several processes, the parent returns in the `match` below, so only workers get past it.
+    let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
+    let config = match plan {
+        None => config,
+        Some(plan) => {
+            let Some(index) = plan.process_index()? else {
+                return processes::run(&config, &plan, &messages, &manager);
+            };
+            if is_worker {
+                processes::end_with_parent();
+                messages.set_prefix(&format!("process {index}: "));
+            }
+            plan.process_config(config, index)
+        }
+    };
+
+    let messages = Rc::new(messages);
+    let startup_log = Rc::clone(&messages);
+    let server_log = Rc::clone(&messages);
+    let level = config.level;
+    let introduction = Introduction::new(&config);
+    let ready_manager = Rc::clone(&manager);
+    let on_ready = move |ready: &Ready| {
+        for note in &ready.notes {
+            startup_log.write(Level::Warning, note);
+        }
+        if is_worker {
+            return processes::report_ready();
+        }
+        ready_manager.report_ready(&startup_log);
+        if level <= Level::Notice {
+            startup_log.write(Level::Notice, &introduction.text(ready));
+        }
+    };
+
+    serve(config, on_ready, move |level, text| {
+        server_log.write(level, &text);
+    })?;
+    if !is_worker && level <= Level::Notice {
+        messages.write(Level::Notice, STOPPED);
+    }
+    Ok(ExitCode::SUCCESS)
+}
