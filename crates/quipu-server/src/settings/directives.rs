@@ -1,12 +1,12 @@
-//! The treatment of `redis.conf` directives of Redis and Valkey that are not in the table of settings.
+//! The handling of `redis.conf` directives of Redis and Valkey that are not in the table of settings.
 //!
 //! A directive is ignored only if the server is then at least as safe as Redis with it. Otherwise it is refused.
 
 use super::table::all;
 
-/// The treatment of a directive.
+/// The handling of a directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Treatment {
+pub(super) enum Handling {
     /// The server always behaves as the directive says.
     Satisfied,
     /// The directive has no effect. The server lists it in a warning.
@@ -32,21 +32,21 @@ const SYNONYMS: [(&str, &str); 7] = [
 ];
 
 /// Directives that cannot be configured: the name, the value that matches this server's behaviour if there is one, and
-/// the treatment of all other values.
+/// the handling of all other values.
 #[rustfmt::skip]
-const FIXED: &[(&str, Option<&str>, Treatment)] = &[
-    ("acl-pubsub-default", Some("resetchannels"), Treatment::Ignored),
-    ("appendonly", Some("yes"), Treatment::Ignored),
-    ("cluster-enabled", Some("no"), Treatment::Refused("this server cannot join a Redis Cluster: remove it, and shard with --ranges or --cores")),
-    ("daemonize", Some("no"), Treatment::Ignored),
-    ("databases", Some("16"), Treatment::Ignored),
-    ("dbfilename", Some("dump.rdb"), Treatment::Ignored),
-    ("loadmodule", None, Treatment::Refused("modules are not supported: remove it if no client uses the module")),
-    ("min-replicas-to-write", Some("0"), Treatment::Refused("a site accepts writes while it is alone: remove it, and use WAIT after important writes")),
-    ("protected-mode", Some("yes"), Treatment::Ignored),
-    ("replicaof", Some("no one"), Treatment::Refused("this server would accept writes without the primary's data: remove it, and use --peer for another site, or the command REPLICAOF to migrate from Redis")),
-    ("sentinel", None, Treatment::Refused("every site answers SENTINEL for its own cluster: give it the configuration of a Redis server, and the name of the master in sentinel-master-name")),
-    ("unixsocketgroup", Some(""), Treatment::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
+const FIXED: &[(&str, Option<&str>, Handling)] = &[
+    ("acl-pubsub-default", Some("resetchannels"), Handling::Ignored),
+    ("appendonly", Some("yes"), Handling::Ignored),
+    ("cluster-enabled", Some("no"), Handling::Refused("this server cannot join a Redis Cluster: remove it, and shard with --ranges or --cores")),
+    ("daemonize", Some("no"), Handling::Ignored),
+    ("databases", Some("16"), Handling::Ignored),
+    ("dbfilename", Some("dump.rdb"), Handling::Ignored),
+    ("loadmodule", None, Handling::Refused("modules are not supported: remove it if no client uses the module")),
+    ("min-replicas-to-write", Some("0"), Handling::Refused("a site accepts writes while it is alone: remove it, and use WAIT after important writes")),
+    ("protected-mode", Some("yes"), Handling::Ignored),
+    ("replicaof", Some("no one"), Handling::Refused("this server would accept writes without the primary's data: remove it, and use --peer for another site, or the command REPLICAOF to migrate from Redis")),
+    ("sentinel", None, Handling::Refused("every site answers SENTINEL for its own cluster: give it the configuration of a Redis server, and the name of the master in sentinel-master-name")),
+    ("unixsocketgroup", Some(""), Handling::Refused("the socket would belong to another group: remove it, and set the group and the setgid bit of the socket's directory")),
 ];
 
 /// The directives of [`FIXED`] whose matching value `CONFIG GET` reports, because tools ask for them.
@@ -200,24 +200,24 @@ pub fn translate(name: &str, value: &str) -> Option<String> {
     }
 }
 
-/// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown. An empty value counts
+/// Returns the handling of a directive with its [`canonical`] name, or `None` if it is unknown. An empty value counts
 /// as the matching value of a directive in [`FIXED`].
-pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
+pub(super) fn handling(name: &str, value: &str) -> Option<Handling> {
     if let Some((_, fixed_value, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
         let is_met =
             fixed_value.is_some_and(|fixed| fixed.eq_ignore_ascii_case(value) || value.is_empty());
         return Some(if is_met {
-            Treatment::Satisfied
+            Handling::Satisfied
         } else {
             *otherwise
         });
     }
     if stored_default(name).is_some() {
-        return Some(Treatment::Stored);
+        return Some(Handling::Stored);
     }
 
     IGNORED
         .split(' ')
         .any(|known| known == name)
-        .then_some(Treatment::Ignored)
+        .then_some(Handling::Ignored)
 }

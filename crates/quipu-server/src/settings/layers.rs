@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use super::directives::{self, Treatment};
+use super::directives::{self, Handling};
 use super::error::LoadError;
 use super::file::Line;
 use super::setting::Setting;
@@ -84,7 +84,7 @@ pub(super) fn last_value<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
         .filter(|value| !value.is_empty())
 }
 
-/// The lines of the configuration file, and the flags that are directives of Redis, grouped by their treatment.
+/// The lines of the configuration file, and the flags that are directives of Redis, grouped by their handling.
 #[derive(Default)]
 pub(super) struct Directives {
     /// The lines for settings of the table.
@@ -172,7 +172,7 @@ impl Directives {
 
     /// Adds a line that is not for a setting of the table. `is_last` is false if a later line has the same directive.
     fn add_directive(&mut self, name: &str, line: &Line, is_last: bool) -> Result<(), LoadError> {
-        match directives::treatment(name, &line.value) {
+        match directives::handling(name, &line.value) {
             _ if name == "dir" => {}
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
             _ if name == "rename-command" => self.renamed.extend(parse_rename(line)?),
@@ -180,14 +180,14 @@ impl Directives {
                 let message = format!("there is no setting `{name}`; see `quipu serve --help`");
                 return Err(line.error(message));
             }
-            Some(Treatment::Stored) => {
+            Some(Handling::Stored) => {
                 self.stored.push((name.to_owned(), line.value.clone()));
                 self.ignore(name);
             }
-            Some(Treatment::Refused(reason)) if is_last => {
+            Some(Handling::Refused(reason)) if is_last => {
                 return Err(line.error(format!("`{}` is refused, because {reason}", line.name)));
             }
-            Some(Treatment::Ignored) if is_last => self.ignore(name),
+            Some(Handling::Ignored) if is_last => self.ignore(name),
             Some(_) => {}
         }
         Ok(())

@@ -66,7 +66,8 @@ fn with_server(name: &str, mut config: Config, test: impl FnOnce(&mut Server)) {
 
     test(&mut server);
     drop(server);
-    fs::remove_dir_all(data).unwrap();
+    // The threads of the disk can still be writing the manifest.
+    assert!((0..100).any(|_| fs::remove_dir_all(&data).is_ok()));
 }
 
 #[test]
