@@ -127,6 +127,7 @@ impl Document {
     pub const MAX_DEPTH: usize = 32;
 
     /// The older name of [`Self::MAX_DEPTH`].
+    #[deprecated(since = "0.1.5", note = "renamed to `MAX_DEPTH`")]
     pub const DEPTH_MAX: usize = Self::MAX_DEPTH;
 
     /// Sets a location and returns the delta. The last key may be new; the rest of the path must exist.

@@ -33,6 +33,7 @@ impl NodeName {
     pub const MAX_BYTES: usize = 16;
 
     /// The older name of [`Self::MAX_BYTES`].
+    #[deprecated(since = "0.1.5", note = "renamed to `MAX_BYTES`")]
     pub const BYTES_MAX: usize = Self::MAX_BYTES;
 
     /// Creates a name from `name`: the text itself up to [`NodeName::MAX_BYTES`] bytes, otherwise `~` and 15

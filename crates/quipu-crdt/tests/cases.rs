@@ -10,6 +10,7 @@ mod edges;
 mod envelope;
 mod maxima;
 mod model;
+mod old_names;
 mod order_types;
 mod slots;
 mod std_traits;

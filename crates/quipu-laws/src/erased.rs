@@ -217,12 +217,12 @@ fn downcast_history<S: Subject>(history: &History<Operation>) -> History<S::Oper
     let mut typed = History::new();
     for (_, record) in history.iter() {
         let operation = record.operation.downcast::<S::Operation>().clone();
-        typed.push(Record {
+        typed.push(Record::new(
+            record.replica,
             operation,
-            replica: record.replica,
-            seen: record.seen,
-            told: record.told,
-        });
+            record.seen,
+            record.has_delta(),
+        ));
     }
     typed
 }

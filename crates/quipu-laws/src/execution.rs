@@ -154,12 +154,12 @@ impl Execution {
         let (after, delta) = before.state.edited(operation);
         host.now.state = after.clone();
 
-        let id = self.history.push(Record {
-            replica: host.replica,
-            operation: operation.clone(),
-            seen: before.visible,
-            told: delta.is_some(),
-        });
+        let id = self.history.push(Record::new(
+            host.replica,
+            operation.clone(),
+            before.visible,
+            delta.is_some(),
+        ));
         host.now.visible.insert(id);
 
         match delta {

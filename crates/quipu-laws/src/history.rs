@@ -112,12 +112,28 @@ pub struct Record<O> {
     pub operation: O,
     /// The operations that the replica had seen when it made this operation.
     pub seen: Operations,
-    /// True if there was a delta. Without one, the operation was refused or had nothing to change.
+    /// The older name of [`Record::has_delta`].
+    #[deprecated(since = "0.1.5", note = "use the method `has_delta`")]
     pub told: bool,
 }
 
+#[expect(deprecated, reason = "the field holds the value")]
 impl<O> Record<O> {
-    /// True if the operation had a delta: the value of [`Record::told`].
+    pub(crate) const fn new(
+        replica: Replica,
+        operation: O,
+        seen: Operations,
+        has_delta: bool,
+    ) -> Self {
+        Self {
+            replica,
+            operation,
+            seen,
+            told: has_delta,
+        }
+    }
+
+    /// True if the operation had a delta. Without one, it was refused or had nothing to change.
     pub const fn has_delta(&self) -> bool {
         self.told
     }

@@ -567,12 +567,7 @@ impl Search {
                 .collect();
             let has_delta = operation.delta.is_some();
             let operation = self.alphabet[operation.choice].clone();
-            ids.push(history.push(Record {
-                replica: author.replica,
-                operation,
-                seen,
-                told: has_delta,
-            }));
+            ids.push(history.push(Record::new(author.replica, operation, seen, has_delta)));
         }
         (history, all)
     }

@@ -90,12 +90,14 @@ pub use message::{
     Body, BodyError, LineError, Message, RawMessage, body_text, decode_body, parse_body,
     parse_line, parse_raw_line, write_raw_line,
 };
+#[expect(deprecated, reason = "a released name")]
+pub use quipu_node::Talks;
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{
     Answer, Change, ChangeKind, Coroutines, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError,
     KvRequest, Line, LogMessages, LogOffsets, LogReply, LogRequest, MicroKind, MicroOperation,
-    Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Talks,
-    Time, Timer, Value,
+    Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Time,
+    Timer, Value,
 };
 pub use reply::{MalformedReply, check_reply, encode_reply, in_reply_to};
 pub use reply_shape::{ReplyShape, reply_fields};
@@ -103,5 +105,9 @@ pub use request::{
     Incoming, Init, MalformedRequest, decode_init, decode_request, encode_init, encode_request,
 };
 pub use service::{decode_answer, decode_kv_request, encode_answer, encode_kv_request};
-pub use stdio::{ServeOptions, Serving, Session, run, run_with, serve, serve_with};
+pub use stdio::{ServeOptions, Session, run, run_with, serve, serve_with};
 pub use value::{from_json, to_json};
+
+/// The older name of [`ServeOptions`].
+#[deprecated(since = "0.1.5", note = "renamed to `ServeOptions`")]
+pub type Serving = ServeOptions;

@@ -16,24 +16,20 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use crate::kv::{Answer, KvError, KvRequest, Service};
-use crate::node::{Cx, Effect, QuestionId, Timer};
+use crate::node::{Cx, Effect, RpcId, Timer};
 use crate::rng::Rng;
 use crate::time::Time;
-
-/// The standard name of [`Talks`].
-pub type Coroutines<T> = Talks<T>;
 
 /// The running coroutines of a node. `T` is a coroutine's result, and normally holds everything that the node needs to
 /// finish the request.
 ///
-/// Start a coroutine with [`Talks::start`]. Pass every [`crate::Event::Answer`] to [`Talks::answer`] and every
-/// [`Timer::Talk`] to [`Talks::timer`]. Each of them returns the coroutine's result if it has ended.
-#[doc(alias = "Coroutines")]
-pub struct Talks<T> {
+/// Start a coroutine with [`Coroutines::start`]. Pass every [`crate::Event::Answer`] to [`Coroutines::answer`] and every
+/// [`Timer::Talk`] to [`Coroutines::timer`]. Each of them returns the coroutine's result if it has ended.
+pub struct Coroutines<T> {
     /// The suspended coroutines by number.
     suspended: BTreeMap<u64, Coroutine<T>>,
     /// The number of the coroutine that waits for each RPC or pause.
-    coroutine_by_rpc: BTreeMap<QuestionId, u64>,
+    coroutine_by_rpc: BTreeMap<RpcId, u64>,
     /// The number of coroutines started so far.
     started: u64,
 }
@@ -51,7 +47,7 @@ pub struct Line {
 
 /// The state shared by a coroutine and its node.
 ///
-/// An RPC gets its [`QuestionId`] only when the node dispatches it, so its future identifies it by a *ticket*.
+/// An RPC gets its [`RpcId`] only when the node dispatches it, so its future identifies it by a *ticket*.
 #[derive(Debug)]
 struct Exchange {
     now: Time,
@@ -61,7 +57,7 @@ struct Exchange {
     /// The RPCs and pauses that the node has not dispatched yet, with their tickets.
     outgoing: Vec<(u64, Outgoing)>,
     /// The tickets of the RPCs in flight. There are several if the coroutine sends them in parallel.
-    in_flight: BTreeMap<QuestionId, u64>,
+    in_flight: BTreeMap<RpcId, u64>,
     /// The answers that their futures have not taken yet, by ticket.
     answers: BTreeMap<u64, Result<Answer, KvError>>,
 }
@@ -76,7 +72,7 @@ enum Outgoing {
     Pause(Duration),
 }
 
-impl<T> Talks<T> {
+impl<T> Coroutines<T> {
     /// Creates an empty set of coroutines.
     pub const fn new() -> Self {
         Self {
@@ -102,7 +98,7 @@ impl<T> Talks<T> {
     pub fn answer(
         &mut self,
         cx: &mut Cx<'_>,
-        question: QuestionId,
+        question: RpcId,
         result: Result<Answer, KvError>,
     ) -> Option<T> {
         let id = self.coroutine_by_rpc.remove(&question)?;
@@ -162,15 +158,15 @@ impl<T> Talks<T> {
     }
 }
 
-impl<T> Default for Talks<T> {
+impl<T> Default for Coroutines<T> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<T> fmt::Debug for Talks<T> {
+impl<T> fmt::Debug for Coroutines<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Talks")
+        f.debug_struct("Coroutines")
             .field("open", &self.suspended.len())
             .field("asked", &self.coroutine_by_rpc)
             .finish_non_exhaustive()
@@ -243,7 +239,7 @@ impl Line {
     }
 
     /// Turns the queued RPCs and pauses into effects, and passes their numbers to `on_rpc`.
-    fn dispatch(&self, cx: &mut Cx<'_>, mut on_rpc: impl FnMut(QuestionId)) {
+    fn dispatch(&self, cx: &mut Cx<'_>, mut on_rpc: impl FnMut(RpcId)) {
         let mut exchange = self.lock();
         for (ticket, outgoing) in std::mem::take(&mut exchange.outgoing) {
             let question = match outgoing {
@@ -268,14 +264,14 @@ impl Line {
     }
 
     /// Stores an answer until its future is polled.
-    fn deliver(&self, question: QuestionId, result: Result<Answer, KvError>) {
+    fn deliver(&self, question: RpcId, result: Result<Answer, KvError>) {
         let mut exchange = self.lock();
         if let Some(ticket) = exchange.in_flight.remove(&question) {
             exchange.answers.insert(ticket, result);
         }
     }
 
-    fn take_in_flight(&self) -> Vec<QuestionId> {
+    fn take_in_flight(&self) -> Vec<RpcId> {
         std::mem::take(&mut self.lock().in_flight)
             .into_keys()
             .collect()

@@ -2,29 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::node::{Cx, Effect, Event, Identity, Node, QuestionId};
+use crate::node::{Cx, Effect, Event, Identity, Node, RpcId};
 use crate::rng::Rng;
 use crate::time::Time;
 
-/// The standard name of [`Seat`].
-pub type NodeHost = Seat;
-
-/// The standard name of [`OpenQuestions`].
-pub type PendingRpcs = OpenQuestions;
-
-/// A node host: a node with the data that its runtime keeps between events (identity, randomness, number of RPCs).
+/// A node with the data that its runtime keeps between events (identity, randomness, number of RPCs).
 ///
 /// Both runtimes (the simulator and stdin/stdout) run nodes through this type, so a node behaves the same in both.
-#[doc(alias = "NodeHost")]
-pub struct Seat {
+pub struct NodeHost {
     node: Box<dyn Node>,
     identity: Identity,
     rng: Rng,
     rpc_count: u64,
 }
 
-impl Seat {
-    /// Creates a host. The first [`Seat::step`] must be [`Event::Start`].
+impl NodeHost {
+    /// Creates a host. The first [`NodeHost::step`] must be [`Event::Start`].
     pub fn new(node: Box<dyn Node>, identity: Identity, rng: Rng) -> Self {
         Self {
             node,
@@ -56,22 +49,21 @@ impl Seat {
 ///
 /// A runtime inserts an RPC on [`Effect::Ask`], removes it when the answer arrives, and takes out expired ones.
 /// Duplicate and late answers find no open RPC and are dropped. So each RPC gets exactly one answer.
-#[doc(alias = "PendingRpcs")]
 #[derive(Debug, Default)]
-pub struct OpenQuestions {
-    deadlines: BTreeMap<QuestionId, Time>,
-    by_deadline: BTreeSet<(Time, QuestionId)>,
+pub struct PendingRpcs {
+    deadlines: BTreeMap<RpcId, Time>,
+    by_deadline: BTreeSet<(Time, RpcId)>,
 }
 
-impl OpenQuestions {
+impl PendingRpcs {
     /// Opens an RPC until `deadline`.
-    pub fn insert(&mut self, rpc: QuestionId, deadline: Time) {
+    pub fn insert(&mut self, rpc: RpcId, deadline: Time) {
         self.deadlines.insert(rpc, deadline);
         self.by_deadline.insert((deadline, rpc));
     }
 
     /// Closes an RPC. Returns false if it was not open: the answer is a duplicate, late, or was never asked for.
-    pub fn remove(&mut self, rpc: QuestionId) -> bool {
+    pub fn remove(&mut self, rpc: RpcId) -> bool {
         match self.deadlines.remove(&rpc) {
             Some(deadline) => self.by_deadline.remove(&(deadline, rpc)),
             None => false,
@@ -79,12 +71,12 @@ impl OpenQuestions {
     }
 
     /// Returns true if the RPC has neither been answered nor expired.
-    pub fn is_open(&self, rpc: QuestionId) -> bool {
+    pub fn is_open(&self, rpc: RpcId) -> bool {
         self.deadlines.contains_key(&rpc)
     }
 
     /// Closes and returns the next RPC whose deadline has passed at `now`.
-    pub fn pop_expired(&mut self, now: Time) -> Option<QuestionId> {
+    pub fn pop_expired(&mut self, now: Time) -> Option<RpcId> {
         let &(deadline, rpc) = self.by_deadline.first()?;
         if deadline > now {
             return None;

@@ -144,18 +144,6 @@
 //!
 //! `quipu-maelstrom` does not enable the feature, so a program that depends on it alone has no store either.
 //!
-//! # Names
-//!
-//! Some types have a second, standard name. Both names denote the same type.
-//!
-//! | standard name | original name |
-//! |---|---|
-//! | [`NodeHost`] | [`Seat`] |
-//! | [`Coroutines`] | [`Talks`] |
-//! | [`RpcId`] | [`QuestionId`] |
-//! | [`PendingRpcs`] | [`OpenQuestions`] |
-//! | [`nodes::Safeguard`] | [`nodes::Remedy`] |
-//!
 //! # Code map
 //! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `host.rs`: the data that a runtime keeps for each
 //!   node. `rng.rs`, `time.rs`: randomness and time as arguments. `alarm.rs`: a timer that can be moved earlier.
@@ -168,9 +156,11 @@
 //!   first release. `replica.rs` holds the shared part of the nodes that gossip a durable state.
 //!   `fault_model.rs` declares the faults that each node tolerates.
 //! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
+//! - `deprecated.rs`: the older names of types.
 
 mod alarm;
 mod coroutine;
+mod deprecated;
 mod gossip;
 mod host;
 mod kv;
@@ -185,17 +175,17 @@ mod time;
 mod transaction;
 mod value;
 
-pub use coroutine::{Coroutines, Line, Talks};
+pub use coroutine::{Coroutines, Line};
+pub use deprecated::*;
 pub use gossip::{
     Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated, UnknownOverlay,
 };
-pub use host::{NodeHost, OpenQuestions, PendingRpcs, Seat};
+pub use host::{NodeHost, PendingRpcs};
 pub use kv::{Answer, Clock, Kv, KvClient, KvError, KvRequest, Oracle, Service, all};
 pub use logs::{LogMessages, LogOffsets, LogReply, LogRequest};
 pub use message::{Change, ChangeKind, ErrorKind, PeerMessage, Reply, Request};
 pub use node::{
-    Cx, Effect, Event, Identity, Node, NodeId, QuestionId, REPLY_WITHIN, Record, ReplyTo, RpcId,
-    Timer,
+    Cx, Effect, Event, Identity, Node, NodeId, REPLY_WITHIN, Record, ReplyTo, RpcId, Timer,
 };
 pub use rng::Rng;
 pub use time::Time;

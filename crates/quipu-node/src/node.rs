@@ -61,7 +61,7 @@ pub enum Event {
     /// The outcome of an earlier [`Cx::ask`]. Each RPC has exactly one.
     Answer {
         /// The number that [`Cx::ask`] returned.
-        question: QuestionId,
+        question: RpcId,
         /// The service's answer, or the reason why there is none.
         result: Result<Answer, KvError>,
     },
@@ -97,7 +97,7 @@ pub enum Effect {
     /// Sends an RPC to a service.
     Ask {
         /// The number that the answer carries.
-        question: QuestionId,
+        question: RpcId,
         /// The service.
         service: Service,
         /// The RPC.
@@ -118,8 +118,8 @@ pub enum Effect {
 /// recognise stale timers or to find the operation that the timer belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// The end of a pause in a coroutine. Pass it to [`crate::Talks::timer`].
-    Talk(QuestionId),
+    /// The end of a pause in a coroutine. Pass it to [`crate::Coroutines::timer`].
+    Talk(RpcId),
     /// The next round of anti-entropy.
     Round(u64),
     /// The time to send messages that were collected into one.
@@ -179,13 +179,9 @@ pub struct ReplyTo {
 /// The time between a request's arrival and its deadline. Maelstrom's clients wait 5 s.
 pub const REPLY_WITHIN: Duration = Duration::from_millis(4500);
 
-/// The standard name of [`QuestionId`]. Only the original name works as a constructor.
-pub type RpcId = QuestionId;
-
 /// The number of an RPC, counted from the node's start.
-#[doc(alias = "RpcId")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct QuestionId(pub u64);
+pub struct RpcId(pub u64);
 
 /// Bytes that survive a crash once they are durable. Only the node interprets them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -233,7 +229,7 @@ impl Cx<'_> {
     }
 
     /// Sends an RPC to a service. The answer comes as [`Event::Answer`] with the returned number.
-    pub fn ask(&mut self, service: Service, request: KvRequest, timeout: Duration) -> QuestionId {
+    pub fn ask(&mut self, service: Service, request: KvRequest, timeout: Duration) -> RpcId {
         let question = self.next_rpc_id();
         self.effects.push(Effect::Ask {
             question,
@@ -282,8 +278,8 @@ impl Cx<'_> {
         self.identity.boot
     }
 
-    pub(crate) fn next_rpc_id(&mut self) -> QuestionId {
+    pub(crate) fn next_rpc_id(&mut self) -> RpcId {
         *self.rpc_count += 1;
-        QuestionId(*self.rpc_count)
+        RpcId(*self.rpc_count)
     }
 }

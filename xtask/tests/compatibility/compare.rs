@@ -9,6 +9,7 @@ use std::fmt;
 
 use anyhow::{Result, bail};
 
+use crate::aliases::resolve;
 use crate::bounds::split;
 
 /// The items and requirements of an API, one on each line.
@@ -35,6 +36,8 @@ impl fmt::Display for BreakingChange {
 
 /// Returns the released lines that were removed or changed incompatibly.
 pub(crate) fn breaking_changes(released: &Api, current: &Api) -> Vec<BreakingChange> {
+    let released = &resolve(released, current);
+    let current = &resolve(current, current);
     let added: Vec<_> = current.difference(released).collect();
 
     let mut changes = Vec::new();

@@ -11,13 +11,14 @@
 //!
 //! # Code map
 //!
-//! - `compare.rs`: the rules.
+//! - `compare.rs`: the rules. `aliases.rs`: renamed types.
 //! - `rust.rs`, `bounds.rs`: the public items of the crates.
 //! - `npm.rs`: the entry points and classes of the npm package.
 //! - The example `offers` of the crate `quipu`: commands, flags and settings.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod aliases;
 mod bounds;
 mod compare;
 mod npm;

@@ -13,6 +13,7 @@ use anyhow::{Context, Result, anyhow};
 use rustdoc_types::{Attribute, Crate, Id, ItemEnum, StructKind};
 use serde_json::Value;
 
+use crate::aliases;
 use crate::bounds::{normalize, split};
 use crate::compare::{Api, requirement};
 
@@ -181,7 +182,9 @@ pub(crate) fn api(json: &Path) -> Result<Api> {
         }
     }
 
+    let aliases = aliases::find(&api, &krate, &names);
     add_other_paths(&mut api, &krate, &names);
+    api.extend(aliases);
     for (id, name) in names {
         api.extend(derived_lines(&krate, id, &name));
     }
@@ -469,6 +472,44 @@ mod tests {
 
         let hidden = format!("mod inner {{ {module} }} pub use inner::till::Till;");
         assert_ne!(breaking_changes(&released, &api_of(&hidden)), []);
+    }
+
+    #[test]
+    fn a_type_may_be_renamed_if_its_alias_can_replace_it() {
+        for (definition, parameters, is_only_a_type) in [
+            ("struct Old<T> { pub price: T }", "<T>", true),
+            ("struct Old(u8);", "", true),
+            ("struct Old(pub u8);", "", false),
+            ("struct Old;", "", false),
+            ("enum Old { Cent }", "", false),
+        ] {
+            let source = format!(
+                "#[derive(Clone)] pub {definition} pub struct OldShop;
+                impl{parameters} Old{parameters} {{ pub fn pay(&self, _: Old{parameters}, _: OldShop) {{}} }}"
+            );
+            let renamed = source.replace("Old", "New").replace("NewShop", "OldShop");
+            let type_alias = format!("pub type Old{parameters} = New{parameters};");
+            let released = api_of(&source);
+            let with = |alias: &str| api_of(&format!("{renamed} {alias}"));
+            let breaks = |current: &Api| !breaking_changes(&released, current).is_empty();
+
+            let reexported = with("pub use New as Old;");
+            let removed = with("");
+            assert!(!breaks(&reexported), "{definition}");
+            assert_eq!(breaks(&with(&type_alias)), !is_only_a_type, "{definition}");
+            assert!(breaks(&removed), "{definition}");
+            assert_ne!(breaking_changes(&reexported, &removed), []);
+        }
+    }
+
+    #[test]
+    fn an_alias_and_its_type_may_swap_names_but_not_change() {
+        let released = api_of("pub struct Old { pub price: u8 } pub type New = Old;");
+        let swapped = "pub struct New { pub price: u8 } pub type Old = New;";
+        assert_eq!(breaking_changes(&released, &api_of(swapped)), []);
+
+        let changed = api_of(&swapped.replace("u8", "u16"));
+        assert_ne!(breaking_changes(&released, &changed), []);
     }
 
     #[test]

@@ -186,6 +186,7 @@ impl AnyState {
     ///
     /// # Errors
     /// Those of [`AnyState::check`].
+    #[deprecated(since = "0.1.5", note = "renamed to `delta_from`")]
     #[inline]
     pub fn news(&self, other: &Self) -> Result<Option<Self>, AnyError> {
         self.delta_from(other)

@@ -512,7 +512,7 @@ fn checker_actions(
 
 /// The finding in one sentence.
 fn describe(found: &log::Finding, numbers: &Numbers) -> String {
-    let text = found.words(|number| numbers.offset(number).to_string());
+    let text = found.describe(|number| numbers.offset(number).to_string());
     let offset = found
         .messages
         .first()

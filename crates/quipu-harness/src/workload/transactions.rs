@@ -397,7 +397,7 @@ fn proof(found: &transaction::Finding) -> Proof {
         Link {
             from,
             label,
-            description: cause.words(from + 1, (from + 1) % operations.len() + 1),
+            description: cause.describe(from + 1, (from + 1) % operations.len() + 1),
         }
     };
 

@@ -78,7 +78,6 @@ impl Finding {
     ///
     /// The checker only compares offsets. A caller can therefore map negative offsets to unsigned numbers in the same
     /// order, and map them back in `offset`.
-    #[doc(alias = "words")]
     pub fn describe(&self, offset: impl Fn(u64) -> String) -> String {
         let description = Description {
             finding: self,
@@ -88,6 +87,7 @@ impl Finding {
     }
 
     /// The older name of [`describe`](Self::describe).
+    #[deprecated(since = "0.1.5", note = "renamed to `describe`")]
     pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
         self.describe(offset)
     }

@@ -107,6 +107,7 @@ pub struct Violation {
 pub const MAX_STEPS: u64 = 20_000_000;
 
 /// The older name of [`MAX_STEPS`].
+#[deprecated(since = "0.1.5", note = "renamed to `MAX_STEPS`")]
 pub const STEPS_MAX: u64 = MAX_STEPS;
 
 /// Checks each key of a history.

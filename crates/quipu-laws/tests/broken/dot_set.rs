@@ -191,7 +191,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         vec![Add(1), Remove(1), Add(2)]
     }
 
-    fn further() -> Vec<Operation> {
+    fn extra_operations() -> Vec<Operation> {
         vec![Remove(2), Add(3)]
     }
 
@@ -242,7 +242,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         Ok(copy)
     }
 
-    fn news_for(&self, other: &Self) -> Option<State> {
+    fn delta_for(&self, other: &Self) -> Option<State> {
         let State { alive, seen } = &self.state;
         let unknown = |dots: &BTreeSet<Dot>| -> BTreeSet<Dot> {
             dots.difference(&other.state.seen).copied().collect()
@@ -267,7 +267,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         Some(delta)
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?} seen {:?}", self.state.alive, self.state.seen)
     }
 }

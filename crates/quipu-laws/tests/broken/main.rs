@@ -4,6 +4,7 @@
 
 mod dot_set;
 mod known_bugs;
+mod old_names;
 mod one_law;
 mod register;
 mod shared_id;

@@ -159,7 +159,7 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     }
 
     /// An oracle that only counts to two.
-    fn as_the_oracle_says(&self) -> Result<(), String> {
+    fn check_oracle(&self) -> Result<(), String> {
         let wrong = Self::BROKEN == Law::Oracle && self.dots.len() > 2;
         if wrong {
             Err("two, says the oracle".into())
@@ -180,7 +180,7 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
         }
     }
 
-    fn news_for(&self, other: &Self) -> Option<Dots> {
+    fn delta_for(&self, other: &Self) -> Option<Dots> {
         match Self::BROKEN {
             Law::Difference => Some(Dots::new()),
             Law::NoNews => Some(self.dots.difference(&other.dots).copied().collect()),

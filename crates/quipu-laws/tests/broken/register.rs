@@ -177,7 +177,7 @@ impl<const MERGE: usize, const WRAPS: bool> Subject for Counter<MERGE, WRAPS> {
             .sum()
     }
 
-    fn stands_for(history: &History<u8>, id: OperationId, _: &(Replica, u8)) -> Operations {
+    fn covered_operations(history: &History<u8>, id: OperationId, _: &(Replica, u8)) -> Operations {
         history.by_same_replica_up_to(id)
     }
 }

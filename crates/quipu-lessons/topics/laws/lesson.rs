@@ -118,7 +118,7 @@ impl Subject for Counting {
         past.iter().count() as u128
     }
 
-    fn stands_for(
+    fn covered_operations(
         history: &quipu_laws::History<()>,
         id: quipu_laws::OperationId,
         _: &GCounter,

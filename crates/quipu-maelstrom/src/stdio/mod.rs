@@ -43,16 +43,12 @@ const MAX_OUTPUT_DELAY: Duration = Duration::from_millis(10);
 ///
 /// Under `quipu test --virtual`, the same program runs in the simulator, which supplies the time and the seed.
 pub fn serve(make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
-    serve_with(&Serving::default(), make)
+    serve_with(&ServeOptions::default(), make)
 }
 
-/// The standard name of [`Serving`].
-pub type ServeOptions = Serving;
-
 /// The options of [`serve_with`].
-#[doc(alias = "ServeOptions")]
 #[derive(Clone, Debug, Default)]
-pub struct Serving {
+pub struct ServeOptions {
     /// The seed of the node's randomness. By default it comes from the operating system.
     ///
     /// The node's name is mixed in, so nodes with the same seed draw different numbers. A node that is restarted with
@@ -66,9 +62,12 @@ pub struct Serving {
 
 /// Like [`serve`], with options. The exit code is also 1 if the records cannot be read or written. The reason is logged
 /// to stderr.
-pub fn serve_with(serving: &Serving, make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
-    let session = |seed| Session::new(make, serving.seed.unwrap_or(seed), serving.seed.is_some());
-    let records_in = serving.records_in.as_deref();
+pub fn serve_with(
+    options: &ServeOptions,
+    make: impl FnOnce(&Identity) -> Box<dyn Node>,
+) -> ExitCode {
+    let session = |seed| Session::new(make, options.seed.unwrap_or(seed), options.seed.is_some());
+    let records_in = options.records_in.as_deref();
 
     let served = if lock_step::is_requested() {
         lock_step::run(

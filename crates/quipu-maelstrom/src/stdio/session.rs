@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, QuestionId,
-    REPLY_WITHIN, Record, Reply, ReplyTo, Rng, Service, Time, Timer,
+    Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, REPLY_WITHIN, Record,
+    Reply, ReplyTo, Rng, RpcId, Service, Time, Timer,
 };
 
 use super::error::{InputError, OutputError, Rejection};
@@ -343,7 +343,7 @@ impl Running {
         if Service::from_name(src).is_some() {
             let (msg_id, result) =
                 decode_answer(body).ok_or_else(|| reject(Rejection::NotAnAnswer))?;
-            let question = QuestionId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
+            let question = RpcId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
             // An RPC that is not open was answered before, has expired, or belongs to an earlier process.
             if !self.rpcs.remove(question) {
                 return Ok(None);

@@ -2,6 +2,7 @@
 
 mod codec;
 mod hostile;
+mod old_names;
 mod round_trip;
 mod session;
 mod streams;

@@ -123,17 +123,18 @@ impl BuiltIn {
         Self::serving(workload).find(|node| *node == Self::Kind(NodeKind::Gossip))
     }
 
-    /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
+    /// The safeguards that can be left out with [`Settings::without`].
     pub const fn safeguards(self) -> &'static [Safeguard] {
-        self.remedies()
-    }
-
-    /// The parts of the node that can be left out with [`Settings::without`].
-    pub const fn remedies(self) -> &'static [Safeguard] {
         match self {
-            Self::Kind(kind) => kind.remedies(),
+            Self::Kind(kind) => kind.safeguards(),
             _ => &[],
         }
+    }
+
+    /// The older name of [`Self::safeguards`].
+    #[deprecated(since = "0.1.5", note = "renamed to `safeguards`")]
+    pub const fn remedies(self) -> &'static [Safeguard] {
+        self.safeguards()
     }
 
     /// Creates a node.

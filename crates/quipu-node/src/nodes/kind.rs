@@ -258,14 +258,9 @@ impl NodeKind {
             .or_else(|| Self::serving(workload).next())
     }
 
-    /// The safeguards that can be left out with [`Settings::without`]. The same as [`Self::remedies`].
+    /// The safeguards that can be left out with [`Settings::without`].
     pub const fn safeguards(self) -> &'static [Safeguard] {
-        self.remedies()
-    }
-
-    /// The parts of the node that can be left out with [`Settings::without`].
-    pub const fn remedies(self) -> &'static [Safeguard] {
-        use super::settings::Remedy::{
+        use super::settings::Safeguard::{
             Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling,
             Siblings,
         };
@@ -297,6 +292,12 @@ impl NodeKind {
             | Self::Locked
             | Self::Gossip => &[],
         }
+    }
+
+    /// The older name of [`Self::safeguards`].
+    #[deprecated(since = "0.1.5", note = "renamed to `safeguards`")]
+    pub const fn remedies(self) -> &'static [Safeguard] {
+        self.safeguards()
     }
 
     /// Creates a node of this kind. Without the feature `store`, [`Store`](Self::Store) and [`StoreSet`](Self::StoreSet)

@@ -47,10 +47,15 @@ pub use or_set::OrSetNode;
 pub use owned_logs::OwnedLogs;
 pub use per_request::{Call, PerRequest};
 pub use registers::registers;
-pub use settings::{Remedy, Safeguard, Settings, UnknownName};
+pub use settings::{Safeguard, Settings, UnknownName};
 #[cfg(feature = "store")]
 pub use store::StoreNode;
 pub use text::TextNode;
 pub use transaction_log::TransactionLog;
 pub use transactions::transactions;
 pub use unique_ids::UniqueIds;
+
+/// The older name of [`Safeguard`]. Use that name in new code.
+// `use Remedy::*` does not work through a type alias, so this is a re-export, which cannot be deprecated.
+#[doc(no_inline)]
+pub use self::Safeguard as Remedy;

@@ -33,7 +33,7 @@ pub struct Settings {
     /// `locked`, `leader-lock`: the time after which a lock may be taken from its holder. Default: 2 s.
     pub lease: Duration,
     /// The safeguard to leave out, to show the problem that it solves. Default: none.
-    pub without: Option<Remedy>,
+    pub without: Option<Safeguard>,
     /// The settings of gossip, for all nodes that use it.
     pub gossip: GossipSettings,
     /// `gossip`, `broadcast`, `g-set`: a node's own adds are durable before they are acknowledged. Default: off.
@@ -76,18 +76,14 @@ impl Settings {
     }
 
     /// Returns true unless the safeguard is switched off.
-    pub(super) fn has(&self, remedy: Remedy) -> bool {
-        self.without != Some(remedy)
+    pub(super) fn has(&self, safeguard: Safeguard) -> bool {
+        self.without != Some(safeguard)
     }
 }
 
-/// The standard name of [`Remedy`].
-pub type Safeguard = Remedy;
-
-/// A safeguard: a part of a node that solves one particular problem. Leave it out to see the problem.
-#[doc(alias = "Safeguard")]
+/// A part of a node that solves one particular problem. Leave it out to see the problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Remedy {
+pub enum Safeguard {
     /// `chain`, `slots`: after a lost answer, the node checks whether the change was made before it retries. Without
     /// it, adds count twice.
     Settling,
@@ -121,7 +117,7 @@ pub enum Remedy {
     Incarnation,
 }
 
-impl Remedy {
+impl Safeguard {
     /// All safeguards.
     pub const ALL: [Self; 10] = [
         Self::Settling,
@@ -153,17 +149,19 @@ impl Remedy {
     }
 }
 
-impl fmt::Display for Remedy {
+impl fmt::Display for Safeguard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl FromStr for Remedy {
+impl FromStr for Safeguard {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        let found = Self::ALL.into_iter().find(|remedy| remedy.name() == name);
+        let found = Self::ALL
+            .into_iter()
+            .find(|safeguard| safeguard.name() == name);
         found.ok_or_else(|| UnknownName::new("remedy", name, Self::ALL.map(Self::name)))
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quipu_node::nodes::{BuiltIn, Call, Fence, NodeKind, PerRequest, Safeguard, Settings};
 use quipu_node::{
-    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeHost, NodeId, PendingRpcs,
-    QuestionId, Reply, ReplyTo, Request, Rng, Service, Time, Value, all,
+    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeHost, NodeId, PendingRpcs, Reply,
+    ReplyTo, Request, Rng, RpcId, Service, Time, Value, all,
 };
 
 fn host<H, F>(handler: H) -> NodeHost
@@ -46,7 +46,7 @@ fn step(host: &mut NodeHost, now: Time, event: Event) -> Vec<Effect> {
 
 fn answer(question: u64, value: i64) -> Event {
     Event::Answer {
-        question: QuestionId(question),
+        question: RpcId(question),
         result: Ok(Answer::Value(value.into())),
     }
 }
@@ -155,13 +155,13 @@ fn a_client_with_a_deadline_waits_no_longer_and_then_sends_nothing() {
 #[test]
 fn a_pending_rpc_is_answered_once_or_expires_once() {
     let mut open = PendingRpcs::default();
-    open.insert(QuestionId(1), Time::from_millis(10));
-    open.insert(QuestionId(2), Time::from_millis(5));
+    open.insert(RpcId(1), Time::from_millis(10));
+    open.insert(RpcId(2), Time::from_millis(5));
     assert_eq!(open.next_deadline(), Some(Time::from_millis(5)));
-    assert!(open.remove(QuestionId(1)));
-    assert!(!open.remove(QuestionId(1)));
+    assert!(open.remove(RpcId(1)));
+    assert!(!open.remove(RpcId(1)));
     assert_eq!(open.pop_expired(Time::from_millis(4)), None);
-    assert_eq!(open.pop_expired(Time::from_millis(5)), Some(QuestionId(2)));
+    assert_eq!(open.pop_expired(Time::from_millis(5)), Some(RpcId(2)));
     assert_eq!(open.pop_expired(Time::from_millis(50)), None);
 }
 

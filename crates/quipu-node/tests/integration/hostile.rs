@@ -17,8 +17,8 @@ use quipu_crdt::{
 use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, MicroKind,
-    MicroOperation, NodeHost, NodeId, PeerMessage, PendingRpcs, QuestionId, REPLY_WITHIN, Receipt,
-    Record, ReplyTo, Request, Rng, Time, Timer, Value,
+    MicroOperation, NodeHost, NodeId, PeerMessage, PendingRpcs, REPLY_WITHIN, Receipt, Record,
+    ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -35,7 +35,7 @@ struct World {
     now: Time,
     host: NodeHost,
     pending_rpcs: PendingRpcs,
-    sent_rpcs: Vec<(QuestionId, KvRequest)>,
+    sent_rpcs: Vec<(RpcId, KvRequest)>,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     wakes: usize,
@@ -253,7 +253,7 @@ impl World {
 
     /// An answer to an RPC that was never sent or is no longer pending. A real runtime would drop it.
     fn forged_answer(&mut self) -> Option<Event> {
-        let question = QuestionId(if self.rng.chance(0.5) {
+        let question = RpcId(if self.rng.chance(0.5) {
             self.rng.below(100)
         } else {
             self.rng.next_u64()
@@ -508,7 +508,7 @@ fn timer(rng: &mut Rng) -> Timer {
         number(rng)
     };
     match rng.below(5) {
-        0 => Timer::Talk(QuestionId(number | 1 << 40)),
+        0 => Timer::Talk(RpcId(number | 1 << 40)),
         1 => Timer::Round(number),
         2 => Timer::Flush(number),
         3 => Timer::Retry(number),

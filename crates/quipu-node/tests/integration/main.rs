@@ -2,5 +2,6 @@
 
 mod contract;
 mod hostile;
+mod old_names;
 mod one_node;
 mod peers;

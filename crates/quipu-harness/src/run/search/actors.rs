@@ -427,7 +427,7 @@ impl Rpc {
     #[cfg(test)]
     pub(super) fn for_test(call: KvCall, predecessors: u64, state: RpcState) -> Self {
         Self {
-            question: quipu_node::QuestionId(0),
+            question: RpcId(0),
             deadline: Time::ZERO,
             call: Some(call),
             predecessors,

@@ -3,7 +3,7 @@
 mod broadcast;
 mod causal;
 mod counter;
-mod remedies;
+mod safeguards;
 mod sets;
 mod storm;
 mod wire;
