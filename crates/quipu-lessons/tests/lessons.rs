@@ -203,8 +203,8 @@ fn limits_of(challenge: Challenge, options: Options) -> Vec<String> {
         ..options
     };
     let kind = match challenge {
-        Challenge::EfficientLog => NodeKind::Kafka,
-        _ => challenge.solution().parse().expect("a node"),
+        Challenge::EfficientLog => NodeKind::Kafka.into(),
+        _ => challenge.solution(),
     };
     let make: MakeNode = Arc::new(move || kind.build(&Settings::default()));
     let (_, checked) = simulate(&options, &Plan::Random, 0, &make, false).expect("it runs");

@@ -1,5 +1,5 @@
 //! Exit codes. Like Maelstrom's: 0 valid, 1 invalid, 2 unknown, 254 usage error, 255 crash. Like a shell's: 130
-//! interrupted, 141 output pipe closed.
+//! interrupted, 141 output pipe closed, 143 terminated.
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -9,8 +9,84 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use quipu_harness::check::Validity;
 
 use crate::terminal::eprint_line;
+
+/// The result of a command or of one of its runs, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Status {
+    Passed,
+    /// Too little is known for a verdict.
+    Unknown,
+    Failed,
+    /// Stopped by Ctrl-C.
+    Interrupted,
+    /// Stopped by SIGTERM.
+    Terminated,
+    /// A node or the command itself has crashed.
+    Crashed,
+}
+
+impl Status {
+    pub(crate) const fn passed_if(has_passed: bool) -> Self {
+        if has_passed {
+            Self::Passed
+        } else {
+            Self::Failed
+        }
+    }
+
+    /// True if the runs have come to their end, so that the checks decide the status.
+    pub(crate) const fn is_finished(self) -> bool {
+        matches!(self, Self::Passed | Self::Unknown | Self::Failed)
+    }
+
+    /// The exit code. That of a signal is 128 plus its number, as in shells.
+    pub(crate) const fn code(self) -> u8 {
+        match self {
+            Self::Passed => 0,
+            Self::Failed => 1,
+            Self::Unknown => 2,
+            Self::Interrupted => 130,
+            Self::Terminated => 143,
+            Self::Crashed => 255,
+        }
+    }
+
+    /// The name in JSON reports.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Unknown => "unknown",
+            Self::Failed => "failed",
+            Self::Interrupted | Self::Terminated => "interrupted",
+            Self::Crashed => "crashed",
+        }
+    }
+}
+
+impl From<Validity> for Status {
+    fn from(validity: Validity) -> Self {
+        match validity {
+            Validity::Valid => Self::Passed,
+            Validity::Unknown => Self::Unknown,
+            Validity::Invalid => Self::Failed,
+        }
+    }
+}
+
+impl From<Status> for u8 {
+    fn from(status: Status) -> Self {
+        status.code()
+    }
+}
+
+impl From<Status> for ExitCode {
+    fn from(status: Status) -> Self {
+        status.code().into()
+    }
+}
 
 /// The reason why a command ends without a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +134,7 @@ impl Exit {
             }
             Self::Crash(message) => {
                 eprint_line(format!("error: {message}"));
-                ExitCode::from(255)
+                Status::Crashed.into()
             }
             Self::BrokenPipe => ExitCode::from(141),
         }
@@ -86,7 +162,7 @@ pub fn main_from<P: Parser>(
         // `print_line` unwinds with an exit. Anything else is a panic, whose message has already been printed.
         Err(payload) => payload
             .downcast()
-            .map_or(ExitCode::from(255), |exit: Box<Exit>| exit.report()),
+            .map_or(Status::Crashed.into(), |exit: Box<Exit>| exit.report()),
     }
 }
 
@@ -114,5 +190,23 @@ fn report_parse_error(mut error: clap::Error) -> ExitCode {
         (Err(write_error), _) => Exit::from_stdout_error(&write_error).report(),
         (Ok(()), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => ExitCode::SUCCESS,
         (Ok(()), _) => ExitCode::from(254),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_is_worse_than_an_unknown_result_although_its_code_is_lower() {
+        let mut statuses = [
+            Status::Crashed,
+            Status::Failed,
+            Status::Interrupted,
+            Status::Passed,
+            Status::Unknown,
+        ];
+        statuses.sort();
+        assert_eq!(statuses.map(Status::code), [0, 2, 1, 130, 255]);
     }
 }

@@ -3,22 +3,20 @@
 //! Stopping is cooperative: a command calls [`listen`], and then polls [`is_requested`] or [`break_if_requested`].
 
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
+use crate::exit::Status;
 use crate::terminal::{eprint_line, now};
 
-/// The exit code of an interrupted command: 128 plus the number of the signal, as in shells.
-pub(crate) const INTERRUPTED: u8 = 130;
+/// True once Ctrl-C was pressed.
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// The exit code after SIGTERM.
-const TERMINATED: u8 = 143;
-
-/// The exit code for the signal that was received, or 0 before any signal.
-static SIGNAL_EXIT_CODE: AtomicU8 = AtomicU8::new(0);
+/// True once SIGTERM was received.
+static IS_TERMINATED: AtomicBool = AtomicBool::new(false);
 
 /// Time after which SIGTERM ends a command that has not stopped.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
@@ -47,24 +45,24 @@ fn listen_to(signals: &[i32]) {
         for signal in signals.forever() {
             match first_interrupt {
                 _ if signal == SIGTERM => {
-                    SIGNAL_EXIT_CODE.store(TERMINATED, Ordering::Relaxed);
+                    IS_TERMINATED.store(true, Ordering::Relaxed);
                     eprint_line("terminated: stopping with the results so far");
                     let begin = now();
                     while let Some(remaining) = GRACE_PERIOD.checked_sub(begin.elapsed()) {
                         std::thread::park_timeout(remaining);
                     }
-                    std::process::exit(TERMINATED.into());
+                    std::process::exit(Status::Terminated.code().into());
                 }
                 None => {
                     first_interrupt = Some(now());
-                    SIGNAL_EXIT_CODE.store(INTERRUPTED, Ordering::Relaxed);
+                    IS_INTERRUPTED.store(true, Ordering::Relaxed);
                     eprint_line(
                         "\ninterrupted: stopping with the results so far; press Ctrl-C again to quit \
                         at once",
                     );
                 }
                 Some(at) if at.elapsed() > DEBOUNCE_INTERVAL => {
-                    std::process::exit(INTERRUPTED.into())
+                    std::process::exit(Status::Interrupted.code().into())
                 }
                 Some(_) => {}
             }
@@ -74,7 +72,7 @@ fn listen_to(signals: &[i32]) {
 
 /// Returns true once Ctrl-C or SIGTERM has asked the command to stop.
 pub(crate) fn is_requested() -> bool {
-    SIGNAL_EXIT_CODE.load(Ordering::Relaxed) != 0
+    IS_INTERRUPTED.load(Ordering::Relaxed) || IS_TERMINATED.load(Ordering::Relaxed)
 }
 
 /// Returns `Break` after an interrupt. A long computation then stops with its results so far.
@@ -86,10 +84,12 @@ pub(crate) fn break_if_requested() -> ControlFlow<()> {
     }
 }
 
-/// Returns the exit code of the signal if the command was interrupted, and `otherwise` if not.
-pub(crate) fn exit_code_or(otherwise: u8) -> u8 {
-    if is_requested() {
-        SIGNAL_EXIT_CODE.load(Ordering::Relaxed)
+/// Returns the status or the exit code of the signal if the command was interrupted, and `otherwise` if not.
+pub(crate) fn exit_code_or<T: From<Status>>(otherwise: T) -> T {
+    if IS_TERMINATED.load(Ordering::Relaxed) {
+        Status::Terminated.into()
+    } else if IS_INTERRUPTED.load(Ordering::Relaxed) {
+        Status::Interrupted.into()
     } else {
         otherwise
     }

@@ -225,18 +225,23 @@ impl NodeFlags {
     /// Parses command-line arguments such as `--node cas --fence fresh`, without a program name.
     pub(crate) fn from_args(args: &[String]) -> Result<Self, InvalidNode> {
         match SavedNodeArgs::try_parse_from(args) {
-            Ok(SavedNodeArgs { mut flags }) => {
-                // Releases before 0.1.5 saved `--durable` also for nodes that ignore it.
-                if let Some(kind) = flags.node {
-                    flags.settings.durable &= flags.settings.reason_for_no_disk(kind).is_none();
-                }
-                Ok(flags)
-            }
+            // Releases before 0.1.5 saved `--durable` also for nodes that ignore it.
+            Ok(SavedNodeArgs { flags }) => Ok(match flags.node {
+                Some(kind) => flags.with_node(kind),
+                None => flags,
+            }),
             Err(source) => Err(InvalidNode {
                 args: args.to_vec(),
                 source,
             }),
         }
+    }
+
+    /// Selects a node. Keeps the settings, except `--durable` if the node has no use for a disk.
+    pub(crate) fn with_node(mut self, kind: BuiltIn) -> Self {
+        self.node = Some(kind);
+        self.settings.durable &= self.settings.reason_for_no_disk(kind).is_none();
+        self
     }
 
     /// The command-line arguments that select the same node for `workload`.
@@ -248,7 +253,7 @@ impl NodeFlags {
 
     /// A short name for the node and its settings: `cas --fence identity`.
     pub(crate) fn label(&self, workload: Workload) -> String {
-        self.to_args(workload)[1..].join(" ")
+        self.settings.label(self.kind(workload))
     }
 
     /// Returns the node of `--node` and its settings, or `None` without that flag.

@@ -1,7 +1,7 @@
 //! The entry point for checking a finished or interrupted run.
 
 use super::find;
-use crate::check::{Checked, ReadCheck, Validity};
+use crate::check::{Checked, FindingName, ReadCheck, ReadCheckName, Validity};
 use crate::history::{Options, Run};
 use crate::workload::{check, check_goals, rules};
 
@@ -28,7 +28,7 @@ fn check_interrupted(options: &Options, run: &Run) -> Checked {
     for finding in checked
         .findings
         .iter_mut()
-        .filter(|finding| finding.name != "workload" || !has_final_state)
+        .filter(|finding| finding.name != FindingName::Workload || !has_final_state)
     {
         finding.validity = Validity::Unknown;
         finding.sentence = None;
@@ -42,7 +42,7 @@ fn check_interrupted(options: &Options, run: &Run) -> Checked {
     checked.maelstrom = worst.unwrap_or(Validity::Unknown).max(Validity::Unknown);
 
     let has_wrong_read =
-        |check: &ReadCheck| check.violations > 0 && check.name != "final-reads-present";
+        |check: &ReadCheck| check.violations > 0 && check.name != ReadCheckName::FinalReadsPresent;
     let fails_strict = options.strict && checked.reads.iter().any(has_wrong_read);
     checked.verdict = if fails_strict {
         Validity::Invalid

@@ -2,7 +2,7 @@
 
 use quipu_sim::Endpoint;
 
-use crate::check::{CauseKind, Checked, Validity};
+use crate::check::{CauseKind, Checked, FindingName, Validity};
 use crate::history::{Operation, Options, Run, StderrTail};
 
 /// The index of an operation whose reply, or lack of one, fails a check. It comes from the first failed check that
@@ -15,8 +15,8 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
         .iter()
         .filter(|finding| finding.validity == Validity::Invalid);
     let of_finding = failed.find_map(|finding| match finding.name {
-        "stats" => first(&never_succeeds),
-        "availability" => first(&|op| !op.is_ok()),
+        FindingName::Stats => first(&never_succeeds),
+        FindingName::Availability => first(&|op| !op.is_ok()),
         _ => finding.wrong_reply,
     });
 

@@ -43,11 +43,11 @@ use serde_json::{Value as Json, json};
 
 use apart::explain_missed_change;
 
-use crate::check::{Cause, CauseKind, Checked, Support, Suspect, Validity};
+use crate::check::{Cause, CauseKind, Checked, ReadCheckName, Support, Suspect, Validity};
 use crate::history::{Operation, Options, Run, Workload};
 pub use check_run::check_run;
 use ids::explain_duplicate_ids;
-pub use overload::{OVERLOAD, account_for_overload};
+pub use overload::account_for_overload;
 use overwritten::{explain_lost_commits, explain_lost_messages};
 use set::explain_missing_elements;
 use stale::explain_stale_reads;
@@ -248,7 +248,7 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
         let misses_own_writes = checked
             .reads
             .iter()
-            .any(|check| check.name == "read-your-writes" && check.violations > 0);
+            .any(|check| check.name == ReadCheckName::ReadYourWrites && check.violations > 0);
         let ignored_refusal = || {
             if misses_own_writes {
                 swaps::explain_missing_adds(timeline, |_| false)

@@ -11,25 +11,22 @@ use quipu_node::Time;
 use quipu_sim::{Endpoint, TraceKind};
 use serde_json::json;
 
-use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::stats::SERVED_WITHIN;
 use crate::check::{
-    Cause, CauseKind, Checked, Finding, Goal, Incarnations, ReadCheck, Support, Validity,
+    Cause, CauseKind, Checked, Finding, FindingName, Goal, GoalName, Incarnations, ReadCheck,
+    ReadCheckName, Support, Validity,
 };
 use crate::history::{Answer, CpuSample, MistakeKind, Operation, Options, Run, Workload};
 use crate::workload::{check, failure_kinds};
 
-/// The name of the finding about an overloaded machine.
-pub const OVERLOAD: &str = "overload";
-
-/// The findings, checks and goals that fail if answers are late.
-const TIMELINESS: [&str; 6] = [
-    "stats",
-    "availability",
-    "node-availability",
-    "every-node-answers",
-    "reads-served",
-    FINAL_READS_PRESENT,
+/// The findings, read checks and goals that fail if answers are late, each as the goal that demands it.
+const TIMELINESS: [GoalName; 6] = [
+    GoalName::Finding(FindingName::Stats),
+    GoalName::Finding(FindingName::Availability),
+    GoalName::Finding(FindingName::NodeAvailability),
+    GoalName::ReadCheck(ReadCheckName::EveryNodeAnswers),
+    GoalName::ReadCheck(ReadCheckName::FinalReadsPresent),
+    GoalName::ReadsServed,
 ];
 
 /// The share of the load's duration spent waiting for a CPU, from which on the machine counts as busy.
@@ -44,7 +41,7 @@ const SPINNING: Duration = Duration::from_millis(100);
 /// The number of later requests that a node must serve promptly to show that it could have answered an earlier one.
 const OVERTAKING: usize = 3;
 
-/// Adds the finding [`OVERLOAD`] if the machine did not keep up, and withdraws the blame for what that explains.
+/// Adds the finding [`FindingName::Overload`] if the machine did not keep up, and withdraws the blame for what that explains.
 pub fn account_for_overload(
     options: &Options,
     samples: &[CpuSample],
@@ -176,13 +173,14 @@ fn lacks_only_echoes(options: &Options, run: &Run) -> bool {
 /// Turns the failed checks of timeliness into ones without a verdict.
 fn suspend_timeliness(checked: &mut Checked, includes_workload: bool) {
     let has_failed = |name, validity| {
-        (TIMELINESS.contains(&name) || includes_workload && name == "workload")
+        let is_workload = name == GoalName::Finding(FindingName::Workload);
+        (TIMELINESS.contains(&name) || includes_workload && is_workload)
             && validity == Validity::Invalid
     };
     for finding in checked
         .findings
         .iter_mut()
-        .filter(|it| has_failed(it.name, it.validity))
+        .filter(|it| has_failed(GoalName::Finding(it.name), it.validity))
     {
         finding.validity = Validity::Unknown;
         finding.sentence = None;
@@ -195,11 +193,12 @@ fn suspend_timeliness(checked: &mut Checked, includes_workload: bool) {
             goal.validity = Some(Validity::Unknown);
         }
     }
-    for check in checked
-        .reads
-        .iter_mut()
-        .filter(|it| has_failed(it.name, Validity::of(it.violations == 0)))
-    {
+    for check in checked.reads.iter_mut().filter(|it| {
+        has_failed(
+            GoalName::ReadCheck(it.name),
+            Validity::of(it.violations == 0),
+        )
+    }) {
         *check = ReadCheck {
             is_recorded: false,
             ..ReadCheck::new(check.name)
@@ -209,7 +208,9 @@ fn suspend_timeliness(checked: &mut Checked, includes_workload: bool) {
 
 /// Derives the verdict from the changed findings, checks and goals, and drops the causes that it no longer supports.
 fn update_verdict(options: &Options, checked: &mut Checked) {
-    checked.findings.retain(|it| it.name != Checked::CHALLENGE);
+    checked
+        .findings
+        .retain(|it| it.name != FindingName::Challenge);
     let reads = Validity::of(!options.strict || checked.reads.iter().all(|it| it.violations == 0));
     checked.verdict = checked
         .findings
@@ -273,7 +274,7 @@ impl Load {
     fn explains_missed(&self, goal: &Goal) -> bool {
         let factor = match goal.name {
             // Messages on a timer are divided among fewer operations.
-            "messages-per-operation" => self.served_share(),
+            GoalName::MessagesPerOperation => self.served_share(),
             _ => 1.0 - self.waiting_share,
         };
         goal.value
@@ -309,7 +310,7 @@ impl Load {
         });
         Finding {
             maelstrom: Validity::Valid,
-            ..Finding::new(OVERLOAD, validity, details, Some(sentence))
+            ..Finding::new(FindingName::Overload, validity, details, Some(sentence))
         }
     }
 }

@@ -5,8 +5,7 @@ use quipu_sim::{Endpoint, TraceKind};
 use super::timeline::Timeline;
 use super::wait::Wait;
 use super::{Cause, Support, culprit};
-use crate::check::reads::FINAL_READS_PRESENT;
-use crate::check::{Checked, Validity};
+use crate::check::{Checked, FindingName, ReadCheckName, Validity};
 use crate::history::{Answer, MistakeKind, Operation, Options};
 
 /// Explains a request whose error or missing answer has made a check fail, or has left its verdict unknown.
@@ -29,14 +28,16 @@ pub(super) fn explain_failed_check(
         .filter(|finding| finding.validity != Validity::Valid)
     {
         suspects.extend::<Vec<usize>>(match finding.name {
-            "stats" => indices_where(&|op| checked.stats.by_function[op.action.name()].ok == 0),
-            "availability" => indices_where(&|op| !op.is_ok()),
-            "node-availability" => finding.blamed.clone(),
+            FindingName::Stats => {
+                indices_where(&|op| checked.stats.by_function[op.action.name()].ok == 0)
+            }
+            FindingName::Availability => indices_where(&|op| !op.is_ok()),
+            FindingName::NodeAvailability => finding.blamed.clone(),
             _ => Vec::new(),
         });
     }
 
-    let final_reads_count = options.strict || checked.has_goal(FINAL_READS_PRESENT);
+    let final_reads_count = options.strict || checked.has_goal(ReadCheckName::FinalReadsPresent);
     if final_reads_count || checked.workload().validity == Validity::Unknown {
         suspects.extend(indices_where(&|op| op.is_final && !op.is_ok()));
     }

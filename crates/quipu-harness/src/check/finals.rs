@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
 
-use super::{Finding, Validity};
+use super::{Finding, FindingName, Validity};
 use crate::history::Operation;
 use crate::text::counted;
 
@@ -100,6 +100,6 @@ pub(crate) fn finding<T: PartialEq>(
         final_reads,
         wrong_finals,
         kinds,
-        ..Finding::new("workload", validity, details, sentence)
+        ..Finding::new(FindingName::Workload, validity, details, sentence)
     }
 }

@@ -2,13 +2,13 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Checked, Finding, Validity};
+use super::{Checked, Finding, FindingName, GoalName, ReadCheckName, Validity};
 
 /// One demand of a challenge, with the value that a run achieved.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Goal {
-    /// Its name in the results. A goal that demands one of Quipu's additional checks has the name of that check.
-    pub name: &'static str,
+    /// Its name.
+    pub name: GoalName,
     /// The demand, for people: `median latency below 400 ms`.
     pub demand: String,
     /// The measurement, for people: `172 ms`.
@@ -26,7 +26,7 @@ pub struct Goal {
 impl Goal {
     /// A goal that Maelstrom does not check.
     pub(crate) fn new(
-        name: &'static str,
+        name: GoalName,
         demand: &str,
         measured: String,
         validity: Option<Validity>,
@@ -43,7 +43,7 @@ impl Goal {
     }
 
     /// A goal about which the run gives no evidence.
-    pub(crate) fn unmeasured(name: &'static str, demand: &str) -> Self {
+    pub(crate) fn unmeasured(name: GoalName, demand: &str) -> Self {
         Self::new(
             name,
             demand,
@@ -71,7 +71,7 @@ impl Goal {
     /// The goal as it appears in the results.
     pub fn to_json(&self) -> Json {
         json!({
-            "name": self.name,
+            "name": self.name.as_str(),
             "goal": self.demand,
             "measured": self.measured,
             "value": self.value,
@@ -82,9 +82,6 @@ impl Goal {
 }
 
 impl Checked {
-    /// The name of the finding about the goals of a challenge.
-    pub(crate) const CHALLENGE: &str = "challenge";
-
     /// Adds a finding about the goals of a challenge, and includes it in the verdict. Maelstrom's verdict is unchanged.
     pub(crate) fn apply_goals(&mut self, goals: Vec<Goal>) {
         let validity = goals
@@ -106,7 +103,7 @@ impl Checked {
             .count();
         let details =
             json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });
-        let finding = Finding::new(Self::CHALLENGE, validity, details, sentence);
+        let finding = Finding::new(FindingName::Challenge, validity, details, sentence);
 
         // The workload's finding stays the last one.
         let position = self.findings.len() - 1;
@@ -126,7 +123,9 @@ impl Checked {
     }
 
     /// True if the `ReadCheck` with this name is a goal, so that it counts without `--strict`.
-    pub(crate) fn has_goal(&self, check: &str) -> bool {
-        self.goals.iter().any(|goal| goal.name == check)
+    pub(crate) fn has_goal(&self, check: ReadCheckName) -> bool {
+        self.goals
+            .iter()
+            .any(|goal| goal.name == GoalName::ReadCheck(check))
     }
 }

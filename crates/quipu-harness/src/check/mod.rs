@@ -4,6 +4,7 @@
 //! has too. Its [`ReadCheck`]s are stricter, and count only with `--strict` or as a [`Goal`] of a challenge.
 
 mod acceptable;
+mod catalog;
 mod cause;
 pub(crate) mod finals;
 mod goal;
@@ -19,6 +20,7 @@ use serde::Serialize;
 use serde_json::{Map, Value as Json, json};
 
 pub use acceptable::AcceptableSums;
+pub use catalog::{FindingName, GoalName, ReadCheckName};
 pub use cause::{Cause, CauseKind, Support, Suspect};
 pub use finals::FINAL_READ_PREFIX;
 pub use goal::Goal;
@@ -73,22 +75,13 @@ impl Validity {
             Self::Invalid => "Analysis invalid! (ﾉಥ益ಥ）ﾉ ┻━┻",
         }
     }
-
-    /// The exit code of the process: 0 valid, 1 invalid, 2 unknown.
-    pub const fn exit_code(self) -> u8 {
-        match self {
-            Self::Valid => 0,
-            Self::Invalid => 1,
-            Self::Unknown => 2,
-        }
-    }
 }
 
 /// One check's verdict and its findings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Finding {
-    /// The check's name in the results.
-    pub name: &'static str,
+    /// The check's name.
+    pub name: FindingName,
     /// Its verdict.
     pub validity: Validity,
     /// The verdict of Maelstrom's version of the check, or `validity` if it has none.
@@ -118,7 +111,7 @@ pub struct Finding {
 impl Finding {
     /// Creates a finding on which Maelstrom would agree. Panics unless `details` is a JSON object.
     pub(crate) fn new(
-        name: &'static str,
+        name: FindingName,
         validity: Validity,
         details: Json,
         sentence: Option<String>,
@@ -189,7 +182,7 @@ impl Checked {
     /// A closing remark on a valid run: the checks of every read that failed but did not count.
     pub fn strict_only_remark(&self) -> Option<String> {
         let failed = self.reads.iter().filter(|check| check.violations > 0);
-        let names: Vec<_> = failed.map(|check| check.name).collect();
+        let names: Vec<_> = failed.map(|check| check.name.as_str()).collect();
         if self.verdict != Validity::Valid || names.is_empty() {
             return None;
         }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Checked, Finding, Validity};
+use super::{Checked, Finding, FindingName, Validity};
 use crate::history::{Mistake, MistakeKind};
 
 impl Checked {
@@ -66,7 +66,7 @@ impl Checked {
 
     /// Adds the finding `protocol`, or extends it if it exists, because the results hold one finding per name.
     fn add_protocol_finding(&mut self, validity: Validity, details: Json, sentence: String) {
-        let new = Finding::new("protocol", validity, details, Some(sentence));
+        let new = Finding::new(FindingName::Protocol, validity, details, Some(sentence));
         let Some(known) = self
             .findings
             .iter_mut()
@@ -92,7 +92,7 @@ impl Checked {
     pub fn broken_protocol(&self) -> Option<&str> {
         self.findings
             .iter()
-            .find(|finding| finding.name == "protocol")?
+            .find(|finding| finding.name == FindingName::Protocol)?
             .sentence
             .as_deref()
     }

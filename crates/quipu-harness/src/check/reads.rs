@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::Incarnations;
+use super::{Incarnations, ReadCheckName};
 use crate::history::{Answer, Operation, Outcome};
 use crate::text::counted;
 
 /// The result of one check that is applied to every read, or to every request or node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadCheck {
-    /// Its name in the results.
-    pub name: &'static str,
+    /// Its name.
+    pub name: ReadCheckName,
     /// False if the history lacks what the check needs.
     pub is_recorded: bool,
     /// Number of reads checked.
@@ -46,7 +46,7 @@ pub struct Violation {
 const MAX_EXAMPLES: usize = 5;
 
 impl ReadCheck {
-    pub(crate) const fn new(name: &'static str) -> Self {
+    pub(crate) const fn new(name: ReadCheckName) -> Self {
         Self {
             name,
             is_recorded: true,
@@ -90,12 +90,6 @@ impl ReadCheck {
     }
 }
 
-/// The check that no read shows what a node refused with a definite error.
-pub(crate) const REFUSALS: &str = "refusals";
-
-/// The check that every final read has an answer.
-pub(crate) const FINAL_READS_PRESENT: &str = "final-reads-present";
-
 /// The time that checks grant a write to become visible, if they demand no particular consistency model.
 pub(crate) const REPLICATION_LAG: Duration = Duration::from_secs(1);
 
@@ -108,7 +102,7 @@ pub(crate) fn agreement<T: PartialEq>(
     finals: impl IntoIterator<Item = (usize, u16, T)>,
     all_values: &[impl PartialEq],
 ) -> Option<ReadCheck> {
-    let mut check = ReadCheck::new("final-reads-agree");
+    let mut check = ReadCheck::new(ReadCheckName::FinalReadsAgree);
     let mut finals = finals.into_iter();
     if let Some((_, first, expected)) = finals.next() {
         for (index, node, shown) in finals {
@@ -139,7 +133,7 @@ pub(crate) fn of_all_workloads(
 
 /// Checks that every worker's final read has an answer.
 fn check_final_reads(history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new(FINAL_READS_PRESENT);
+    let mut check = ReadCheck::new(ReadCheckName::FinalReadsPresent);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_final) {
         let describe = || {
             let reason = match &op.outcome {
@@ -160,7 +154,7 @@ fn check_final_reads(history: &[Operation]) -> ReadCheck {
 
 /// Checks that every node that was asked something while it ran has answered at least once.
 fn check_every_node_answers(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new("every-node-answers");
+    let mut check = ReadCheck::new(ReadCheckName::EveryNodeAnswers);
     let requests = history
         .iter()
         .enumerate()
@@ -176,7 +170,7 @@ fn check_every_node_answers(incarnations: &Incarnations, history: &[Operation]) 
 /// Checks that no running node refuses nearly all operations of a kind. Otherwise a set could pass the other checks by
 /// storing five elements and refusing the rest.
 fn check_requests_served(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new("requests-served");
+    let mut check = ReadCheck::new(ReadCheckName::RequestsServed);
     // For each node and function: the first operation, the number of answers, and the number of refusals.
     let mut kinds: BTreeMap<(u16, &str), (usize, u32, u32)> = BTreeMap::new();
     // The port of a server that does not run refuses connections at once.
@@ -205,7 +199,7 @@ fn check_requests_served(incarnations: &Incarnations, history: &[Operation]) -> 
 /// Reports answers that clients did not understand; `None` if there are none. Their operations count as indeterminate,
 /// so the other checks prove little.
 fn check_well_formed(history: &[Operation]) -> Option<ReadCheck> {
-    let mut check = ReadCheck::new("well-formed-replies");
+    let mut check = ReadCheck::new(ReadCheckName::WellFormedReplies);
     for (index, op) in history
         .iter()
         .enumerate()

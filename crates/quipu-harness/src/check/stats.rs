@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::reads::MIN_ANSWERS;
-use super::{Finding, Incarnations, Validity};
+use super::{Finding, FindingName, Incarnations, Validity};
 use crate::history::{Operation, Options, Outcome};
 
 const NEVER_SUCCEEDED: &str = "requests of one type never succeeded";
@@ -135,7 +135,7 @@ impl Stats {
         Finding {
             maelstrom,
             kinds,
-            ..Finding::new("stats", validity, details, sentence)
+            ..Finding::new(FindingName::Stats, validity, details, sentence)
         }
     }
 }
@@ -149,7 +149,12 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     let details = json!({ "ok-fraction": fraction });
     Finding {
         kinds,
-        ..Finding::new("availability", Validity::of(is_met), details, sentence)
+        ..Finding::new(
+            FindingName::Availability,
+            Validity::of(is_met),
+            details,
+            sentence,
+        )
     }
 }
 
@@ -240,7 +245,7 @@ pub(crate) fn node_availability(
             .copied()
             .collect(),
         ..Finding::new(
-            "node-availability",
+            FindingName::NodeAvailability,
             Validity::of(kinds.is_empty()),
             details,
             sentence,

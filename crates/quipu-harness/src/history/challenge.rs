@@ -1,5 +1,6 @@
 //! The challenges of Fly.io's Gossip Glomers, and their official options.
 
+use quipu_node::nodes::{BuiltIn, NodeKind};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -87,20 +88,22 @@ impl Challenge {
         }
     }
 
-    /// The name of the built-in node that solves it.
-    pub const fn solution(self) -> &'static str {
+    /// The built-in node that solves it.
+    pub const fn solution(self) -> BuiltIn {
         match self {
-            Self::Echo => "echo",
-            Self::UniqueIds => "unique-ids",
+            Self::Echo => BuiltIn::Kind(NodeKind::Echo),
+            Self::UniqueIds => BuiltIn::Kind(NodeKind::UniqueIds),
             Self::SingleNodeBroadcast
             | Self::MultiNodeBroadcast
             | Self::FaultTolerantBroadcast
             | Self::LowLatencyBroadcast
-            | Self::LowTrafficBroadcast => "broadcast",
-            Self::Counter => "chain",
-            Self::SingleNodeLog | Self::MultiNodeLog => "kafka",
-            Self::EfficientLog => "replicated-kafka",
-            Self::SingleNodeTransactions | Self::ReadUncommitted | Self::ReadCommitted => "txn",
+            | Self::LowTrafficBroadcast => BuiltIn::Kind(NodeKind::Broadcast),
+            Self::Counter => BuiltIn::Kind(NodeKind::Chain),
+            Self::SingleNodeLog | Self::MultiNodeLog => BuiltIn::Kind(NodeKind::Kafka),
+            Self::EfficientLog => BuiltIn::ReplicatedKafka,
+            Self::SingleNodeTransactions | Self::ReadUncommitted | Self::ReadCommitted => {
+                BuiltIn::Kind(NodeKind::Txn)
+            }
         }
     }
 

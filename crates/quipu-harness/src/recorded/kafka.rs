@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use quipu_node::Value;
 
 use super::event::{Event, EventKind};
-use crate::workload::COMMITTED_OFFSETS;
+use crate::check::ReadCheckName;
 
 /// The checks that need data which Maelstrom does not record.
-pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
+pub(super) const UNRECORDED: &[ReadCheckName] = &[ReadCheckName::CommittedOffsets];
 
 /// Removes the `crash` events of clients. They add nothing, because a crashed client continues as a new process.
 pub(super) fn remove_crashes(events: &mut Vec<Event>) {

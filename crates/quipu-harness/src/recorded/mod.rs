@@ -43,7 +43,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::cause::check_run;
-use crate::check::{Checked, ReadCheck};
+use crate::check::{Checked, ReadCheck, ReadCheckName};
 use crate::history::{ConsistencyModels, Import, Mistake, OptionError, Options, Run, Workload};
 use crate::text_file::FileError;
 use crate::workload::rules;
@@ -92,7 +92,7 @@ pub struct Recorded {
     /// True if the nodes' protocol mistakes decide the verdict too.
     applies_mistakes: bool,
     /// The checks for which the history lacks the data.
-    unrecorded: &'static [&'static str],
+    unrecorded: &'static [ReadCheckName],
 }
 
 /// The parts of `results.json` that a history lacks.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Value;
 
-use crate::check::{Checked, Finding, Validity};
+use crate::check::{Checked, Finding, FindingName, Validity};
 use crate::history::{Action, Operation, Options, Run, Workload};
 use crate::workload::transaction_results;
 
@@ -19,8 +19,8 @@ pub(super) fn separate_success_rule(options: &Options, run: &Run, checked: &mut 
     let is_register = options.workload == Workload::LinKv;
     let is_vacuous = is_register && checked.stats.all.ok == 0;
     let passes = |finding: &Finding| match finding.name {
-        "stats" => true,
-        "workload" if is_vacuous => finding.validity != Validity::Invalid,
+        FindingName::Stats => true,
+        FindingName::Workload if is_vacuous => finding.validity != Validity::Invalid,
         _ => finding.validity == Validity::Valid,
     };
     let fails_strict = options.strict && checked.reads.iter().any(|check| check.violations > 0);
@@ -30,7 +30,7 @@ pub(super) fn separate_success_rule(options: &Options, run: &Run, checked: &mut 
     let stats = checked
         .findings
         .iter_mut()
-        .find(|finding| finding.name == "stats");
+        .find(|finding| finding.name == FindingName::Stats);
     let Some(sentence) = stats.and_then(|stats| stats.sentence.as_mut()) else {
         return;
     };

@@ -47,12 +47,12 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     results.insert("options".into(), known_options);
 
     for finding in &checked.findings {
-        results.insert(finding.name.into(), finding.to_json());
+        results.insert(finding.name.to_string(), finding.to_json());
     }
     let reads: Map<_, _> = checked
         .reads
         .iter()
-        .map(|check| (check.name.into(), check.to_json()))
+        .map(|check| (check.name.to_string(), check.to_json()))
         .collect();
     results.insert("reads".into(), Json::Object(reads));
     results.insert("failure-kinds".into(), json!(checked.kinds));

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use super::outage::Outage;
 use super::results::sorted_latencies;
 use crate::cause::{self, culprit, story};
-use crate::check::{Checked, Finding, Goal, ReadCheck, Validity};
+use crate::check::{Checked, Finding, FindingName, Goal, ReadCheck, Validity};
 use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
 use crate::text::{counted, printable};
@@ -231,7 +231,7 @@ fn findings(run: &Run, checked: &Checked) -> Vec<String> {
     let findings = checked
         .findings
         .iter()
-        .filter(|finding| finding.name != Checked::CHALLENGE);
+        .filter(|finding| finding.name != FindingName::Challenge);
     let mut lines: Vec<_> = findings.filter_map(finding_line).collect();
 
     let visible_after = if run.lacks_times {
@@ -344,7 +344,7 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             .reads
             .iter()
             .filter(wanted)
-            .map(|check| check.name)
+            .map(|check| check.name.as_str())
             .collect::<Vec<_>>()
             .join(", ")
     };

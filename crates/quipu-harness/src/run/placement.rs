@@ -12,7 +12,7 @@ use std::time::Duration;
 use quipu_node::Rng;
 use quipu_sim::{PlacedFault, PlacedKind, Recipient};
 
-use crate::check::{Checked, Validity};
+use crate::check::{Checked, FindingName, Validity};
 use crate::history::{
     Action, Challenge, ExtraRun, LatencyDistribution, MistakeKind, NemesisKind, Options, Place,
     Run, ShortRun, places,
@@ -117,7 +117,7 @@ impl Trial {
 
         run.interrupted
             || run.mistakes.iter().any(|it| it.kind == MistakeKind::Exited)
-            || findings.any(|it| it.validity == Validity::Invalid && it.name != "stats")
+            || findings.any(|it| it.validity == Validity::Invalid && it.name != FindingName::Stats)
             || (options.strict && checked.reads.iter().any(|check| check.violations > 0))
     }
 }

@@ -18,7 +18,7 @@ use super::{ClientView, Generator, Rules};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{Contribution, Ledger, Presence, View, VisibilityCursor};
 use crate::check::names::{Intent, Removes};
-use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck};
+use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, ReadCheckName};
 use crate::history::{Action, Operation, Outcome};
 
 const PRODUCTS: [&str; 4] = ["apples", "bread", "cheese", "dates"];
@@ -112,7 +112,7 @@ impl Rules for Cart {
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
-        let mut check = ReadCheck::new("own-changes");
+        let mut check = ReadCheck::new(ReadCheckName::OwnChanges);
         let mut nodes: BTreeMap<u16, (VisibilityCursor<'_, '_, &str>, Settled<'_>)> =
             BTreeMap::new();
         for (index, read) in history.iter().enumerate() {

@@ -10,7 +10,7 @@ use quipu_node::Request;
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
+use crate::check::{AcceptableSums, Finding, FindingName, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::are;
 
@@ -145,7 +145,7 @@ impl Rules for Counter {
             final_reads: finals.len(),
             wrong_finals,
             acceptable: Some(acceptable),
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 

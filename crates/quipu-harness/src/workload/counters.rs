@@ -9,7 +9,7 @@ use quipu_node::{ErrorKind, Request, Time};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{Finding, Incarnations, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Validity};
 use crate::history::{Action, Answer, Operation};
 use crate::text::counted;
 
@@ -86,7 +86,7 @@ impl Rules for Counters {
         Finding {
             kinds,
             final_reads: finals,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
         .unknown_if(inconclusive_reason)
     }

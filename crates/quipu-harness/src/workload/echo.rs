@@ -5,7 +5,7 @@ use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{Finding, Incarnations, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::{are, counted};
 
@@ -82,7 +82,7 @@ impl Rules for Echo {
             maelstrom: Validity::of(errors.is_empty()),
             wrong_reply: failed.first().copied(),
             kinds,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 

@@ -7,10 +7,7 @@ mod short_run;
 
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
-use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
-use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES, WRITES_KEPT};
-use crate::check::reads::FINAL_READS_PRESENT;
-use crate::check::{Checked, Goal, Validity};
+use crate::check::{Checked, FindingName, Goal, GoalName, ReadCheckName, Validity};
 use crate::history::{Challenge, ExtraRun, Options, Run, Workload};
 use crate::statistics::quantile;
 use crate::text::counted;
@@ -71,16 +68,16 @@ impl Meter<'_> {
         };
         let served = match self.options.availability {
             Some(_) => Goal::new(
-                "availability",
+                GoalName::Finding(FindingName::Availability),
                 "total availability",
                 succeeded,
-                validity_of("availability"),
+                validity_of(FindingName::Availability),
             ),
             None => Goal::new(
-                "stats",
+                GoalName::Finding(FindingName::Stats),
                 "every kind of request is served",
                 succeeded,
-                validity_of("stats"),
+                validity_of(FindingName::Stats),
             ),
         };
 
@@ -125,7 +122,12 @@ impl Meter<'_> {
         // Quipu's checkers are stricter than Maelstrom's. For example, they check every final read of a set.
         let is_beyond_maelstrom =
             finding.validity != Validity::Valid && finding.maelstrom == Validity::Valid;
-        let correct = Goal::new("workload", &demand, measured, Some(finding.validity));
+        let correct = Goal::new(
+            GoalName::Finding(FindingName::Workload),
+            &demand,
+            measured,
+            Some(finding.validity),
+        );
         vec![
             Goal {
                 is_beyond_maelstrom,
@@ -140,24 +142,32 @@ impl Meter<'_> {
 
     /// The further goals that all challenges of a workload share.
     fn workload_goals(&self) -> Vec<Goal> {
-        let answered =
-            || self.goal_from_check(FINAL_READS_PRESENT, "every node answers its final reads");
+        let answered = || {
+            self.goal_from_check(
+                ReadCheckName::FinalReadsPresent,
+                "every node answers its final reads",
+            )
+        };
         let mut goals = match self.options.workload {
             Workload::Broadcast | Workload::GCounter => vec![answered()],
             Workload::Kafka => vec![
                 answered(),
-                self.goal_from_check(COMMITTED_OFFSETS, "listed offsets were committed"),
-                self.goal_from_check(COMMITS_KEPT, "committed offsets are kept"),
+                self.goal_from_check(
+                    ReadCheckName::CommittedOffsets,
+                    "listed offsets were committed",
+                ),
+                self.goal_from_check(ReadCheckName::CommitsKept, "committed offsets are kept"),
             ],
             _ => Vec::new(),
         };
         goals.extend(match self.options.workload {
             _ if self.options.node_count == 1 => None,
-            Workload::Kafka => {
-                Some(self.goal_from_check(COMMITS_SHARED, "committed offsets reach all nodes"))
-            }
+            Workload::Kafka => Some(self.goal_from_check(
+                ReadCheckName::CommitsShared,
+                "committed offsets reach all nodes",
+            )),
             Workload::TxnRwRegister if self.options.extra_run.is_none() => {
-                Some(self.goal_from_check(REPLICATION, "writes reach all nodes"))
+                Some(self.goal_from_check(ReadCheckName::Replication, "writes reach all nodes"))
             }
             _ => None,
         });
@@ -169,18 +179,25 @@ impl Meter<'_> {
         let efficient = |messages, median_ms, maximum_ms| {
             vec![
                 self.messages_per_operation(Some(messages)),
-                self.stable_latency("median-latency", "median latency", 0.5, median_ms),
-                self.stable_latency("maximum-latency", "maximum latency", 1.0, maximum_ms),
+                self.stable_latency(GoalName::MedianLatency, "median latency", 0.5, median_ms),
+                self.stable_latency(GoalName::MaximumLatency, "maximum latency", 1.0, maximum_ms),
             ]
         };
 
         match challenge {
             Challenge::SingleNodeBroadcast => {
-                vec![self.goal_from_check("read-your-writes", "a read lists all values received")]
+                vec![self.goal_from_check(
+                    ReadCheckName::ReadYourWrites,
+                    "a read lists all values received",
+                )]
             }
             Challenge::MultiNodeBroadcast => {
-                let latency =
-                    self.stable_latency("maximum-latency", "maximum latency", 1.0, FEW_SECONDS_MS);
+                let latency = self.stable_latency(
+                    GoalName::MaximumLatency,
+                    "maximum latency",
+                    1.0,
+                    FEW_SECONDS_MS,
+                );
                 [latency].into_iter().chain(self.message_size()).collect()
             }
             Challenge::FaultTolerantBroadcast => vec![self.reads_served()],
@@ -197,8 +214,11 @@ impl Meter<'_> {
                 let is_failure = |event: &TraceEvent| {
                     matches!(event.from, Endpoint::Service(_)) && event.label == failure
                 };
-                let failures =
-                    self.message_count("failed-cas", "failed compare-and-swaps", &is_failure);
+                let failures = self.message_count(
+                    GoalName::FailedCas,
+                    "failed compare-and-swaps",
+                    &is_failure,
+                );
                 [self.messages_per_operation(None)]
                     .into_iter()
                     .chain(failures)
@@ -207,13 +227,13 @@ impl Meter<'_> {
             Challenge::SingleNodeTransactions => {
                 vec![
                     self.goal_from_violations(
-                        ABSENT_REGISTERS,
+                        ReadCheckName::AbsentRegisters,
                         "a missing key reads as null",
                         "wrong read",
                     ),
                     self.own_writes(),
                     self.goal_from_violations(
-                        WRITES_KEPT,
+                        ReadCheckName::WritesKept,
                         "reads show the writes of finished transactions",
                         "wrong read",
                     ),
@@ -229,7 +249,7 @@ impl Meter<'_> {
 
     /// Turns the check `name` of `Checked::reads` into a goal. The goal is unmeasured if the check had nothing to
     /// examine.
-    fn goal_from_check(&self, name: &'static str, demand: &str) -> Goal {
+    fn goal_from_check(&self, name: ReadCheckName, demand: &str) -> Goal {
         match self
             .checked
             .reads
@@ -237,30 +257,30 @@ impl Meter<'_> {
             .find(|check| check.name == name && check.checked > 0)
         {
             Some(check) => {
-                let failure = if name == FINAL_READS_PRESENT {
+                let failure = if name == ReadCheckName::FinalReadsPresent {
                     "missing"
                 } else {
                     "wrong"
                 };
                 let measured = format!("{} of {} {failure}", check.violations, check.checked);
                 Goal::new(
-                    name,
+                    GoalName::ReadCheck(name),
                     demand,
                     measured,
                     Some(Validity::of(check.violations == 0)),
                 )
             }
-            None => Goal::unmeasured(name, demand),
+            None => Goal::unmeasured(GoalName::ReadCheck(name), demand),
         }
     }
 
     /// Turns the check `name` of `Checked::reads`, which is present only if it has violations, into a goal. `noun`
     /// names a violation.
-    fn goal_from_violations(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
+    fn goal_from_violations(&self, name: ReadCheckName, demand: &str, noun: &str) -> Goal {
         let check = self.checked.reads.iter().find(|check| check.name == name);
         let violations = check.map_or(0, |check| check.violations);
         Goal::new(
-            name,
+            GoalName::ReadCheck(name),
             demand,
             counted(violations, noun),
             Some(Validity::of(violations == 0)),
@@ -272,7 +292,7 @@ impl Meter<'_> {
         let finding = self.checked.workload();
         let demand = "reads stay committed when messages are reordered";
         Goal::new(
-            "committed-reads",
+            GoalName::CommittedReads,
             demand,
             counted(finding.kinds.len(), "violation"),
             Some(finding.validity),
@@ -281,7 +301,7 @@ impl Meter<'_> {
 
     fn own_writes(&self) -> Goal {
         self.goal_from_violations(
-            OWN_WRITES,
+            ReadCheckName::OwnWrites,
             "a transaction reads its own writes",
             "wrong read",
         )
@@ -289,7 +309,7 @@ impl Meter<'_> {
 
     fn write_cycles(&self) -> Goal {
         self.goal_from_violations(
-            WRITE_CYCLES,
+            ReadCheckName::WriteCycles,
             "transactions do not interleave their writes (G0)",
             "cycle",
         )
@@ -307,7 +327,7 @@ impl Meter<'_> {
         let measured = format!("{} of {} reads ok", reads.ok, reads.total());
         let validity = Validity::of(reads.ok == reads.total());
         Goal::new(
-            "reads-served",
+            GoalName::ReadsServed,
             "reads succeed during partitions",
             measured,
             Some(validity),
@@ -317,7 +337,7 @@ impl Meter<'_> {
     /// The goal that Maelstrom's `:net :servers :msgs-per-op` is below `limit`. Without a limit, it only reports the
     /// value.
     fn messages_per_operation(&self, limit: Option<f64>) -> Goal {
-        const NAME: &str = "messages-per-operation";
+        const NAME: GoalName = GoalName::MessagesPerOperation;
         let below = limit
             .map(|limit| format!(" below {limit}"))
             .unwrap_or_default();
@@ -336,13 +356,7 @@ impl Meter<'_> {
 
     /// The goal that the quantile `share` of Maelstrom's `:stable-latencies` is below a limit. A value's stable latency
     /// is the time after which no read misses it.
-    fn stable_latency(
-        &self,
-        name: &'static str,
-        description: &str,
-        share: f64,
-        limit_ms: u64,
-    ) -> Goal {
+    fn stable_latency(&self, name: GoalName, description: &str, share: f64, limit_ms: u64) -> Goal {
         let demand = format!("{description} below {limit_ms} ms");
         let latencies = self
             .checked
@@ -373,7 +387,7 @@ impl Meter<'_> {
             .max()?;
 
         let goal = Goal::new(
-            "message-bytes",
+            GoalName::MessageBytes,
             "largest message between nodes",
             counted(bytes, "byte"),
             None,
@@ -387,7 +401,7 @@ impl Meter<'_> {
     /// Reports the number of sent messages that `is_counted` selects. `None` if messages were not recorded.
     fn message_count(
         &self,
-        name: &'static str,
+        name: GoalName,
         description: &str,
         is_counted: &dyn Fn(&TraceEvent) -> bool,
     ) -> Option<Goal> {

@@ -18,10 +18,9 @@ use serde_json::json;
 use super::{
     ClientView, Generator, Rules, element_of, probe_keys, with_client_views, with_type_mismatch,
 };
-use crate::check::{Finding, Incarnations, ReadCheck, Validity};
+use crate::check::{Finding, FindingName, Incarnations, ReadCheck, ReadCheckName, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
 use crate::text::counted;
-pub(super) use commits::{COMMITS_KEPT, COMMITS_SHARED};
 use offsets::{Numbers, Offset, name};
 
 /// One operation in this many assigns other logs to a client, and one is done by a new client after a crash.
@@ -29,9 +28,6 @@ const ASSIGN_EVERY: u64 = 64;
 
 /// The number of polls in a row without a new message after which a client stops waiting for the end of a log.
 const MAX_EMPTY_POLLS: u32 = 10;
-
-/// The name of the check of committed offsets.
-pub(crate) const COMMITTED_OFFSETS: &str = "committed-offsets";
 
 pub(super) struct Kafka;
 
@@ -178,7 +174,7 @@ impl Rules for Kafka {
             blamed,
             wrong_reply,
             kinds,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 
@@ -197,7 +193,7 @@ impl Rules for Kafka {
                 .or_insert_with(|| describe(found, &numbers));
         }
 
-        let mut check = ReadCheck::new(COMMITTED_OFFSETS);
+        let mut check = ReadCheck::new(ReadCheckName::CommittedOffsets);
         for (index, op) in history.iter().enumerate() {
             if matches!(op.action, Action::Assign { .. }) && op.is_ok() {
                 check.record(index, invented.remove(&index));

@@ -9,11 +9,8 @@ use quipu_node::{ErrorKind, KvRequest, Reply, Request, Value};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules, with_type_mismatch};
-use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Proof, ReadCheck, ReadCheckName, Validity};
 use crate::history::{Action, Answer, Operation, Outcome};
-
-/// The name of the check that a compare-and-swap is refused only if the value differs.
-pub(super) const CAS_REFUSALS: &str = "cas-refusals";
 
 /// Each key gets this many operations, one key after the other. So clients always compete for the same register, and an
 /// operation without an answer affects only its own key.
@@ -123,7 +120,7 @@ impl Rules for LinKv {
             blamed,
             proofs,
             kinds,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 
@@ -139,7 +136,7 @@ impl Rules for LinKv {
             by_key.entry(access.action.key).or_default().push(access);
         }
 
-        let mut check = ReadCheck::new(CAS_REFUSALS);
+        let mut check = ReadCheck::new(ReadCheckName::CasRefusals);
         for (index, op) in history
             .iter()
             .enumerate()

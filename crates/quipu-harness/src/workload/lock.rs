@@ -16,7 +16,7 @@ use quipu_node::{Answer, Reply, Request, Time, Value};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Proof, ReadCheck, ReadCheckName, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
 
@@ -37,9 +37,6 @@ const ENDS_EARLY: &str = "a lock is gone before its time";
 const GOES_BACK: &str = "a fencing number goes back";
 const LATE_WRITE: &str = "a late write of an old holder is accepted";
 const REFUSED: &str = "a free lock is refused";
-
-/// The name of the check of released locks.
-pub(crate) const RELEASED: &str = "released-locks-are-free";
 
 pub(super) struct Lock;
 
@@ -137,12 +134,12 @@ impl Rules for Lock {
             blamed,
             proofs,
             kinds,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut check = ReadCheck::new(RELEASED);
+        let mut check = ReadCheck::new(ReadCheckName::ReleasedLocksAreFree);
         for (index, is_wrong) in refusals(incarnations, history, &holds(history), true) {
             let describe = || {
                 format!(

@@ -22,7 +22,7 @@ use super::{ClientView, Generator, Rules, element_of, with_client_views};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{INCOMPLETE_REMOVAL, Ledger, View};
 use crate::check::names::{Intent, Removes};
-use crate::check::{Finding, Incarnations, ReadCheck};
+use crate::check::{Finding, Incarnations, ReadCheck, ReadCheckName};
 use crate::history::{Action, Operation, Outcome};
 use replacements::{Edges, Replacements, Scope};
 
@@ -103,7 +103,7 @@ impl Rules for MvRegister {
 
         // For each node, the values that it acknowledged and that none of its reads has accounted for as replaced.
         let mut own: BTreeMap<u16, BTreeSet<u64>> = BTreeMap::new();
-        let mut check = ReadCheck::new("own-changes");
+        let mut check = ReadCheck::new(ReadCheckName::OwnChanges);
         for (index, read) in history.iter().enumerate() {
             let Some(values) = shown(read) else { continue };
             while let Some(write) = acknowledged.next_if(|write| write.completed < read.invoked) {

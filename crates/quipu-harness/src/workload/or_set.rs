@@ -12,7 +12,7 @@ use super::{ClientView, Generator, Rules, element_of};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{Ledger, SurvivorCursor, View};
 use crate::check::names::{Intent, Removes};
-use crate::check::{Finding, Incarnations, ReadCheck};
+use crate::check::{Finding, Incarnations, ReadCheck, ReadCheckName};
 use crate::history::{Action, Operation};
 
 /// Number of different elements that are added and removed. It is small, so that operations conflict.
@@ -72,7 +72,7 @@ impl Rules for OrSet {
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
         let mut standing = SurvivorCursor::new(&ledger);
-        let mut check = ReadCheck::new("own-changes");
+        let mut check = ReadCheck::new(ReadCheckName::OwnChanges);
         for (index, read) in history.iter().enumerate() {
             if let Some(elements) = shown(read) {
                 standing.advance(index);

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::{ClientView, Generator, Rules, element_of, with_client_views};
 use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
-use crate::check::{Finding, Incarnations, Proof, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Proof, Validity};
 use crate::history::{Action, Delivery, Operation, Outcome};
 use crate::text::counted;
 
@@ -132,7 +132,7 @@ impl Rules for Queue {
             blamed,
             proofs,
             kinds,
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         };
         if delivery == Delivery::AtMostOnce {
             finding

@@ -11,7 +11,7 @@ use quipu_node::{Change, ChangeKind, Reply, Time, Value};
 use quipu_sim::Fault;
 
 use super::check;
-use crate::check::{Checked, Validity};
+use crate::check::{Checked, ReadCheckName, Validity};
 use crate::history::{Action, Operation, Options, Outcome, Workload};
 
 /// A history of successive operations, 10 ms apart. The last ones are final reads.
@@ -99,7 +99,7 @@ impl History {
         checked
             .reads
             .iter()
-            .find(|check| check.name == "own-changes")
+            .find(|check| check.name == ReadCheckName::OwnChanges)
             .unwrap()
             .violations
             == 0

@@ -16,7 +16,7 @@ use quipu_node::{Request, Time, Value};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules, describe_type_mismatch, element_of};
-use crate::check::{Finding, Incarnations, ReadCheck, Validity};
+use crate::check::{Finding, FindingName, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
 
@@ -191,7 +191,7 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
             .map(|found| found.read.process)
             .collect(),
         visible_after: Some(latencies),
-        ..Finding::new("workload", validity, details, sentence)
+        ..Finding::new(FindingName::Workload, validity, details, sentence)
     }
 }
 

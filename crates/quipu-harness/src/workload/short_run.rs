@@ -2,8 +2,7 @@
 
 use quipu_node::{MicroKind, MicroOperation, Value};
 
-use super::transactions::{REPLICATION, WRITE_CYCLES};
-use crate::check::{Checked, Validity};
+use crate::check::{Checked, ReadCheckName, Validity};
 use crate::history::{Action, Workload};
 
 /// The sender of an update.
@@ -148,6 +147,12 @@ fn write(key: u64, value: u64) -> MicroOperation {
 pub(crate) fn has_converged(checked: &Checked) -> bool {
     let mut failed = checked.reads.iter().filter(|check| check.violations > 0);
     checked.workload().validity != Validity::Invalid
-        && !failed
-            .any(|check| matches!(check.name, REPLICATION | WRITE_CYCLES | "final-reads-agree"))
+        && !failed.any(|check| {
+            matches!(
+                check.name,
+                ReadCheckName::Replication
+                    | ReadCheckName::WriteCycles
+                    | ReadCheckName::FinalReadsAgree
+            )
+        })
 }

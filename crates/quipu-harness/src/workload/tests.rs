@@ -4,7 +4,7 @@ use quipu_node::{ErrorKind, LogReply, MicroKind, MicroOperation, Reply, Rng, Tim
 use quipu_sim::Fault;
 
 use super::{check, same_kind};
-use crate::check::{AcceptableSums, Validity};
+use crate::check::{AcceptableSums, FindingName, ReadCheckName, Validity};
 use crate::history::{Action, Answer, Mistake, MistakeKind, Operation, Options, Outcome, Workload};
 
 /// Returns an operation of the worker at `node`. The times are in milliseconds.
@@ -65,7 +65,7 @@ fn verdict(workload: Workload, history: &[Operation]) -> Validity {
 
 /// Returns the number of violations of the read check `name` with `--strict`. Asserts that any violation makes the
 /// history invalid.
-fn violations(workload: Workload, history: &[Operation], name: &str) -> u64 {
+fn violations(workload: Workload, history: &[Operation], name: ReadCheckName) -> u64 {
     let checked = check(&options(workload, true), history, &[]);
     let found = checked
         .reads
@@ -158,7 +158,7 @@ fn a_counter_is_inconclusive_if_five_or_more_indeterminate_adds_reach_a_quarter_
         history.push(as_final(op(1, Action::Read, 9, 10, counter(shown))));
         (
             verdict(Workload::GCounter, &history),
-            violations(Workload::GCounter, &history, "refusals"),
+            violations(Workload::GCounter, &history, ReadCheckName::Refusals),
         )
     };
 
@@ -301,7 +301,11 @@ fn a_missing_final_read_counts_only_when_strict() {
     ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Valid);
     assert_eq!(
-        violations(Workload::GCounter, &history, "final-reads-present"),
+        violations(
+            Workload::GCounter,
+            &history,
+            ReadCheckName::FinalReadsPresent
+        ),
         1
     );
 }
@@ -315,9 +319,18 @@ fn a_read_above_everything_invoked_is_out_of_bounds() {
             op(0, Action::Add(3), 7, 8, done()),
         ]
     };
-    assert_eq!(violations(Workload::GCounter, &read(2), "bounds"), 0);
-    assert_eq!(violations(Workload::GCounter, &read(3), "bounds"), 1);
-    assert_eq!(violations(Workload::GCounter, &read(-1), "bounds"), 1);
+    assert_eq!(
+        violations(Workload::GCounter, &read(2), ReadCheckName::Bounds),
+        0
+    );
+    assert_eq!(
+        violations(Workload::GCounter, &read(3), ReadCheckName::Bounds),
+        1
+    );
+    assert_eq!(
+        violations(Workload::GCounter, &read(-1), ReadCheckName::Bounds),
+        1
+    );
 }
 
 #[test]
@@ -329,11 +342,19 @@ fn a_node_must_show_what_it_acknowledged_itself_but_not_what_others_did() {
         ]
     };
     assert_eq!(
-        violations(Workload::GCounter, &read(0, 0), "read-your-writes"),
+        violations(
+            Workload::GCounter,
+            &read(0, 0),
+            ReadCheckName::ReadYourWrites
+        ),
         1
     );
     assert_eq!(
-        violations(Workload::GCounter, &read(1, 0), "read-your-writes"),
+        violations(
+            Workload::GCounter,
+            &read(1, 0),
+            ReadCheckName::ReadYourWrites
+        ),
         0
     );
     let with_negative = [
@@ -342,7 +363,11 @@ fn a_node_must_show_what_it_acknowledged_itself_but_not_what_others_did() {
         op(0, Action::Read, 5, 6, counter(4)),
     ];
     assert_eq!(
-        violations(Workload::PnCounter, &with_negative, "read-your-writes"),
+        violations(
+            Workload::PnCounter,
+            &with_negative,
+            ReadCheckName::ReadYourWrites
+        ),
         1
     );
 }
@@ -353,8 +378,8 @@ fn a_read_that_is_too_high_lacks_no_write() {
         op(0, Action::Add(2), 0, 1, done()),
         op(0, Action::Read, 5, 6, counter(4)),
     ];
-    let found =
-        ["bounds", "read-your-writes"].map(|name| violations(Workload::GCounter, &history, name));
+    let found = [ReadCheckName::Bounds, ReadCheckName::ReadYourWrites]
+        .map(|name| violations(Workload::GCounter, &history, name));
     assert_eq!(found, [1, 0]);
 }
 
@@ -389,12 +414,20 @@ fn a_stale_final_transaction_counts_only_after_the_final_write_of_its_node() {
         final_read(1, Value::Null),
     ];
     assert_eq!(
-        violations(Workload::TxnRwRegister, &history, "replication"),
+        violations(
+            Workload::TxnRwRegister,
+            &history,
+            ReadCheckName::Replication
+        ),
         1
     );
     history[1].outcome = timed_out();
     assert_eq!(
-        violations(Workload::TxnRwRegister, &history, "replication"),
+        violations(
+            Workload::TxnRwRegister,
+            &history,
+            ReadCheckName::Replication
+        ),
         0
     );
 }
@@ -420,12 +453,21 @@ fn a_grow_only_counter_never_goes_back_on_one_node() {
             op(second_node, Action::Read, second_invoked, 9, counter(0)),
         ]
     };
-    assert_eq!(violations(Workload::GCounter, &reads(0, 5), "monotonic"), 1);
+    assert_eq!(
+        violations(Workload::GCounter, &reads(0, 5), ReadCheckName::Monotonic),
+        1
+    );
     // The second read is concurrent with the first, so it may have been served before it.
-    assert_eq!(violations(Workload::GCounter, &reads(0, 3), "monotonic"), 0);
+    assert_eq!(
+        violations(Workload::GCounter, &reads(0, 3), ReadCheckName::Monotonic),
+        0
+    );
     let checked = check(&options(Workload::PnCounter, true), &reads(0, 5), &[]);
     assert!(
-        checked.reads.iter().all(|check| check.name != "monotonic"),
+        checked
+            .reads
+            .iter()
+            .all(|check| check.name != ReadCheckName::Monotonic),
         "a PN-counter may well go back"
     );
 }
@@ -493,7 +535,7 @@ fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
         checked
             .reads
             .into_iter()
-            .find(|check| check.name == "final-reads-agree")
+            .find(|check| check.name == ReadCheckName::FinalReadsAgree)
             .map(|check| check.checked)
     };
     assert_eq!(compared(finals(&[1], &[1])), Some(1));
@@ -514,7 +556,7 @@ fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
         checked
             .reads
             .iter()
-            .all(|check| check.name != "final-reads-agree")
+            .all(|check| check.name != ReadCheckName::FinalReadsAgree)
     );
 }
 
@@ -529,7 +571,10 @@ fn a_refused_element_must_not_be_shown() {
         as_final(op(1, Action::Read, 9, 10, shows(&[0, 1]))),
     ];
     assert_eq!(verdict(Workload::Broadcast, &history), Validity::Invalid);
-    assert_eq!(violations(Workload::Broadcast, &history, "refusals"), 1);
+    assert_eq!(
+        violations(Workload::Broadcast, &history, ReadCheckName::Refusals),
+        1
+    );
 }
 
 #[test]
@@ -542,7 +587,7 @@ fn a_number_that_is_shown_as_text_has_another_type() {
         let bounds = checked
             .reads
             .into_iter()
-            .find(|check| check.name == "bounds")
+            .find(|check| check.name == ReadCheckName::Bounds)
             .unwrap();
         let examples = bounds.examples.into_iter().map(|example| example.text);
         (
@@ -707,29 +752,41 @@ fn sets_are_checked_at_every_read() {
         op(0, Action::AddElement(0), 5, 6, done()),
         op(1, Action::Read, 0, 1, shows(&[0])),
     ];
-    assert_eq!(violations(Workload::GSet, &foreign, "bounds"), 1);
+    assert_eq!(
+        violations(Workload::GSet, &foreign, ReadCheckName::Bounds),
+        1
+    );
     let twice = [
         op(0, Action::AddElement(0), 0, 1, done()),
         op(1, Action::Read, 5, 6, shows(&[0, 0])),
     ];
-    assert_eq!(violations(Workload::GSet, &twice, "bounds"), 1);
+    assert_eq!(violations(Workload::GSet, &twice, ReadCheckName::Bounds), 1);
     let own = [
         op(0, Action::AddElement(0), 0, 1, done()),
         op(0, Action::Read, 5, 6, shows(&[])),
     ];
-    assert_eq!(violations(Workload::GSet, &own, "read-your-writes"), 1);
+    assert_eq!(
+        violations(Workload::GSet, &own, ReadCheckName::ReadYourWrites),
+        1
+    );
     let back = [
         op(1, Action::AddElement(0), 0, 1, done()),
         op(0, Action::Read, 5, 6, shows(&[0])),
         op(0, Action::Read, 7, 8, shows(&[])),
     ];
-    assert_eq!(violations(Workload::GSet, &back, "monotonic"), 1);
+    assert_eq!(
+        violations(Workload::GSet, &back, ReadCheckName::Monotonic),
+        1
+    );
     // Also elements that nobody added.
     let back = [
         op(0, Action::Read, 5, 6, shows(&[9, 3])),
         op(0, Action::Read, 7, 8, shows(&[3])),
     ];
-    assert_eq!(violations(Workload::GSet, &back, "monotonic"), 1);
+    assert_eq!(
+        violations(Workload::GSet, &back, ReadCheckName::Monotonic),
+        1
+    );
 }
 
 #[test]
@@ -884,7 +941,7 @@ fn a_flood_and_another_mistake_share_one_finding() {
     let findings = checked
         .findings
         .iter()
-        .filter(|finding| finding.name == "protocol");
+        .filter(|finding| finding.name == FindingName::Protocol);
     assert_eq!(
         findings
             .map(crate::check::Finding::to_json)

@@ -18,7 +18,7 @@ use quipu_node::{Reply, Request, Time};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{Finding, Incarnations, ReadCheck, finals};
+use crate::check::{Finding, Incarnations, ReadCheck, ReadCheckName, finals};
 use crate::history::{Action, Operation, Outcome};
 use chars::{Chars, InsertedChar};
 
@@ -115,7 +115,7 @@ impl Rules for Text {
 
         // For each node, the characters that it acknowledged and that no client has asked to delete yet.
         let mut own: BTreeMap<u16, Vec<usize>> = BTreeMap::new();
-        let mut check = ReadCheck::new("own-changes");
+        let mut check = ReadCheck::new(ReadCheckName::OwnChanges);
         for (index, read) in history.iter().enumerate() {
             let Some(text) = shown(read) else { continue };
             let by = |id: &usize| &history[chars.all[*id].op];

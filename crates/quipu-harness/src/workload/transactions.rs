@@ -16,18 +16,11 @@ use serde_json::json;
 
 use super::{ClientView, Generator, Rules, with_type_mismatch};
 use crate::check::reads::MIN_ANSWERS;
-use crate::check::{Finding, Incarnations, Link, Proof, ReadCheck, Validity};
+use crate::check::{
+    Finding, FindingName, Incarnations, Link, Proof, ReadCheck, ReadCheckName, Validity,
+};
 use crate::history::{Action, Challenge, Operation, Options, Outcome};
-pub(super) use finished::WRITES_KEPT;
 use finished::Writes;
-pub(super) use own_writes::OWN_WRITES;
-pub(super) use replication::REPLICATION;
-
-/// The name of the check that an absent register reads as null.
-pub(super) const ABSENT_REGISTERS: &str = "absent-registers";
-
-/// The name of the check for write cycles that Maelstrom cannot see.
-pub(super) const WRITE_CYCLES: &str = "write-cycles";
 
 pub(super) struct Transactions {
     /// The operation of transactions besides reads: appends to lists, or writes of registers.
@@ -92,7 +85,12 @@ impl Rules for Transactions {
             );
             let kinds = vec!["a reply does not repeat the operations of its request"];
             let details = json!({ "ops": [index] });
-            let finding = Finding::new("workload", Validity::Invalid, details, Some(sentence));
+            let finding = Finding::new(
+                FindingName::Workload,
+                Validity::Invalid,
+                details,
+                Some(sentence),
+            );
             return Finding {
                 kinds,
                 blamed: vec![index],
@@ -134,7 +132,7 @@ impl Rules for Transactions {
             }
             // Only a script written by hand does this.
             Err(repeated) => Finding::new(
-                "workload",
+                FindingName::Workload,
                 Validity::Unknown,
                 json!({}),
                 Some(repeated.to_string()),
@@ -143,7 +141,7 @@ impl Rules for Transactions {
     }
 
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
-        let mut check = ReadCheck::new(ABSENT_REGISTERS);
+        let mut check = ReadCheck::new(ReadCheckName::AbsentRegisters);
         let is_absent = absent_predicate(history);
         for (index, op) in history.iter().enumerate() {
             for value in shown(op).filter(|value| is_absent(value)) {
@@ -196,7 +194,7 @@ impl Transactions {
     /// Finds G0 cycles among register transactions that read another transaction's value after their own write, and
     /// those that a final read shows. Finds none for lists, or if no model forbids G0.
     fn write_cycles(&self, options: &Options, history: &[Operation]) -> ReadCheck {
-        let mut check = ReadCheck::new(WRITE_CYCLES);
+        let mut check = ReadCheck::new(ReadCheckName::WriteCycles);
         let forbids =
             |model: &ConsistencyModel| model.forbids(Anomaly::Cycle(Cycle::G0, Order::Data));
         if self.change == MicroKind::Append
@@ -355,7 +353,7 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
             .flat_map(|found| found.transactions())
             .collect(),
         proofs: found.iter().map(|found| proof(found)).collect(),
-        ..Finding::new("workload", validity, details, sentence)
+        ..Finding::new(FindingName::Workload, validity, details, sentence)
     }
 }
 

@@ -7,7 +7,7 @@ use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
-use crate::check::{Finding, Incarnations, Validity};
+use crate::check::{Finding, FindingName, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
 
@@ -61,7 +61,7 @@ impl Rules for UniqueIds {
             } else {
                 vec!["duplicate id"]
             },
-            ..Finding::new("workload", validity, details, sentence)
+            ..Finding::new(FindingName::Workload, validity, details, sentence)
         }
     }
 

@@ -7,11 +7,10 @@ use quipu_sim::Fault;
 
 use super::bounded_counter::UNSOLD;
 use super::echo::MISSING_ECHO;
-use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
-use super::lin_kv::CAS_REFUSALS;
-use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES, WRITES_KEPT};
-use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
-use crate::check::{Checked, Finding, Incarnations, ReadCheck, Stats, Validity, reads, stats};
+use super::{counter, rules};
+use crate::check::{
+    Checked, Finding, Incarnations, ReadCheck, ReadCheckName, Stats, Validity, reads, stats,
+};
 use crate::history::{Operation, Options};
 
 const NEVER_ANSWERS: &str = "a node never answers";
@@ -80,26 +79,32 @@ pub(crate) fn failure_kinds(
     if options.strict {
         kinds.extend(reads.iter().filter(|check| check.violations > 0).map(
             |check| match check.name {
-                "bounds" => "a read shows something that was never added",
-                "read-your-writes" => "a read lacks its own node's acknowledged writes",
-                "own-changes" => "a read does not match its own node's acknowledged changes",
-                "monotonic" => "a read shows an older state than an earlier read of the same node",
-                COMMITTED_OFFSETS => "a committed offset was never committed",
-                COMMITS_KEPT => "a node forgets committed offsets",
-                COMMITS_SHARED => "committed offsets do not reach the other nodes",
-                REPLICATION => "writes do not reach the other nodes",
-                CAS_REFUSALS => "a compare-and-swap is refused although the value matched",
-                RELEASED => "a released lock stays taken",
-                "refusals" => "a read shows a refused change",
-                "final-reads-agree" => "final reads differ",
-                "every-node-answers" => NEVER_ANSWERS,
-                ABSENT_REGISTERS => "an absent register has a value",
-                OWN_WRITES => "a transaction does not see its own operations",
-                WRITE_CYCLES => "transactions mixed their writes (G0)",
-                WRITES_KEPT => "a read misses the write of a finished transaction",
-                "well-formed-replies" => "a reply has the wrong form",
-                "requests-served" => REFUSES,
-                _ => NO_FINAL_READ,
+                ReadCheckName::Bounds => "a read shows something that was never added",
+                ReadCheckName::ReadYourWrites => "a read lacks its own node's acknowledged writes",
+                ReadCheckName::OwnChanges => {
+                    "a read does not match its own node's acknowledged changes"
+                }
+                ReadCheckName::Monotonic => {
+                    "a read shows an older state than an earlier read of the same node"
+                }
+                ReadCheckName::CommittedOffsets => "a committed offset was never committed",
+                ReadCheckName::CommitsKept => "a node forgets committed offsets",
+                ReadCheckName::CommitsShared => "committed offsets do not reach the other nodes",
+                ReadCheckName::Replication => "writes do not reach the other nodes",
+                ReadCheckName::CasRefusals => {
+                    "a compare-and-swap is refused although the value matched"
+                }
+                ReadCheckName::ReleasedLocksAreFree => "a released lock stays taken",
+                ReadCheckName::Refusals => "a read shows a refused change",
+                ReadCheckName::FinalReadsAgree => "final reads differ",
+                ReadCheckName::EveryNodeAnswers => NEVER_ANSWERS,
+                ReadCheckName::AbsentRegisters => "an absent register has a value",
+                ReadCheckName::OwnWrites => "a transaction does not see its own operations",
+                ReadCheckName::WriteCycles => "transactions mixed their writes (G0)",
+                ReadCheckName::WritesKept => "a read misses the write of a finished transaction",
+                ReadCheckName::WellFormedReplies => "a reply has the wrong form",
+                ReadCheckName::RequestsServed => REFUSES,
+                ReadCheckName::FinalReadsPresent => NO_FINAL_READ,
             },
         ));
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_harness::cause::{OVERLOAD, account_for_overload, check_run};
+use quipu_harness::cause::{account_for_overload, check_run};
 use quipu_harness::check::Validity;
 use quipu_harness::history::{
     Action, Answer, Challenge, CpuSample, CpuUse, Mistake, MistakeKind, Operation, Options,
@@ -75,7 +75,7 @@ fn a_starved_node_or_a_stalled_harness_leaves_the_verdict_open() {
     ] {
         assert_eq!(results["valid?"], "unknown");
         assert_eq!(results["challenge"]["valid?"], "unknown");
-        assert_eq!(results[OVERLOAD]["served-count"], 1);
+        assert_eq!(results["overload"]["served-count"], 1);
         assert_eq!(results["mistakes"], json!([]));
         assert_eq!(results["failure-kinds"], json!([]));
     }
@@ -88,7 +88,7 @@ fn a_node_that_sleeps_or_spins_is_blamed_on_a_busy_machine_too() {
         results_with("ping", 0, 500, 4500),
     ] {
         assert_eq!(results["valid?"], false);
-        assert_eq!(results.get(OVERLOAD), None);
+        assert_eq!(results.get("overload"), None);
     }
 }
 
@@ -96,5 +96,5 @@ fn a_node_that_sleeps_or_spins_is_blamed_on_a_busy_machine_too() {
 fn a_wrong_answer_stays_wrong() {
     let results = results_with("pong", 0, 10, 4500);
     assert_eq!(results["valid?"], false);
-    assert_eq!(results[OVERLOAD]["delayed-count"], 1);
+    assert_eq!(results["overload"]["delayed-count"], 1);
 }

@@ -7,7 +7,7 @@ use quipu_harness::history::{ConsistencyModels, Workload};
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 
 use super::report::{Labels, RunReport, Style, create_run_dir};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::terminal::eprint_line;
 use crate::test_flags::{name_parser, parse_availability, push_option, shell_command};
 
@@ -57,7 +57,7 @@ Examples:
 Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage error or unreadable history.";
 
 impl AnalyzeCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         let given = OptionOverrides {
             workload: self.workload,
             consistency_models: self.consistency_models.clone(),

@@ -12,14 +12,12 @@ use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
-use quipu_harness::history::{
-    Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology, Workload,
-};
+use quipu_harness::history::{Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology};
 use quipu_node::nodes::BuiltIn;
 
 use super::test::{NodeUnderTest, ProgramFlags, Repeat};
-use crate::exit::Exit;
-use crate::interrupt::{self, INTERRUPTED};
+use crate::exit::{Exit, Status};
+use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::print_line;
 use crate::test_flags::{name_parser, program_name, push_option, random_seed, shell_command};
@@ -110,8 +108,8 @@ fn shorten_help(flag: Arg) -> Arg {
 }
 
 impl ChallengeCommand {
-    /// Runs the challenge and saves its result for the list, or prints that list. Returns the exit code.
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    /// Runs the challenge and saves its result for the list, or prints that list.
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         self.check_stray_args()?;
         let Some(challenge) = self.challenge else {
             return self.list_challenges();
@@ -119,7 +117,7 @@ impl ChallengeCommand {
 
         let seed = self.seed.unwrap_or_else(random_seed);
         let workload = challenge.runs(seed)[0].workload;
-        let node = self.node_or_solution(challenge, workload)?;
+        let node = self.node_or_solution(challenge);
         let subject = NodeUnderTest {
             node: &node,
             program: &self.program,
@@ -129,8 +127,8 @@ impl ChallengeCommand {
         interrupt::listen();
         let (attempt, mut outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
         let reliance = reliance::find(&attempt, &outcome);
-        if interrupt::is_requested() && outcome.code == 0 {
-            outcome.code = INTERRUPTED;
+        if interrupt::is_requested() && outcome.status == Status::Passed {
+            outcome.status = Status::Interrupted;
         }
 
         let mut report = attempt.report(&outcome);
@@ -141,7 +139,9 @@ impl ChallengeCommand {
             report["seeds"] = tally.to_json();
         }
         // Save a crash too, so that the list does not keep showing an earlier success.
-        if outcome.code != INTERRUPTED && matches!(outcome.error, None | Some(Exit::Crash(_))) {
+        if outcome.status != Status::Interrupted
+            && matches!(outcome.error, None | Some(Exit::Crash(_)))
+        {
             progress::save(challenge, &report);
         }
         if let Some(error) = outcome.error {
@@ -150,7 +150,7 @@ impl ChallengeCommand {
 
         if self.json {
             print_line(format!("{report:#}"));
-            return Ok(outcome.code);
+            return Ok(outcome.status);
         }
 
         print_line("");
@@ -178,7 +178,7 @@ impl ChallengeCommand {
             .conclusion(challenge, remarks)
             .into_iter()
             .for_each(print_line);
-        Ok(outcome.code)
+        Ok(outcome.status)
     }
 
     /// Rejects a program or a node that was given without its flag.
@@ -201,7 +201,7 @@ impl ChallengeCommand {
     }
 
     /// Prints all challenges with their last results. Fails if `--node` or `--bin` is given without a challenge.
-    fn list_challenges(&self) -> Result<u8, Exit> {
+    fn list_challenges(&self) -> Result<Status, Exit> {
         if !self.uses_built_in_solution() {
             return Err(Exit::usage(format!(
                 "the number of the challenge is missing; choose one of {}",
@@ -209,7 +209,7 @@ impl ChallengeCommand {
             )));
         }
         progress::print_list(self.json);
-        Ok(0)
+        Ok(Status::Passed)
     }
 
     /// Returns true if neither `--node` nor `--bin` is given, so that Quipu's own solution runs.
@@ -218,19 +218,12 @@ impl ChallengeCommand {
     }
 
     /// Returns the node flags as given. Without `--node` and `--bin`, it adds the node that solves the challenge.
-    fn node_or_solution(
-        &self,
-        challenge: Challenge,
-        workload: Workload,
-    ) -> Result<NodeFlags, Exit> {
-        if !self.uses_built_in_solution() {
-            return Ok(self.node.clone());
+    fn node_or_solution(&self, challenge: Challenge) -> NodeFlags {
+        if self.uses_built_in_solution() {
+            self.node.clone().with_node(challenge.solution())
+        } else {
+            self.node.clone()
         }
-
-        // The arguments are `--node`, the workload's default node, and the settings.
-        let mut args = self.node.to_args(workload);
-        args[1] = challenge.solution().into();
-        NodeFlags::from_args(&args).map_err(Exit::crash)
     }
 
     /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
@@ -258,10 +251,10 @@ impl ChallengeCommand {
         let attempts =
             (0..count).map(|index| self.new_attempt(challenge, first.wrapping_add(index), subject));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
-        if !subject.is_real_time() && outcome.code != INTERRUPTED {
+        if !subject.is_real_time() && outcome.status != Status::Interrupted {
             // Run the seed again to write its files. If the program passes this time, the first failure still counts.
             let repeated = attempt.run(out, output, Repeat::Twice);
-            if repeated.code != 0 || outcome.code == 0 {
+            if repeated.status != Status::Passed || outcome.status == Status::Passed {
                 outcome = repeated;
             }
         }

@@ -9,7 +9,7 @@ use quipu_harness::world::lockstep::Program;
 use crate::course::checker::Settings;
 use crate::course::project::Project;
 use crate::course::{checker, page, watch};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::print_line;
 
@@ -64,7 +64,7 @@ Examples:
 Exit codes: 0 solved, 1 not solved, 2 too few seeds, 130 interrupted, 254 usage error, 255 crash.";
 
 impl CheckCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         let project = Project::find(&self.directory)?;
         if self.hint {
             page::print_hints(&project)?;
@@ -93,19 +93,19 @@ impl CheckCommand {
                 should_shrink: !self.no_shrink,
                 as_json: self.json,
             };
-            let code = if self.watch {
+            let status = if self.watch {
                 watch::watch(project, settings)?
             } else {
                 check_once(&project, settings)?
             };
-            return Ok(interrupt::exit_code_or(code));
+            return Ok(interrupt::exit_code_or(status));
         }
-        Ok(0)
+        Ok(Status::Passed)
     }
 }
 
-/// Checks the project, prints the result, and returns the exit code.
-fn check_once(project: &Project, settings: Settings) -> Result<u8, Exit> {
+/// Checks the project, prints the result, and returns its status.
+fn check_once(project: &Project, settings: Settings) -> Result<Status, Exit> {
     let outcome = checker::check(project, settings, &|| false)?;
     if settings.as_json {
         print_line(format!("{:#}", outcome.to_json(project)));
@@ -115,5 +115,5 @@ fn check_once(project: &Project, settings: Settings) -> Result<u8, Exit> {
             print_line(format!("{label}: {}", project.check_command(&[flag])));
         }
     }
-    Ok(outcome.exit_code())
+    Ok(outcome.exit_status())
 }

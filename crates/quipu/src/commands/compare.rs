@@ -14,7 +14,7 @@ use quipu_harness::report::store::check_directory;
 use quipu_study::report;
 use quipu_study::sweep::run_all;
 
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{ProgressLine, eprint_line, print_line};
 
@@ -57,10 +57,10 @@ With the feature `engines` (cargo build --release --features engines):
   quipu compare --engine redis --engine postgres --clients 8,64";
 
 impl CompareCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         if let Some(Action::Advise(advise)) = self.action {
             advise.run();
-            return Ok(0);
+            return Ok(Status::Passed);
         }
 
         let is_out_empty = self
@@ -120,7 +120,7 @@ impl CompareCommand {
                 ));
             }
         }
-        Ok(interrupt::exit_code_or(0))
+        Ok(interrupt::exit_code_or(Status::Passed))
     }
 }
 

@@ -1,6 +1,7 @@
 //! `quipu demo`: tests every workload with its default node, except those that only servers can run.
 //! `quipu demo --sites`: three servers to play with.
 
+use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
@@ -11,7 +12,7 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Settings};
 
 use super::test::run_in_virtual_time;
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::server::show_dashboard;
 use crate::terminal::{Paint, now, print_line};
@@ -51,15 +52,15 @@ To run one of these tests and keep its files and HTML report:
 Exit codes: 0 all valid, 1 one is invalid, 2 one is unknown, 130 interrupted.";
 
 impl DemoCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<ExitCode, Exit> {
         if self.sites {
-            show_dashboard(self.port, !self.no_open)
+            show_dashboard(self.port, !self.no_open).map(ExitCode::from)
         } else {
-            self.test_all_workloads()
+            self.test_all_workloads().map(ExitCode::from)
         }
     }
 
-    fn test_all_workloads(self) -> Result<u8, Exit> {
+    fn test_all_workloads(self) -> Result<Status, Exit> {
         interrupt::listen();
         let started = now();
         let paint = Paint::of_stdout();
@@ -115,8 +116,7 @@ impl DemoCommand {
             "\n{valid} of {} workloads are valid: {operations} operations, tested in {seconds:.1} s",
             workloads().count()
         ));
-        Ok(interrupt::exit_code_or(
-            verdicts.iter().max().map_or(0, |worst| worst.exit_code()),
-        ))
+        let worst = verdicts.into_iter().max().unwrap_or(Validity::Valid);
+        Ok(interrupt::exit_code_or(worst.into()))
     }
 }

@@ -18,12 +18,12 @@ use quipu_harness::workload::{is_unavailability, worst_kind};
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
-use super::report::{CRASH, Style, create_run_dir, run_dir_path};
+use super::report::{Style, create_run_dir, run_dir_path};
 use super::test::{
     GivenFlags, NodeUnderTest, ProgramFlags, Repeat, add_rerun_command, allow_without_program,
     jepsen_flags,
 };
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::{Paint, StepProgress, now, print_line};
@@ -77,7 +77,7 @@ Exit codes: 0 no seed failed, 1 at least one failed, 2 none failed but a verdict
 const MAX_PROCESSES: usize = 64;
 
 impl ExploreCommand {
-    pub(crate) fn run(mut self) -> Result<u8, Exit> {
+    pub(crate) fn run(mut self) -> Result<Status, Exit> {
         // Explorations should be comparable, so the seeds start at 0 by default.
         let first = *self.test.seed.get_or_insert(0);
         let options = self
@@ -123,16 +123,16 @@ impl ExploreCommand {
             print_line(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
         }
 
-        let code = if exploration.mistakes.contains_key(&MistakeKind::Exited) {
-            CRASH
+        let status = if exploration.mistakes.contains_key(&MistakeKind::Exited) {
+            Status::Crashed
         } else {
             match (exploration.failures, exploration.unknown) {
-                (0, 0) => 0,
-                (0, _) => 2,
-                _ => 1,
+                (0, 0) => Status::Passed,
+                (0, _) => Status::Unknown,
+                _ => Status::Failed,
             }
         };
-        Ok(interrupt::exit_code_or(code))
+        Ok(interrupt::exit_code_or(status))
     }
 
     fn warn_about_unused_flags(&self, options: &Options) {

@@ -16,7 +16,7 @@ use quipu_lessons::{Lab, Report, find, plain};
 use crate::course::page;
 use crate::course::progress::Progress;
 use crate::course::project::{Project, ensure_absent};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{Paint, ProgressLine, print_line, text_width};
 use crate::test_flags::program_name;
@@ -84,7 +84,7 @@ Examples:
 Exit codes: 0 all claims confirmed, 1 at least one not, 130 interrupted, 254 usage error, 255 crash.";
 
 impl LearnCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         if self.open.is_some() || self.html.is_some() {
             return self.write_course();
         }
@@ -94,7 +94,7 @@ impl LearnCommand {
                 "`{} learn --open` now runs Python without a network.",
                 program_name()
             ));
-            return Ok(0);
+            return Ok(Status::Passed);
         }
         if let Some(dir) = &self.exercise {
             return write_exercises(&self.lessons, dir);
@@ -112,7 +112,7 @@ impl LearnCommand {
         };
         if chosen.is_empty() && !self.all && self.pages.is_none() {
             print_list(&progress);
-            return Ok(0);
+            return Ok(Status::Passed);
         }
         if chosen.is_empty() {
             chosen = outline::topics().collect();
@@ -177,11 +177,13 @@ impl LearnCommand {
             Some(dir) => write_site(&reports, dir)?,
             None => {}
         }
-        Ok(interrupt::exit_code_or(u8::from(!all_confirmed(&reports))))
+        Ok(interrupt::exit_code_or(Status::passed_if(all_confirmed(
+            &reports,
+        ))))
     }
 
     /// Writes the browser course, and opens it with `--open`.
-    fn write_course(&self) -> Result<u8, Exit> {
+    fn write_course(&self) -> Result<Status, Exit> {
         let dir = self
             .html
             .as_deref()
@@ -207,7 +209,7 @@ impl LearnCommand {
             None if self.open.is_some() => course::open(&page)?,
             None => {}
         }
-        Ok(0)
+        Ok(Status::Passed)
     }
 
     fn jobs(&self) -> usize {
@@ -289,7 +291,7 @@ fn is_confirmed(report: &Report) -> bool {
 /// Writes a project in Rust and one in Python for each lesson or task, and prints the exercise.
 ///
 /// The files to edit are directly in `dir`. Each project has a symlink to its file.
-fn write_exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
+fn write_exercises(names: &[String], dir: &Path) -> Result<Status, Exit> {
     if names.is_empty() {
         return Err(Exit::usage("--exercise needs the name of a lesson"));
     }
@@ -326,7 +328,7 @@ fn write_exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
             ));
         }
     }
-    Ok(0)
+    Ok(Status::Passed)
 }
 
 /// Returns the lines that let a Python file beside its project run as a program.

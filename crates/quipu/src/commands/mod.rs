@@ -88,7 +88,7 @@ impl Cli {
 
     /// Runs the command. Returns its exit code, or the reason why there is no verdict.
     pub fn run(self) -> Result<ExitCode, Exit> {
-        let code = match self.command {
+        let status = match self.command {
             Command::Serve(command) => return command.run(),
             Command::Members(command) => return command.run(),
             Command::Doctor(command) => return command.run(),
@@ -101,7 +101,7 @@ impl Cli {
             Command::Token(command) => return command.run(),
             Command::Test(command) => command.run()?,
             Command::Challenge(command) => command.run()?,
-            Command::Demo(command) => command.run()?,
+            Command::Demo(command) => return command.run(),
             Command::Explore(command) => command.run()?,
             Command::Replay(command) => command.run()?,
             Command::Analyze(command) => command.run()?,
@@ -113,7 +113,7 @@ impl Cli {
             Command::Compare(command) => command.run()?,
             Command::Node(command) => return command.run(),
         };
-        Ok(ExitCode::from(code))
+        Ok(status.into())
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 use crate::course::progress::Progress;
 use crate::course::project::Project;
 use crate::course::{page, toolchain};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::terminal::{eprint_line, print_line};
 use crate::test_flags::program_name;
 
@@ -47,10 +47,10 @@ Examples:
   quipu new 4 --lang rust counter";
 
 impl NewCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         let Some(name) = &self.exercise else {
             self.print_list();
-            return Ok(0);
+            return Ok(Status::Passed);
         };
 
         let exercise = Exercise::find(name).ok_or_else(|| unknown_exercise(name))?;
@@ -66,7 +66,7 @@ impl NewCommand {
         if let Err(error) = toolchain::check_installed(language) {
             eprint_line(format!("\nwarning: {error}"));
         }
-        Ok(0)
+        Ok(Status::Passed)
     }
 
     fn print_list(&self) {

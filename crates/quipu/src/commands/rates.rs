@@ -6,7 +6,7 @@ use quipu_harness::statistics::wilson_interval;
 use serde_json::json;
 
 use super::explore::explore_built_in;
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::{ProgressLine, print_line};
@@ -182,7 +182,7 @@ struct RowResult {
 }
 
 impl RatesCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         let mut measured = Vec::new();
         let mut line = ProgressLine::new();
 
@@ -227,9 +227,8 @@ impl RatesCommand {
             let rows: Vec<_> = measured.iter().map(RowResult::to_json).collect();
             print_line(json!(rows).to_string());
         }
-        Ok(interrupt::exit_code_or(u8::from(
-            !measured.iter().all(RowResult::agrees),
-        )))
+        let all_agree = measured.iter().all(RowResult::agrees);
+        Ok(interrupt::exit_code_or(Status::passed_if(all_agree)))
     }
 
     fn measure(&self, row: &Row) -> Result<RowResult, Exit> {

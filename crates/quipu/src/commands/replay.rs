@@ -9,7 +9,7 @@ use quipu_harness::run::world_seed;
 use super::report::{Style, create_run_dir};
 use super::saved_results;
 use super::test::{NodeUnderTest, ProgramFlags, Repeat};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::terminal::eprint_line;
@@ -106,7 +106,7 @@ struct Replay {
 }
 
 impl ReplayCommand {
-    pub(crate) fn run(mut self) -> Result<u8, Exit> {
+    pub(crate) fn run(mut self) -> Result<Status, Exit> {
         if let Some(dir) = &self.run
             && saved_results::is_real_time_run(dir)
         {

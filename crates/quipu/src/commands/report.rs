@@ -12,8 +12,7 @@ use quipu_harness::report::{edn, results, summary};
 use quipu_harness::run::saved::{self, SavedRun};
 use serde_json::json;
 
-use crate::exit::Exit;
-use crate::interrupt::INTERRUPTED;
+use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, print_line};
 
 /// The names of a run in its report.
@@ -124,8 +123,8 @@ pub(crate) struct RunReport<'a> {
 }
 
 impl RunReport<'_> {
-    /// Writes the run's files, prints the report in the given style, and returns the exit code.
-    pub(crate) fn write_and_print(&self, style: Style) -> Result<u8, Exit> {
+    /// Writes the run's files, prints the report in the given style, and returns the run's status.
+    pub(crate) fn write_and_print(&self, style: Style) -> Result<Status, Exit> {
         let WrittenReport { results, sentences } = self.write()?;
         match style {
             Style::Json => print_line(results.trim_end()),
@@ -147,27 +146,27 @@ impl RunReport<'_> {
                     .goals
                     .iter()
                     .any(|goal| goal.validity > Some(Validity::Valid));
-                if self.exit_code() > u8::from(has_unmet_goal)
-                    || self.checked.broken_protocol().is_some()
-                {
+                let needs_verdict = match self.status() {
+                    Status::Passed => false,
+                    Status::Failed => !has_unmet_goal,
+                    _ => true,
+                };
+                if needs_verdict || self.checked.broken_protocol().is_some() {
                     self.print_verdict();
                 }
             }
         }
-        Ok(self.exit_code())
+        Ok(self.status())
     }
 
-    /// The exit code of the verdict, of a crash, or of an interruption.
-    pub(crate) fn exit_code(&self) -> u8 {
-        let code = if self.exited_nodes().is_empty() {
-            self.checked.verdict.exit_code()
-        } else {
-            CRASH
-        };
+    /// The status of the run: its verdict, unless it was interrupted or a node has crashed.
+    pub(crate) fn status(&self) -> Status {
         if self.run.interrupted {
-            INTERRUPTED
+            Status::Interrupted
+        } else if self.exited_nodes().is_empty() {
+            self.checked.verdict.into()
         } else {
-            code
+            Status::Crashed
         }
     }
 
@@ -351,12 +350,4 @@ pub(crate) struct WrittenReport {
     pub results: String,
     /// The run as sentences. Empty for a run in real time.
     pub sentences: Vec<Sentence>,
-}
-
-/// The exit code of a crash.
-pub(crate) const CRASH: u8 = 255;
-
-/// True if a series of tests continues after a test with this exit code: only after a valid one.
-pub(crate) const fn should_continue(code: u8) -> bool {
-    code == Validity::Valid.exit_code()
 }

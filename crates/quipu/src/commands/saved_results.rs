@@ -13,8 +13,8 @@ use quipu_harness::run::saved;
 use quipu_harness::text::printable;
 use serde_json::Value as Json;
 
-use super::report::{CRASH, Style, interrupted_message};
-use crate::exit::Exit;
+use super::report::{Style, interrupted_message};
+use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, print_line};
 
 const RESULTS: &str = "results.json";
@@ -27,9 +27,9 @@ pub(super) fn is_real_time_run(dir: &Path) -> bool {
     dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
 }
 
-/// Prints the results, and copies the run to `out`. Returns the exit code of the verdict, or `CRASH` if a node exited by
+/// Prints the results, and copies the run to `out`. Returns the verdict, or [`Status::Crashed`] if a node exited by
 /// itself during the run.
-pub(super) fn show(dir: &Path, out: Option<&Path>, style: Style) -> Result<u8, Exit> {
+pub(super) fn show(dir: &Path, out: Option<&Path>, style: Style) -> Result<Status, Exit> {
     let path = dir.join(RESULTS);
     let text = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
     let results: Json = serde_json::from_str(&text).map_err(|error| unreadable(&path, &error))?;
@@ -51,9 +51,9 @@ pub(super) fn show(dir: &Path, out: Option<&Path>, style: Style) -> Result<u8, E
     }
 
     Ok(if results["crashed?"] == true {
-        CRASH
+        Status::Crashed
     } else {
-        validity(&results).exit_code()
+        validity(&results).into()
     })
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use clap::Args;
+use quipu_harness::history::Workload;
 use quipu_harness::run::search::{
     Bounds, MAX_OPERATIONS, Property, Rule, SearchStats, Searched, Verdict, search, unlucky_seed,
 };
@@ -11,7 +12,7 @@ use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use serde_json::{Value as Json, json};
 
 use super::search_rows::{ROWS, Row};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::{NodeFlags, SettingFlags, node_parser};
 use crate::terminal::{Paint, ProgressLine, now, print_line};
@@ -93,7 +94,7 @@ struct Outcome {
 }
 
 impl SearchCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         interrupt::listen();
         match self.node {
             Some(kind) => self.run_one(kind),
@@ -105,7 +106,7 @@ impl SearchCommand {
     }
 
     /// Searches one node under each rule, and prints the results in full.
-    fn run_one(&self, kind: BuiltIn) -> Result<u8, Exit> {
+    fn run_one(&self, kind: BuiltIn) -> Result<Status, Exit> {
         if !kind.serves().contains(&"g-counter") {
             return Err(Exit::usage(format!("--node: {kind} is not a counter")));
         }
@@ -144,13 +145,12 @@ impl SearchCommand {
         }
 
         self.print_json(&outcomes)?;
-        Ok(interrupt::exit_code_or(
-            outcomes.iter().map(Outcome::exit_code).fold(0, worse),
-        ))
+        let worst = outcomes.iter().map(Outcome::status).max();
+        Ok(interrupt::exit_code_or(worst.unwrap_or(Status::Passed)))
     }
 
     /// Searches all nodes of [`ROWS`], and prints a table. The exit code says whether the verdicts are as expected.
-    fn run_all(&self) -> Result<u8, Exit> {
+    fn run_all(&self) -> Result<Status, Exit> {
         if !self.json {
             print_line(format!(
                 "{}; up to {} attempts per retry loop",
@@ -169,7 +169,7 @@ impl SearchCommand {
             ));
         }
 
-        let mut code = 0;
+        let mut worst = Status::Passed;
         let mut outcomes = Vec::new();
         for row in ROWS.iter().take_while(|_| !interrupt::is_requested()) {
             let args: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
@@ -182,7 +182,7 @@ impl SearchCommand {
             for rule in self.rules() {
                 // A swap of the sum with itself needs an existing key, so the store starts with 0.
                 let from_zero = settings.fence == Fence::Identity;
-                let label = args[1..].join(" ");
+                let label = node.label(Workload::GCounter);
                 let settings = settings.clone();
                 let bounds = row.limit_bounds(self.bounds());
                 let case = Case {
@@ -202,11 +202,11 @@ impl SearchCommand {
                     outcome.summary(),
                     if is_expected { "" } else { " (UNEXPECTED)" }
                 );
-                let row_code = match outcome.verdict {
-                    Verdict::GivenUp => 2,
-                    _ => u8::from(!is_expected),
+                let status = match outcome.verdict {
+                    Verdict::GivenUp => Status::Unknown,
+                    _ => Status::passed_if(is_expected),
                 };
-                code = worse(code, row_code);
+                worst = worst.max(status);
                 outcomes.push(outcome);
             }
             if !self.json {
@@ -215,7 +215,7 @@ impl SearchCommand {
         }
 
         self.print_json(&outcomes)?;
-        Ok(interrupt::exit_code_or(code))
+        Ok(interrupt::exit_code_or(worst))
     }
 
     /// Returns the rule of `--store`, or both rules.
@@ -401,21 +401,12 @@ const fn describe_rule(rule: Rule) -> &'static str {
     }
 }
 
-/// The worse of two exit codes: wrong, then unknown, then right.
-const fn worse(one: u8, other: u8) -> u8 {
-    match (one, other) {
-        (1, _) | (_, 1) => 1,
-        (2, _) | (_, 2) => 2,
-        _ => 0,
-    }
-}
-
 impl Outcome {
-    const fn exit_code(&self) -> u8 {
+    const fn status(&self) -> Status {
         match self.verdict {
-            Verdict::Right => 0,
-            Verdict::Wrong(_) => 1,
-            Verdict::GivenUp => 2,
+            Verdict::Right => Status::Passed,
+            Verdict::Wrong(_) => Status::Failed,
+            Verdict::GivenUp => Status::Unknown,
         }
     }
 
@@ -498,13 +489,5 @@ mod tests {
     fn numbers_have_thousands_separators() {
         let formatted = [0, 999, 1000, 12_345, 1_234_567].map(with_commas);
         assert_eq!(formatted, ["0", "999", "1,000", "12,345", "1,234,567"]);
-    }
-
-    #[test]
-    fn the_worst_verdict_decides() {
-        assert_eq!(
-            [worse(0, 2), worse(2, 1), worse(1, 0), worse(0, 0)],
-            [2, 1, 1, 0]
-        );
     }
 }

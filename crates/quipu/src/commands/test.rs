@@ -16,8 +16,8 @@ use quipu_harness::run::{run, simulate_watched};
 use quipu_harness::world::{MakeNode, World};
 use quipu_sim::TraceKind;
 
-use super::report::{Labels, Style, create_run_dir, should_continue};
-use crate::exit::Exit;
+use super::report::{Labels, Style, create_run_dir};
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::server_flags::ServerFlags;
@@ -84,7 +84,7 @@ Examples:
 Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 usage error, 255 crash of a node or of quipu.";
 
 impl TestCommand {
-    pub(crate) fn run(self) -> Result<u8, Exit> {
+    pub(crate) fn run(self) -> Result<Status, Exit> {
         let mut options = self
             .test
             .options(self.program.defaults(self.servers.defaults())?)?;
@@ -119,22 +119,27 @@ impl TestCommand {
                 Repeat::Once
             };
 
-            let code = self.run_once(&options, out.as_deref(), repeat)?;
-            if !should_continue(code) {
+            let status = self.run_once(&options, out.as_deref(), repeat)?;
+            if status != Status::Passed {
                 if self.program.bin.is_some() && !self.given.contains("workload") {
                     eprint_line(
                         "note: without -w, the workload is g-counter; Maelstrom's default is -w lin-kv",
                     );
                 }
-                return Ok(code);
+                return Ok(status);
             }
             options.seed = options.seed.wrapping_add(1);
         }
-        Ok(0)
+        Ok(Status::Passed)
     }
 
     /// Runs one test, reports it, and returns its exit code.
-    fn run_once(&self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<u8, Exit> {
+    fn run_once(
+        &self,
+        options: &Options,
+        out: Option<&Path>,
+        repeat: Repeat,
+    ) -> Result<Status, Exit> {
         let tested = match self.servers.to_args().zip(self.servers.label()) {
             Some((servers, label)) => {
                 let command = vec!["quipu".to_owned(), "test".into()];

@@ -17,7 +17,7 @@ use serde_json::{Value as Json, json};
 use super::progress::Progress;
 use super::project::{Project, file_error};
 use super::{child, page, toolchain};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{Paint, ProgressLine, print_line};
 
@@ -35,7 +35,7 @@ pub(crate) struct Settings {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Status {
+enum CheckStatus {
     Solved,
     /// The program passes a task, but with too few seeds. A challenge is solved with any number of seeds.
     Unconfirmed,
@@ -46,7 +46,7 @@ enum Status {
 
 /// The result of a check.
 pub(crate) struct Outcome {
-    status: Status,
+    status: CheckStatus,
     /// The output of the grader or of the compiler.
     lines: Vec<String>,
     /// The report of `quipu challenge --json`.
@@ -64,9 +64,9 @@ pub(crate) fn check(
     toolchain::check_installed(project.language).map_err(Exit::usage)?;
 
     let outcome = match (toolchain::build(project), project.exercise) {
-        _ if interrupt::is_requested() => Outcome::new(Status::Interrupted, Vec::new()),
+        _ if interrupt::is_requested() => Outcome::new(CheckStatus::Interrupted, Vec::new()),
         (Err(error), _) => Outcome::new(
-            Status::DoesNotBuild,
+            CheckStatus::DoesNotBuild,
             error.to_string().lines().map(str::to_owned).collect(),
         ),
         (Ok((_, runtime)), Exercise::Task(task)) => {
@@ -121,10 +121,10 @@ fn check_task(
     line.borrow().finish();
 
     if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
-        return Ok(Outcome::new(Status::Interrupted, Vec::new()));
+        return Ok(Outcome::new(CheckStatus::Interrupted, Vec::new()));
     }
     if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
-        return Ok(Outcome::new(Status::Unconfirmed, Vec::new()));
+        return Ok(Outcome::new(CheckStatus::Unconfirmed, Vec::new()));
     }
 
     let mut lines = grade.lines();
@@ -138,9 +138,9 @@ fn check_task(
     }
     Ok(Outcome::new(
         if grade.is_solved() {
-            Status::Solved
+            CheckStatus::Solved
         } else {
-            Status::Failed
+            CheckStatus::Failed
         },
         lines,
     ))
@@ -173,13 +173,13 @@ fn check_challenge(
         child::run(&mut command, &|| stop() || interrupt::is_requested()).map_err(spawn_error)?;
     let output = match output {
         Some(output) if !interrupt::is_requested() => output,
-        _ => return Ok(Outcome::new(Status::Interrupted, Vec::new())),
+        _ => return Ok(Outcome::new(CheckStatus::Interrupted, Vec::new())),
     };
     Ok(Outcome {
         status: if output.status.success() {
-            Status::Solved
+            CheckStatus::Solved
         } else {
-            Status::Failed
+            CheckStatus::Failed
         },
         lines: Vec::new(),
         challenge: serde_json::from_slice(&output.stdout).unwrap_or_default(),
@@ -187,7 +187,7 @@ fn check_challenge(
 }
 
 impl Outcome {
-    const fn new(status: Status, lines: Vec<String>) -> Self {
+    const fn new(status: CheckStatus, lines: Vec<String>) -> Self {
         Self {
             status,
             lines,
@@ -196,40 +196,42 @@ impl Outcome {
     }
 
     pub(crate) fn is_solved(&self) -> bool {
-        self.status == Status::Solved
+        self.status == CheckStatus::Solved
     }
 
     /// True if the check has ended before its verdict.
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.status == Status::Interrupted
+        self.status == CheckStatus::Interrupted
     }
 
     /// Returns the label and the flag of the command that the learner should run next.
     pub(crate) const fn next_step(&self) -> Option<(&'static str, &'static str)> {
         match self.status {
-            Status::Solved => Some(("Next", "--next")),
-            Status::Failed => Some(("Hint", "--hint")),
-            Status::Unconfirmed | Status::DoesNotBuild | Status::Interrupted => None,
+            CheckStatus::Solved => Some(("Next", "--next")),
+            CheckStatus::Failed => Some(("Hint", "--hint")),
+            CheckStatus::Unconfirmed | CheckStatus::DoesNotBuild | CheckStatus::Interrupted => None,
         }
     }
 
-    /// The exit code: 0 if solved, 2 if a task passes with too few seeds, and otherwise 1, even for a challenge with an
-    /// unknown result.
-    pub(crate) const fn exit_code(&self) -> u8 {
+    /// The status of `quipu check`. Only a task that passes with too few seeds is unknown. A challenge with an unknown
+    /// result has failed.
+    pub(crate) const fn exit_status(&self) -> Status {
         match self.status {
-            Status::Solved => 0,
-            Status::Unconfirmed => 2,
-            Status::Failed | Status::DoesNotBuild | Status::Interrupted => 1,
+            CheckStatus::Solved => Status::Passed,
+            CheckStatus::Unconfirmed => Status::Unknown,
+            CheckStatus::Failed | CheckStatus::DoesNotBuild | CheckStatus::Interrupted => {
+                Status::Failed
+            }
         }
     }
 
     pub(crate) fn to_json(&self, project: &Project) -> Json {
         let result = match self.status {
-            Status::Solved => "solved",
-            Status::Unconfirmed => "unconfirmed",
-            Status::Failed => "failed",
-            Status::DoesNotBuild => "does-not-build",
-            Status::Interrupted => "interrupted",
+            CheckStatus::Solved => "solved",
+            CheckStatus::Unconfirmed => "unconfirmed",
+            CheckStatus::Failed => "failed",
+            CheckStatus::DoesNotBuild => "does-not-build",
+            CheckStatus::Interrupted => "interrupted",
         };
         json!({
             "exercise": project.exercise.id(),
@@ -245,15 +247,15 @@ impl Outcome {
         let paint = Paint::of_stdout();
         let label = project.exercise.label();
         let reason = match self.status {
-            Status::Interrupted => return,
-            Status::Unconfirmed => {
+            CheckStatus::Interrupted => return,
+            CheckStatus::Unconfirmed => {
                 let seeds = grade::PROGRAM_RUNS;
                 return print_line(format!(
                     "No failure was found. Solving {label} takes at least {seeds} seeds."
                 ));
             }
-            Status::DoesNotBuild => ": the program does not build",
-            Status::Solved | Status::Failed => "",
+            CheckStatus::DoesNotBuild => ": the program does not build",
+            CheckStatus::Solved | CheckStatus::Failed => "",
         };
 
         self.lines.iter().for_each(print_line);

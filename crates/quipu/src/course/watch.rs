@@ -14,7 +14,7 @@ use super::checker::Settings;
 use super::progress::Progress;
 use super::project::Project;
 use super::{checker, page};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{Paint, print_line};
 
@@ -24,14 +24,14 @@ const KEY_HELP: &str =
 
 /// Checks the project after each save, until the learner quits.
 ///
-/// Returns the exit code of the last check of the current exercise, or 1 if there was none.
-pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit> {
+/// Returns the status of the last check of the current exercise. Without a check, the exercise has failed.
+pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<Status, Exit> {
     let _mode = UnbufferedMode::enable();
     let keys = Keys::spawn_reader();
     // The state of the files at the last complete check. `None` causes a new check.
     let mut checked = None;
     let mut current = snapshot(&project);
-    let mut code = 1;
+    let mut status = Status::Failed;
 
     while !interrupt::is_requested() && !keys.has_quit() {
         // An editor may save in several steps, so wait until the files stay the same.
@@ -44,7 +44,7 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
                 keys.has_quit() || snapshot(&project) != current
             })?;
             outcome.print(&project);
-            code = outcome.exit_code();
+            status = outcome.exit_status();
             if outcome.is_interrupted() {
                 checked = None;
             } else {
@@ -67,7 +67,7 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
                     print_line(format!("Edit {}.", next.source().display()));
                     // The text stays on the screen until the first save.
                     checked = Some(snapshot(&next));
-                    code = 1;
+                    status = Status::Failed;
                     project = next;
                 }
             }
@@ -77,7 +77,7 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
             print_line(KEY_HELP);
         }
     }
-    Ok(code)
+    Ok(status)
 }
 
 /// Returns the path, modification time and size of each source file. Polling paths also detects a save by rename.

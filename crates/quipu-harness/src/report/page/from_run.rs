@@ -102,7 +102,7 @@ impl From<Validity> for Verdict {
 impl From<&Finding> for PageFinding {
     fn from(finding: &Finding) -> Self {
         Self {
-            name: finding.name.into(),
+            name: finding.name.to_string(),
             verdict: finding.validity.into(),
             sentence: finding.sentence.clone(),
             details: scalar_details(finding),
@@ -131,7 +131,7 @@ fn scalar_details(finding: &Finding) -> String {
 impl From<&crate::check::ReadCheck> for PageReadCheck {
     fn from(check: &crate::check::ReadCheck) -> Self {
         Self {
-            name: check.name.into(),
+            name: check.name.to_string(),
             is_recorded: check.is_recorded,
             checked: check.checked,
             violations: check.violations,

@@ -9,6 +9,7 @@ use super::diagram::{diagram_svg, is_drawn};
 use super::embed::{Embedded, MAX_FAULTS, MAX_LANES};
 use super::plots::function_rows;
 use super::text::{count, counted, escape, format_duration, shorten};
+use crate::check::FindingName;
 
 /// Maximum number of rows in a table.
 const MAX_ROWS: usize = 60;
@@ -203,7 +204,10 @@ pub(super) fn checks(data: &PageData) -> String {
         append_check_row(
             &mut rows,
             &finding.name,
-            if ["challenge", "node-availability"].contains(&&*finding.name) {
+            if [FindingName::Challenge, FindingName::NodeAvailability]
+                .map(FindingName::as_str)
+                .contains(&&*finding.name)
+            {
                 "Quipu"
             } else {
                 "Maelstrom"

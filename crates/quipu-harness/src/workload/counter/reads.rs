@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use quipu_node::Time;
 
 use super::Adds;
-use crate::check::ReadCheck;
-use crate::check::reads::{REFUSALS, agreement};
+use crate::check::reads::agreement;
+use crate::check::{ReadCheck, ReadCheckName};
 use crate::history::Operation;
 
 /// Adds in order of time, as running sums of positive and of negative deltas.
@@ -77,8 +77,8 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
     let nodes = history.iter().map(|op| op.node + 1).max().unwrap_or(0);
     let acknowledged: Vec<_> = (0..nodes).map(|node| adds(Some(node), true)).collect();
 
-    let mut bounds = ReadCheck::new("bounds");
-    let mut own_writes = ReadCheck::new("read-your-writes");
+    let mut bounds = ReadCheck::new(ReadCheckName::Bounds);
+    let mut own_writes = ReadCheck::new(ReadCheckName::ReadYourWrites);
     for (index, read, value) in counter_reads(history) {
         let (max, min) = invoked.before(read.completed, true);
         let outside = value < min || value > max;
@@ -128,7 +128,7 @@ fn describe_range(low: i128, high: i128) -> String {
 
 /// Checks that no acceptable final read counts a refused add, and that all acceptable final reads agree.
 fn check_finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
-    let mut refusals = ReadCheck::new(REFUSALS);
+    let mut refusals = ReadCheck::new(ReadCheckName::Refusals);
     let adds = Adds::of(history);
     let acceptable = adds.acceptable();
     let without_refused = adds.acceptable_without_refused();
@@ -163,7 +163,7 @@ fn counter_reads(history: &[Operation]) -> impl Iterator<Item = (usize, &Operati
 
 /// Checks that a read shows at least as much as every read of its node that ended before it.
 pub(super) fn monotonic(history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new("monotonic");
+    let mut check = ReadCheck::new(ReadCheckName::Monotonic);
     let mut reads: Vec<_> = counter_reads(history).collect();
     reads.sort_by_key(|(_, op, _)| op.invoked);
     let mut ended: Vec<_> = reads.clone();

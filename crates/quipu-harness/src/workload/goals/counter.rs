@@ -6,7 +6,7 @@ use quipu_node::Service;
 use quipu_sim::{Endpoint, Fault};
 
 use super::Meter;
-use crate::check::{Goal, Validity};
+use crate::check::{FindingName, Goal, GoalName, Validity};
 use crate::history::Operation;
 use crate::text::counted;
 
@@ -31,7 +31,7 @@ impl Meter<'_> {
 
         let validity = Validity::of(seq_kv_requests > 0 && measured.len() == 1);
         let goal = Goal::new(
-            "seq-kv-requests",
+            GoalName::SeqKvRequests,
             "seq-kv is the only store",
             measured.join(", "),
             Some(validity),
@@ -68,7 +68,7 @@ impl Meter<'_> {
             .count();
         if restarts == 0 {
             return self.goal_from_final_reads(
-                "workload",
+                GoalName::Finding(FindingName::Workload),
                 "reads show the sum of the adds",
                 "before any restart",
             );
@@ -81,7 +81,7 @@ impl Meter<'_> {
     /// The goal that the final reads are right despite restarts, which `when` describes.
     pub(super) fn stateless_goal(&self, when: &str) -> Goal {
         self.goal_from_final_reads(
-            "stateless",
+            GoalName::Stateless,
             "nodes are stateless: a restart loses no add",
             when,
         )
@@ -90,7 +90,7 @@ impl Meter<'_> {
     /// The goals of the run with stale reads. Its rounds end at the first failure, so the final reads decide the last
     /// goal, and any earlier goal was met.
     pub(super) fn stale_read_goals(&self) -> Vec<Goal> {
-        const OVERLAP: (&str, &str) = ("overlapping-requests", "overlapping adds each count once");
+        const OVERLAP: &str = "overlapping adds each count once";
         // The slow network ends after the load.
         let load_ends = self.run.faults.last().map_or(self.run.began, |(at, _)| *at);
         let later: Vec<_> = self
@@ -106,16 +106,16 @@ impl Meter<'_> {
 
         let when = format!("with {} clients", self.options.concurrency);
         match rounds.count() {
-            0 => vec![self.goal_from_final_reads(OVERLAP.0, OVERLAP.1, &when)],
+            0 => vec![self.goal_from_final_reads(GoalName::OverlappingRequests, OVERLAP, &when)],
             rounds => vec![
                 Goal::new(
-                    OVERLAP.0,
-                    OVERLAP.1,
+                    GoalName::OverlappingRequests,
+                    OVERLAP,
                     format!("right {when}"),
                     Some(Validity::Valid),
                 ),
                 self.goal_from_final_reads(
-                    "fresh-reads",
+                    GoalName::FreshReads,
                     &format!(
                         "no read is stale after {} quiet seconds",
                         self.options.quiet_time
@@ -127,7 +127,7 @@ impl Meter<'_> {
     }
 
     /// A goal that the final reads decide. `when` describes what came before them.
-    fn goal_from_final_reads(&self, name: &'static str, demand: &str, when: &str) -> Goal {
+    fn goal_from_final_reads(&self, name: GoalName, demand: &str, when: &str) -> Goal {
         let finding = self.checked.workload();
         let is_wrong = |op: &&Operation| op.is_final && finding.wrong_finals.contains(&op.process);
         let wrong = self

@@ -1,10 +1,9 @@
 //! The goals of a short run with a placed fault. Their measurements name the fault.
 
 use super::Meter;
-use crate::check::{Goal, Validity};
+use crate::check::{Goal, GoalName, ReadCheckName, Validity};
 use crate::history::{Operation, Workload};
 use crate::workload::short_run::ADD_AFTER_RESTART;
-use crate::workload::transactions::REPLICATION;
 
 impl Meter<'_> {
     /// The goals that the result is right, and that the nodes serve requests again after the fault.
@@ -28,13 +27,13 @@ impl Meter<'_> {
     fn single_fault_goal(&self, when: &str) -> Goal {
         let mut checks = self.checked.reads.iter();
         let is_wrong = self.checked.workload().validity == Validity::Invalid
-            || checks.any(|check| check.name == REPLICATION && check.violations > 0);
+            || checks.any(|check| check.name == ReadCheckName::Replication && check.violations > 0);
 
         let result = if is_wrong { "wrong" } else { "right" };
         let (name, demand) = match self.options.placed_fault() {
-            Some(_) => ("single-fault", "no single fault changes the result"),
+            Some(_) => (GoalName::SingleFault, "no single fault changes the result"),
             None => (
-                "timing",
+                GoalName::Timing,
                 "the timing of requests does not change the result",
             ),
         };
@@ -60,7 +59,7 @@ impl Meter<'_> {
             None => "served".into(),
         };
         Goal::new(
-            "recovery",
+            GoalName::Recovery,
             "nodes serve requests after a fault",
             measured,
             Some(Validity::of(unserved.is_none())),

@@ -11,15 +11,9 @@ use quipu_node::Time;
 
 use super::offsets::{self, Offset};
 use crate::check::reads::REPLICATION_LAG;
-use crate::check::{Incarnations, ReadCheck};
+use crate::check::{Incarnations, ReadCheck, ReadCheckName};
 use crate::history::{Action, Operation, Outcome};
 use crate::workload::with_client_views;
-
-/// The name of the check that a node lists the commits that it has acknowledged.
-pub(crate) const COMMITS_KEPT: &str = "commits-kept";
-
-/// The name of the check that, after the quiet time, a node lists the commits that other nodes have acknowledged.
-pub(crate) const COMMITS_SHARED: &str = "commits-shared";
 
 /// A commit of one log's offset that may have happened.
 pub(super) struct Commit<'a> {
@@ -53,8 +47,8 @@ pub(super) fn check(
         .max()
         .unwrap_or_default();
 
-    let mut kept = ReadCheck::new(COMMITS_KEPT);
-    let mut shared = ReadCheck::new(COMMITS_SHARED);
+    let mut kept = ReadCheck::new(ReadCheckName::CommitsKept);
+    let mut shared = ReadCheck::new(ReadCheckName::CommitsShared);
     for (index, list) in history.iter().enumerate() {
         let (Action::Assign { keys, .. }, Outcome::Ok(reply)) = (&list.action, &list.outcome)
         else {

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_maelstrom::to_json;
 use quipu_node::{Time, Value};
 
-use crate::check::ReadCheck;
-use crate::check::reads::{REFUSALS, agreement};
+use crate::check::reads::agreement;
+use crate::check::{ReadCheck, ReadCheckName};
 use crate::history::Operation;
 use crate::workload::element_of;
 
@@ -18,10 +18,10 @@ const NEVER: Time = Time::from_nanos(u64::MAX);
 
 /// The checks of every read of a set.
 pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
-    let mut bounds = ReadCheck::new("bounds");
-    let mut own_writes = ReadCheck::new("read-your-writes");
-    let mut monotonic = ReadCheck::new("monotonic");
-    let mut refusals = ReadCheck::new(REFUSALS);
+    let mut bounds = ReadCheck::new(ReadCheckName::Bounds);
+    let mut own_writes = ReadCheck::new(ReadCheckName::ReadYourWrites);
+    let mut monotonic = ReadCheck::new(ReadCheckName::Monotonic);
+    let mut refusals = ReadCheck::new(ReadCheckName::Refusals);
     let reads = Read::all(history);
     let elements = Elements::new(history, &reads);
 

@@ -6,11 +6,8 @@ use std::collections::BTreeMap;
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::results;
-use crate::check::ReadCheck;
+use crate::check::{ReadCheck, ReadCheckName};
 use crate::history::Operation;
-
-/// The name of the check that a single node keeps the writes that it has acknowledged.
-pub(crate) const WRITES_KEPT: &str = "writes-kept";
 
 /// A write of a successful transaction.
 #[derive(Clone, Copy)]
@@ -52,7 +49,7 @@ impl<'a> Writes<'a> {
 
     /// Checks that no read shows a value that a finished transaction has replaced. Only a single node must meet this.
     pub(super) fn check_kept(&self, history: &[Operation]) -> ReadCheck {
-        let mut check = ReadCheck::new(WRITES_KEPT);
+        let mut check = ReadCheck::new(ReadCheckName::WritesKept);
         for (index, op) in history.iter().enumerate() {
             for read in steps(op, MicroKind::Read) {
                 let shown = self.shown_by(read);

@@ -5,15 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::results;
-use crate::check::ReadCheck;
+use crate::check::{ReadCheck, ReadCheckName};
 use crate::history::Operation;
-
-/// The name of the check.
-pub(crate) const OWN_WRITES: &str = "own-writes";
 
 /// Checks every read of the successful transactions.
 pub(super) fn check(history: &[Operation]) -> ReadCheck {
-    let mut check = ReadCheck::new(OWN_WRITES);
+    let mut check = ReadCheck::new(ReadCheckName::OwnWrites);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok()) {
         let steps = results(op).unwrap_or_default();
         let mut writes: BTreeMap<&Value, Vec<&MicroOperation>> = BTreeMap::new();

@@ -9,12 +9,9 @@ use quipu_node::{MicroKind, MicroOperation, Value};
 
 use super::{number, results};
 use crate::check::reads::{MIN_ANSWERS, REPLICATION_LAG, Violation};
-use crate::check::{Incarnations, ReadCheck};
+use crate::check::{Incarnations, ReadCheck, ReadCheckName};
 use crate::history::{Action, Operation};
 use crate::workload::probe_keys;
-
-/// The name of the check.
-pub(crate) const REPLICATION: &str = "replication";
 
 /// The final transactions of `node`: a write to an unused key, and then reads of a sample of the written keys. `change`
 /// is the workload's kind of write.
@@ -64,7 +61,7 @@ pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Optio
         .flat_map(|(index, op)| Read::all(index, op))
         .collect();
 
-    let mut check = ReadCheck::new(REPLICATION);
+    let mut check = ReadCheck::new(ReadCheckName::Replication);
     let opportunities: Vec<_> = reads
         .iter()
         .filter(|read| writes.could_see_remote_write(incarnations, read))

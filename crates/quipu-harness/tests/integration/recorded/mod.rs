@@ -9,7 +9,7 @@ mod syntaxes;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_harness::check::{Checked, Validity};
+use quipu_harness::check::{Checked, ReadCheckName, Validity};
 use quipu_harness::history::Workload;
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::results;
@@ -114,7 +114,7 @@ fn a_check_without_recorded_data_is_not_reported_as_passed() {
     let offsets = checked
         .reads
         .iter()
-        .find(|check| check.name == "committed-offsets")
+        .find(|check| check.name == ReadCheckName::CommittedOffsets)
         .unwrap();
     assert_eq!((offsets.is_recorded, offsets.checked), (false, 0));
 

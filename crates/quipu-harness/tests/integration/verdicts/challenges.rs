@@ -37,7 +37,7 @@ fn missed_goals(number: &str, make: &MakeNode) -> Vec<&'static str> {
         .filter(|goal| goal.validity == Some(Validity::Invalid));
     let missed: Vec<_> = missed
         .inspect(|goal| assert!(goal.is_beyond_maelstrom))
-        .map(|goal| goal.name)
+        .map(|goal| goal.name.as_str())
         .collect();
 
     assert_eq!(
@@ -65,7 +65,7 @@ fn to_all_peers() -> MakeNode {
 #[test]
 fn the_solution_of_every_challenge_meets_its_goals() {
     for challenge in Challenge::all() {
-        let solution: BuiltIn = challenge.solution().parse().expect("a built-in node");
+        let solution = challenge.solution();
         let make: MakeNode = Arc::new(move || solution.build(&Settings::default()));
         for options in challenge.runs(1) {
             let options = Options {
@@ -149,7 +149,7 @@ fn unmet_goals_of_extra_runs(make: &MakeNode, seed: u64) -> Vec<&'static str> {
     let goals = results.flat_map(|(_, checked)| checked.goals);
     goals
         .filter(|goal| goal.validity > Some(Validity::Valid))
-        .map(|goal| goal.name)
+        .map(|goal| goal.name.as_str())
         .collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_harness::check::{Checked, Validity};
+use quipu_harness::check::{Checked, GoalName, Validity};
 use quipu_harness::history::{Challenge, Operation, Options, Plan, Run, SetupError};
 use quipu_harness::run::placement::{FaultSearch, Promise, Trial};
 use quipu_harness::run::reliance::Reliance;
@@ -115,7 +115,7 @@ fn a_restarted_node_must_accept_adds() {
         .checked
         .goals
         .iter()
-        .find(|goal| goal.name == "recovery");
+        .find(|goal| goal.name == GoalName::Recovery);
     assert_eq!(
         recovery.and_then(|goal| goal.validity),
         Some(Validity::Invalid)
@@ -169,7 +169,7 @@ fn the_solutions_of_the_challenges_with_faults_survive_them() {
     for challenge in Challenge::all() {
         if let Some(search) = FaultSearch::of_challenge(&challenge.runs(1), false) {
             assert_eq!(
-                fatal_fault(&search, &named(challenge.solution())),
+                fatal_fault(&search, &named(challenge.solution().name())),
                 None,
                 "{challenge}"
             );

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_harness::check::{CauseKind, Validity};
+use quipu_harness::check::{CauseKind, GoalName, ReadCheckName, Validity};
 use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::{simulate, world_seed};
@@ -89,7 +89,10 @@ fn missing_an_own_write_fails_challenge_6_although_maelstrom_allows_it() {
         )
         .expect("a run");
 
-        let goal = checked.goals.iter().find(|goal| goal.name == "own-writes");
+        let goal = checked
+            .goals
+            .iter()
+            .find(|goal| goal.name == GoalName::ReadCheck(ReadCheckName::OwnWrites));
         assert_eq!(
             (goal.and_then(|goal| goal.validity), checked.maelstrom),
             (Some(Validity::Invalid), Validity::Valid),
@@ -107,7 +110,10 @@ fn keeping_the_first_of_two_writes_fails_challenge_6a() {
     let verdicts = [node(first_write), node(serve_locally)].map(|make| {
         let (_, checked) =
             simulate(&options, &Plan::Random, world_seed(1), &make, false).expect("a run");
-        let goal = checked.goals.iter().find(|goal| goal.name == "writes-kept");
+        let goal = checked
+            .goals
+            .iter()
+            .find(|goal| goal.name == GoalName::ReadCheck(ReadCheckName::WritesKept));
         goal.and_then(|goal| goal.validity)
     });
     assert_eq!(verdicts, [Some(Validity::Invalid), Some(Validity::Valid)]);
@@ -124,7 +130,10 @@ fn a_version_for_each_register_makes_a_write_cycle_in_a_short_run() {
     let trial = searched.expect("runs").failure.expect("a failure");
     let mut goals = trial.checked.goals.iter();
     let missed = goals.find(|goal| goal.validity == Some(Validity::Invalid));
-    assert_eq!(missed.map(|goal| goal.name), Some("write-cycles"));
+    assert_eq!(
+        missed.map(|goal| goal.name),
+        Some(GoalName::ReadCheck(ReadCheckName::WriteCycles))
+    );
     assert_eq!(trial.options.placed_fault(), None);
 }
 

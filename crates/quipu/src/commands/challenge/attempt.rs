@@ -5,18 +5,16 @@
 
 use std::path::{Path, PathBuf};
 
-use quipu_harness::cause::OVERLOAD;
-use quipu_harness::check::{Checked, Goal, Validity};
+use quipu_harness::check::{Checked, FindingName, Goal, GoalName, ReadCheckName, Validity};
 use quipu_harness::history::{Challenge, ExtraRun, Options, Run};
 use quipu_harness::report::results;
 use quipu_harness::run::placement::FaultSearch;
 use serde_json::{Value as Json, json};
 
 use super::{search, shrink};
-use crate::commands::report::{CRASH, Style, run_dir_path};
+use crate::commands::report::{Style, run_dir_path};
 use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
-use crate::exit::Exit;
-use crate::interrupt::INTERRUPTED;
+use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, eprint_line, print_line};
 
 /// The runs of a challenge with one seed.
@@ -42,14 +40,15 @@ pub(super) enum Output {
 
 /// The result of an attempt.
 pub(super) struct Outcome {
-    /// The exit code.
-    pub code: u8,
+    pub status: Status,
     /// The error that ended the attempt early.
     pub error: Option<Exit>,
     /// The verdict of Maelstrom's checks on the official runs. `None` if none of them was finished.
     pub maelstrom: Option<Validity>,
     /// The goals that were missed or could not be checked, each once.
     pub unmet: Vec<Goal>,
+    /// True if an overloaded machine has left a run without a verdict.
+    was_overloaded: bool,
     /// The results of the runs.
     results: Vec<Json>,
     /// The directory whose subdirectories hold the short runs. They stay out of `store/latest`, which scripts read.
@@ -65,10 +64,11 @@ impl Attempt<'_> {
     /// `out` replaces the default directory. `repeat` applies only to the first run.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
         let mut outcome = Outcome {
-            code: 0,
+            status: Status::Passed,
             error: None,
             maelstrom: None,
             unmet: Vec::new(),
+            was_overloaded: false,
             results: Vec::new(),
             directory: out.map_or_else(|| self.directory(None, 0), Path::to_owned),
             search: Json::Null,
@@ -87,7 +87,7 @@ impl Attempt<'_> {
                 Ok(tested) => tested,
                 Err(error) => {
                     return Outcome {
-                        code: CRASH,
+                        status: Status::Crashed,
                         error: Some(error),
                         ..outcome
                     };
@@ -95,12 +95,12 @@ impl Attempt<'_> {
             };
 
             outcome.record_run(options, &tested);
-            let code = tested.report(options).exit_code();
-            let checked = &tested.checked;
-            // The codes differ if a node has crashed or the run was interrupted.
-            if code != checked.verdict.exit_code() {
-                return Outcome { code, ..outcome };
+            let status = tested.report(options).status();
+            if !status.is_finished() {
+                return Outcome { status, ..outcome };
             }
+
+            let checked = &tested.checked;
             if output == Output::Summary && !has_invalid_history {
                 shrink::print_shortest(self.subject, &tested, &outcome.directory.join("shrunk"));
             }
@@ -109,11 +109,11 @@ impl Attempt<'_> {
                 checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
 
-        outcome.code = worst.exit_code();
+        outcome.status = worst.into();
         if worst == Validity::Valid
             && let Err(error) = self.place_faults(output, &mut outcome)
         {
-            outcome.code = CRASH;
+            outcome.status = Status::Crashed;
             outcome.error = Some(error);
         }
         outcome
@@ -130,7 +130,7 @@ impl Attempt<'_> {
         outcome.search = found.report;
         if let Some((options, tested)) = found.failure {
             outcome.record_run(&options, &tested);
-            outcome.code = tested.report(&options).exit_code();
+            outcome.status = tested.report(&options).status();
         }
         Ok(())
     }
@@ -155,7 +155,7 @@ impl Attempt<'_> {
         json!({
             "challenge": self.challenge.to_string(),
             "title": self.challenge.title(),
-            "result": result_name(outcome.code),
+            "result": outcome.status.name(),
             "maelstrom-valid?": outcome.maelstrom.map(Validity::to_json),
             "node": self.label(),
             "built-in?": self.subject.program.bin.is_none(),
@@ -245,27 +245,21 @@ impl Attempt<'_> {
 impl Outcome {
     /// Returns the last lines of the output: both verdicts, the unmet goals with advice, `remarks`, and the result.
     pub(super) fn conclusion(&self, challenge: Challenge, remarks: Vec<String>) -> Vec<String> {
-        let (validity, result) = match self.code {
-            0 => (Validity::Valid, "passed"),
-            1 => (Validity::Invalid, "failed"),
-            2 if self
-                .results
-                .iter()
-                .any(|run| run[OVERLOAD]["valid?"] == "unknown") =>
-            {
-                (
-                    Validity::Unknown,
-                    "has no verdict: this machine was overloaded. Close other programs, or add --virtual",
-                )
-            }
-            2 => (Validity::Unknown, "has no verdict: a run was inconclusive"),
-            INTERRUPTED => (Validity::Unknown, "was interrupted"),
-            _ => (Validity::Invalid, "failed: a node crashed"),
+        let (validity, result) = match self.status {
+            Status::Passed => (Validity::Valid, "passed"),
+            Status::Failed => (Validity::Invalid, "failed"),
+            Status::Unknown if self.was_overloaded => (
+                Validity::Unknown,
+                "has no verdict: this machine was overloaded. Close other programs, or add --virtual",
+            ),
+            Status::Unknown => (Validity::Unknown, "has no verdict: a run was inconclusive"),
+            Status::Interrupted | Status::Terminated => (Validity::Unknown, "was interrupted"),
+            Status::Crashed => (Validity::Invalid, "failed: a node crashed"),
         };
 
         let mut lines = Vec::new();
         if let Some(maelstrom) = self.maelstrom
-            && self.code <= 2
+            && self.status.is_finished()
         {
             lines.push(format!(
                 "Maelstrom    {}, by its own checks of the official test",
@@ -277,7 +271,7 @@ impl Outcome {
             ));
         }
 
-        let unmet: &[Goal] = if self.code == INTERRUPTED {
+        let unmet: &[Goal] = if self.status == Status::Interrupted {
             &[]
         } else {
             &self.unmet
@@ -323,7 +317,7 @@ impl Outcome {
 
         let all = results::to_json(options, &labels.node, run, checked);
         let mut result = json!({
-            "result": result_name(tested.report(options).exit_code()),
+            "result": tested.report(options).status().name(),
             "directory": dir.path().display().to_string(),
             "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
         });
@@ -336,21 +330,12 @@ impl Outcome {
         ] {
             result[name] = all[name].clone();
         }
-        if let Some(overload) = all.get(OVERLOAD) {
-            result[OVERLOAD] = overload.clone();
+        let mut findings = checked.findings.iter();
+        if let Some(overload) = findings.find(|finding| finding.name == FindingName::Overload) {
+            result[overload.name.as_str()] = overload.to_json();
+            self.was_overloaded |= overload.validity == Validity::Unknown;
         }
         self.results.push(result);
-    }
-}
-
-/// Returns the name of the result with this exit code.
-pub(super) const fn result_name(code: u8) -> &'static str {
-    match code {
-        0 => "passed",
-        1 => "failed",
-        2 => "unknown",
-        INTERRUPTED => "interrupted",
-        _ => "crashed",
     }
 }
 
@@ -371,35 +356,37 @@ const fn description(run: ExtraRun) -> Option<&'static str> {
 }
 
 /// Returns the usual fix for a missed goal, unless the goal's own text implies it.
-fn advice(goal: &str) -> Option<&'static str> {
+const fn advice(goal: GoalName) -> Option<&'static str> {
     Some(match goal {
-        "seq-kv-requests" => "Keep the count in seq-kv, not in memory or in another store.",
-        "stateless" => {
+        GoalName::SeqKvRequests => "Keep the count in seq-kv, not in memory or in another store.",
+        GoalName::Stateless => {
             "Store each add, and await the store's answer, before `add_ok`. Do not overwrite a key at `init`, or with a total from memory."
         }
-        "overlapping-requests" => {
+        GoalName::OverlappingRequests => {
             "A node may receive an add while it still waits for the store on behalf of another."
         }
-        "fresh-reads" => {
+        GoalName::FreshReads => {
             "seq-kv may return an old value at any time, until the node changes something in the store."
         }
-        "own-writes" => {
+        GoalName::ReadCheck(ReadCheckName::OwnWrites) => {
             "Execute the operations of a transaction in order, each on the result of those before it."
         }
-        "writes-kept" => "Store the last write of each register before you reply.",
-        "write-cycles" => {
+        GoalName::ReadCheck(ReadCheckName::WritesKept) => {
+            "Store the last write of each register before you reply."
+        }
+        GoalName::ReadCheck(ReadCheckName::WriteCycles) => {
             "Give all writes of a transaction one version, and apply them in one step."
         }
-        "single-fault" => {
+        GoalName::SingleFault => {
             "Repeat a message until it is acknowledged, and make a repeated or late message harmless."
         }
-        "timing" => {
+        GoalName::Timing => {
             "Two requests can arrive at the same moment, and a request can arrive while the node waits for an answer."
         }
-        "recovery" => {
+        GoalName::Recovery => {
             "Never wait without a timeout: an answer may be lost, and a killed node releases no lock."
         }
-        "committed-reads" => {
+        GoalName::CommittedReads => {
             "Send all writes of a transaction in one message, and apply them in one step."
         }
         _ => return None,

@@ -10,6 +10,7 @@ use quipu_harness::report::catalog;
 use quipu_harness::text::printable;
 use serde_json::{Value as Json, json};
 
+use crate::exit::Status;
 use crate::terminal::{Paint, eprint_line, print_line};
 use crate::test_flags::program_name;
 
@@ -46,7 +47,7 @@ pub(super) fn print_list(as_json: bool) {
                 "challenge": challenge.to_string(),
                 "title": challenge.title(),
                 "workload": challenge.runs(0)[0].workload.to_string(),
-                "solution": challenge.solution(),
+                "solution": challenge.solution().name(),
                 "last": load(challenge),
             })
         };
@@ -84,10 +85,10 @@ pub(super) fn print_list(as_json: bool) {
 fn describe(report: &Json, paint: Paint) -> String {
     let text = |name: &str| printable(report[name].as_str().unwrap_or("?"), 60);
     let result = text("result");
-    let validity = if result == "unknown" {
+    let validity = if result == Status::Unknown.name() {
         Validity::Unknown
     } else {
-        Validity::of(result == "passed")
+        Validity::of(result == Status::Passed.name())
     };
     let origin = if report["built-in?"] == true {
         "built-in node "

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 
 use super::attempt::{Attempt, Outcome};
 use super::story::replay_command;
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 
 /// The class of a counter, with the run that shows it.
@@ -34,7 +34,10 @@ impl Finding {
 /// Classifies the counter of a finished attempt at challenge 4. An error is only a warning, because the attempt has its
 /// verdict.
 pub(super) fn find(attempt: &Attempt<'_>, outcome: &Outcome) -> Option<Finding> {
-    if attempt.challenge != Challenge::Counter || outcome.code > 2 || interrupt::is_requested() {
+    if attempt.challenge != Challenge::Counter
+        || !outcome.status.is_finished()
+        || interrupt::is_requested()
+    {
         return None;
     }
 
@@ -56,8 +59,9 @@ fn classify(attempt: &Attempt<'_>, outcome: &Outcome) -> Result<Option<Finding>,
     tested.report(&options).write()?;
 
     // Sequential consistency is not enough for a counter that fails the challenge.
-    let is_true =
-        |reliance: &Reliance| outcome.code == 0 || *reliance != Reliance::SequentialConsistency;
+    let is_true = |reliance: &Reliance| {
+        outcome.status == Status::Passed || *reliance != Reliance::SequentialConsistency
+    };
     Ok(reliance.filter(is_true).map(|reliance| Finding {
         reliance,
         sentence: reliance.sentence(&tested.run, &tested.checked),

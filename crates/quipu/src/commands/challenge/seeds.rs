@@ -10,10 +10,10 @@ use quipu_harness::run::program::Scratch;
 use quipu_harness::text::counted;
 use serde_json::{Value as Json, json};
 
-use super::attempt::{Attempt, Outcome, Output, result_name};
+use super::attempt::{Attempt, Outcome, Output};
 use crate::commands::test::Repeat;
-use crate::exit::Exit;
-use crate::interrupt::{self, INTERRUPTED};
+use crate::exit::{Exit, Status};
+use crate::interrupt;
 use crate::terminal::StepProgress;
 
 /// The results of the seeds so far.
@@ -25,14 +25,14 @@ pub(super) struct Tally {
     maelstrom_passed: u64,
     /// The number of seeds that did not meet each goal.
     unmet: BTreeMap<String, u64>,
-    /// The seeds that did not pass, with their exit codes.
-    failures: Vec<(u64, u8)>,
+    /// The seeds that did not pass, with their results.
+    failures: Vec<(u64, Status)>,
 }
 
 impl Tally {
     /// Runs the attempts, until one ends with an error or the user interrupts.
     ///
-    /// Returns the counts, and the attempt that decides the result: the first with the worst exit code.
+    /// Returns the counts, and the attempt that decides the result: the first with the worst status.
     ///
     /// An attempt in virtual time can be repeated, so it leaves no files. One in real time keeps them, in `out/SEED`.
     pub(super) fn run<'a>(
@@ -61,7 +61,7 @@ impl Tally {
             tally.record(attempt.seed, &outcome);
             if worst
                 .as_ref()
-                .is_none_or(|(_, worst)| severity(outcome.code) > severity(worst.code))
+                .is_none_or(|(_, worst)| outcome.status > worst.status)
             {
                 worst = Some((attempt, outcome));
             }
@@ -94,7 +94,7 @@ impl Tally {
     /// The counts as JSON, for the report.
     pub(super) fn to_json(&self) -> Json {
         let failure =
-            |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_name(*code) });
+            |(seed, status): &(u64, Status)| json!({ "seed": seed, "result": status.name() });
         json!({
             "count": self.seeds,
             "passed": self.passed,
@@ -106,26 +106,17 @@ impl Tally {
 
     /// Counts the outcome of a seed, unless it was interrupted.
     fn record(&mut self, seed: u64, outcome: &Outcome) {
-        match outcome.code {
-            INTERRUPTED => return,
-            0 => self.passed += 1,
-            code => self.failures.push((seed, code)),
+        match outcome.status {
+            Status::Interrupted => return,
+            Status::Passed => self.passed += 1,
+            status => self.failures.push((seed, status)),
         }
 
         self.seeds += 1;
         self.maelstrom_passed +=
-            u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.code <= 2);
+            u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.status.is_finished());
         for goal in &outcome.unmet {
             *self.unmet.entry(goal.demand.clone()).or_default() += 1;
         }
-    }
-}
-
-/// Ranks exit codes from best to worst: passed, unknown, failed, interrupted, crashed.
-const fn severity(code: u8) -> u8 {
-    match code {
-        1 => 2,
-        2 => 1,
-        code => code,
     }
 }

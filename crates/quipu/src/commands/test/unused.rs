@@ -6,6 +6,7 @@ use clap::builder::Resettable;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use quipu_harness::history::{NemesisKind, Options, Workload};
+use quipu_node::nodes::{BuiltIn, NodeKind};
 
 use super::NodeUnderTest;
 use crate::terminal::eprint_line;
@@ -101,7 +102,7 @@ impl GivenFlags {
         if subject.program.bin.is_none() {
             self.warn_without_program();
 
-            let node = subject.node.kind(options.workload).name();
+            let node = subject.node.kind(options.workload);
             for name in self.0.iter().filter(|name| !is_used_by_node(name, node)) {
                 self.warn(name, &format!("the node {node} does not use it"));
             }
@@ -156,36 +157,46 @@ fn is_used(name: &str, options: &Options) -> bool {
     }
 }
 
-/// The built-in nodes that use all settings of gossip.
-const GOSSIPING: [&str; 12] = [
-    "gossip",
-    "broadcast",
-    "g-set",
-    "or-set",
-    "mv-register",
-    "cart",
-    "bounded-counter",
-    "text",
-    "txn",
-    "dirty-txn",
-    "owned-kafka",
-    "replicated-kafka",
-];
+/// True if the node uses all settings of gossip.
+const fn gossips(node: BuiltIn) -> bool {
+    use NodeKind::{
+        BoundedCounter, Broadcast, Cart, DirtyTxn, GSet, Gossip, MvRegister, OrSet, OwnedKafka,
+        Text, Txn,
+    };
+    matches!(
+        node,
+        BuiltIn::ReplicatedKafka
+            | BuiltIn::Kind(
+                Gossip
+                    | Broadcast
+                    | GSet
+                    | OrSet
+                    | MvRegister
+                    | Cart
+                    | BoundedCounter
+                    | Text
+                    | Txn
+                    | DirtyTxn
+                    | OwnedKafka
+            )
+    )
+}
 
 /// False if the flag applies only to other built-in nodes.
-fn is_used_by_node(name: &str, node: &str) -> bool {
-    let gossips = GOSSIPING.contains(&node);
+fn is_used_by_node(name: &str, node: BuiltIn) -> bool {
+    use BuiltIn::{FullState, Kind, LeaderLock, Quorum};
+    use NodeKind::{Cas, Echo, Keys, Locked, Lossy, Store, StoreSet, UniqueIds};
     match name {
-        "fence" => matches!(node, "lossy" | "cas" | "keys"),
-        "blind-retry" => node == "cas",
-        "lease" | "no-fencing" => matches!(node, "locked" | "leader-lock"),
-        "overlay" | "gossip-interval" => gossips,
-        "flush" | "fanout" => gossips || node == "full-state",
+        "fence" => matches!(node, Kind(Lossy | Cas | Keys)),
+        "blind-retry" => node == Kind(Cas),
+        "lease" | "no-fencing" => matches!(node, Kind(Locked) | LeaderLock),
+        "overlay" | "gossip-interval" => gossips(node),
+        "flush" | "fanout" => gossips(node) || node == FullState,
         "question-timeout" | "seq-kv" => {
-            !gossips
+            !gossips(node)
                 && !matches!(
                     node,
-                    "echo" | "unique-ids" | "full-state" | "quorum" | "store" | "store-set"
+                    Kind(Echo | UniqueIds | Store | StoreSet) | FullState | Quorum
                 )
         }
         _ => true,
