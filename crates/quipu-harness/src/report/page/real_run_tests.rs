@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quipu_node::nodes::{NodeKind, Settings};
 
+use super::sample::save_if_asked;
 use super::*;
 use crate::cause::story::narrate;
 use crate::check::Validity;
@@ -42,7 +43,7 @@ fn a_real_run_with_faults_fills_its_page() {
     };
     let data = page_of(NodeKind::Cas, &options, &Plan::Random);
     assert!(!data.operations.is_empty() && !data.faults.is_empty() && !data.messages.is_empty());
-    write_if_asked("real", &render(&data));
+    save_if_asked("real.html", &render(&data));
 }
 
 #[test]
@@ -80,12 +81,5 @@ fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
         picture.contains("class='event stale'"),
         "the old state is marked"
     );
-    write_if_asked("real-shrunk", &render(&data));
-}
-
-/// Saves a page for inspection if `QUIPU_PAGES` names a directory.
-fn write_if_asked(name: &str, page: &str) {
-    if let Some(directory) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) {
-        std::fs::write(directory.join(format!("{name}.html")), page).unwrap();
-    }
+    save_if_asked("real-shrunk.html", &render(&data));
 }

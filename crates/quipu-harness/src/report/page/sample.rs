@@ -473,3 +473,11 @@ fn add_shrunk_operations(data: &mut PageData, late: u64) {
     .map(String::from)
     .to_vec();
 }
+
+/// Saves a file for inspection if `QUIPU_PAGES` names a directory, as in
+/// `QUIPU_PAGES=/tmp cargo test -p quipu-harness report::page`.
+pub(super) fn save_if_asked(name: &str, content: &str) {
+    if let Some(directory) = std::env::var_os("QUIPU_PAGES") {
+        std::fs::write(std::path::Path::new(&directory).join(name), content).unwrap();
+    }
+}

@@ -1,7 +1,7 @@
 //! Tests of the HTML page of a run and of its message diagram, on the runs of `sample`: structure, escaping, size
 //! limits and layout.
 
-use super::sample::{long_run, shrunk_run};
+use super::sample::{long_run, save_if_asked, shrunk_run};
 use super::*;
 
 fn pages() -> Vec<String> {
@@ -81,7 +81,9 @@ fn a_page_needs_no_other_file() {
 
 #[test]
 fn a_page_is_well_nested_and_shows_its_verdict_without_scripts() {
-    for (page, word) in pages().iter().zip(["Valid", "Invalid", "Invalid"]) {
+    let expected = [("valid.html", "Valid"), ("invalid.html", "Invalid"), ("shrunk.html", "Invalid")];
+    for (page, (name, word)) in pages().iter().zip(expected) {
+        save_if_asked(name, page);
         assert_nested(&tags(page));
         assert!(page.contains(&format!("<p class='word'>{word}</p>")));
     }
@@ -194,6 +196,7 @@ fn the_diagram_of_a_small_run_is_well_formed_and_has_every_participant_and_messa
     let mut data = shrunk_run();
     data.messages[1].label = "a < b & 'c' > \"d\"\u{1}".into();
     let svg = diagram_svg(&data).unwrap();
+    save_if_asked("shrunk.svg", &svg);
     assert_nested(&tags(&svg));
     assert_eq!(
         svg.matches("<g class='message").count(),
@@ -280,25 +283,4 @@ fn the_labels_of_simultaneous_messages_do_not_overlap() {
 #[test]
 fn long_runs_have_no_static_diagram() {
     assert!(diagram_svg(&long_run(100, true)).is_none());
-}
-
-/// Writes the sample pages for inspection: `QUIPU_PAGES=directory cargo test -p quipu-harness sample_pages`.
-#[test]
-fn sample_pages_are_written_on_request() {
-    let Some(directory) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) else {
-        return;
-    };
-    let runs = [
-        ("valid", long_run(2000, true)),
-        ("invalid", long_run(2000, false)),
-        ("shrunk", shrunk_run()),
-    ];
-    for (name, data) in runs {
-        std::fs::write(directory.join(format!("{name}.html")), render(&data)).unwrap();
-    }
-    std::fs::write(
-        directory.join("shrunk.svg"),
-        diagram_svg(&shrunk_run()).unwrap(),
-    )
-    .unwrap();
 }
