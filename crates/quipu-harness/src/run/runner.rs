@@ -378,6 +378,9 @@ impl<'a> Runner<'a> {
                 }
             }
             self.drain();
+            for index in first..self.history.len() {
+                self.retry_probe(index);
+            }
 
             let round = &self.history[first..];
             let timed_out = |worker| {
@@ -386,6 +389,25 @@ impl<'a> Runner<'a> {
                     .any(|op| op.worker == worker && op.answer == Answer::Missing)
             };
             probes.retain(|(worker, actions)| !actions.is_empty() && !timed_out(*worker));
+        }
+    }
+
+    /// Repeats the probe at `index` of the history while it gets an error and the workload asks for another attempt. No
+    /// other operation runs meanwhile, so none can conflict with it.
+    fn retry_probe(&mut self, mut index: usize) {
+        let rules = rules(self.options.workload);
+        while !self.interrupted {
+            let probe = &self.history[index];
+            if probe.is_ok() || probe.answer == Answer::Missing {
+                return;
+            }
+            let Some(action) = rules.retry_probe(&self.history, probe) else {
+                return;
+            };
+
+            index = self.history.len();
+            self.invoke(probe.worker, action, true);
+            self.drain();
         }
     }
 

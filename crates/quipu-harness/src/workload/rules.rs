@@ -54,6 +54,12 @@ pub(crate) trait Rules {
         Vec::new()
     }
 
+    /// The operation that repeats a failed probe, or `None` if the next probe follows. Must return `None` after a
+    /// limited number of attempts.
+    fn retry_probe(&self, _history: &[Operation], _failed: &Operation) -> Option<Action> {
+        None
+    }
+
     /// The final read, after this history.
     fn final_read(&self, _history: &[Operation]) -> Action {
         Action::Read

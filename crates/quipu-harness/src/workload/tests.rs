@@ -430,6 +430,27 @@ fn a_stale_final_transaction_counts_only_after_the_final_write_of_its_node() {
         ),
         0
     );
+
+    // After 20 failed attempts, only a lasting fault excuses the node.
+    let attempts = (3..22).map(|key| Operation {
+        outcome: timed_out(),
+        ..as_final(write(1, key, 22))
+    });
+    let history: Vec<_> = history[..2]
+        .iter()
+        .cloned()
+        .chain(attempts)
+        .chain(history[2..].iter().cloned())
+        .collect();
+    let is_unreplicated = |loss| {
+        let options = Options {
+            loss,
+            ..options(Workload::TxnRwRegister, true)
+        };
+        let mut checks = check(&options, &history, &[]).reads.into_iter();
+        checks.any(|check| check.name == ReadCheckName::Replication && check.violations > 0)
+    };
+    assert_eq!([0.0, 0.1].map(is_unreplicated), [true, false]);
 }
 
 #[test]

@@ -177,6 +177,10 @@ impl Rules for Transactions {
         replication::probes(history, self.change, max_length, node)
     }
 
+    fn retry_probe(&self, history: &[Operation], failed: &Operation) -> Option<Action> {
+        replication::retry(history, self.change, failed)
+    }
+
     fn has_final_reads(&self) -> bool {
         false
     }

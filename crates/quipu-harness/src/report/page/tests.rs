@@ -81,7 +81,11 @@ fn a_page_needs_no_other_file() {
 
 #[test]
 fn a_page_is_well_nested_and_shows_its_verdict_without_scripts() {
-    let expected = [("valid.html", "Valid"), ("invalid.html", "Invalid"), ("shrunk.html", "Invalid")];
+    let expected = [
+        ("valid.html", "Valid"),
+        ("invalid.html", "Invalid"),
+        ("shrunk.html", "Invalid"),
+    ];
     for (page, (name, word)) in pages().iter().zip(expected) {
         save_if_asked(name, page);
         assert_nested(&tags(page));

@@ -10,8 +10,11 @@ use quipu_node::{MicroKind, MicroOperation, Value};
 use super::{number, results};
 use crate::check::reads::{MIN_ANSWERS, REPLICATION_LAG, Violation};
 use crate::check::{Incarnations, ReadCheck, ReadCheckName};
-use crate::history::{Action, Operation};
+use crate::history::{Action, NemesisKind, Operation, Options, SeqKv};
 use crate::workload::probe_keys;
+
+/// The number of times that a node is asked for its final write.
+const MAX_ATTEMPTS: usize = 20;
 
 /// The final transactions of `node`: a write to an unused key, and then reads of a sample of the written keys. `change`
 /// is the workload's kind of write.
@@ -29,11 +32,6 @@ pub(super) fn probes(
     // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to
     // date.
     let unused_key = last_key.saturating_add(1 + u64::from(node));
-    let write = MicroOperation {
-        kind: change,
-        key: unused_key.into(),
-        value: 1_u64.into(),
-    };
     let read = |key: &u64| MicroOperation {
         kind: MicroKind::Read,
         key: (*key).into(),
@@ -44,11 +42,50 @@ pub(super) fn probes(
     let reads = keys
         .chunks(max_length)
         .map(|keys| keys.iter().map(read).collect());
-    [vec![write]]
+    [final_write(change, unused_key)]
         .into_iter()
-        .chain(reads)
-        .map(Action::Transact)
+        .chain(reads.map(Action::Transact))
         .collect()
+}
+
+/// The next attempt after a failed final write. It uses a new key, because the failed one may still take effect.
+pub(super) fn retry(
+    history: &[Operation],
+    change: MicroKind,
+    failed: &Operation,
+) -> Option<Action> {
+    final_write_key(failed)?;
+    if final_writes(history, failed.node).count() >= MAX_ATTEMPTS {
+        return None;
+    }
+
+    let last_key = history.iter().filter_map(final_write_key).max()?;
+    Some(final_write(change, last_key.checked_add(1)?))
+}
+
+fn final_write(change: MicroKind, key: u64) -> Action {
+    Action::Transact(vec![MicroOperation {
+        kind: change,
+        key: key.into(),
+        value: 1_u64.into(),
+    }])
+}
+
+/// The key of a final write, or `None` for any other operation.
+fn final_write_key(op: &Operation) -> Option<u64> {
+    match &op.action {
+        Action::Transact(steps) if op.is_final => {
+            let write = steps.iter().find(|step| step.kind != MicroKind::Read)?;
+            number(&write.key)
+        }
+        _ => None,
+    }
+}
+
+/// The attempts of a node at its final write.
+fn final_writes(history: &[Operation], node: u16) -> impl Iterator<Item = &Operation> {
+    let of_node = history.iter().filter(move |op| op.node == node);
+    of_node.filter(|op| final_write_key(op).is_some())
 }
 
 /// Checks that some read shows another node's write, and that no final read lacks a write that another final read
@@ -86,30 +123,37 @@ pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Optio
         );
     }
 
-    let may_lag = nodes_without_final_write(history);
+    let options = incarnations.options();
+    let lagging: BTreeSet<u16> = (0..options.node_count)
+        .filter(|node| may_lag(options, history, *node))
+        .collect();
     let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
     for read in reads.iter().filter(|read| read.op.is_final) {
         finals.entry(read.key).or_default().push(read);
     }
     for reads in finals.values().filter(|reads| reads.len() > 1) {
-        for read in reads.iter().filter(|read| !may_lag.contains(&read.op.node)) {
+        for read in reads.iter().filter(|read| !lagging.contains(&read.op.node)) {
             check.count(reads.iter().find_map(|other| writes.missed(read, other)));
         }
     }
     (check.checked > 0).then_some(check)
 }
 
-/// The nodes whose final write failed, so that nothing has brought them up to date.
-fn nodes_without_final_write(history: &[Operation]) -> BTreeSet<u16> {
-    let is_write = |op: &Operation| match &op.action {
-        Action::Transact(steps) => steps.iter().any(|step| step.kind != MicroKind::Read),
-        _ => false,
-    };
-    history
-        .iter()
-        .filter(|op| op.is_final && is_write(op) && !op.is_ok())
-        .map(|op| op.node)
-        .collect()
+/// True if the final reads of a node may be stale, because its final write failed through no fault of its own.
+///
+/// A node that fails all attempts in a healthy cluster has no such excuse. Otherwise it could escape the check by
+/// refusing that write.
+fn may_lag(options: &Options, history: &[Operation], node: u16) -> bool {
+    let attempts: Vec<_> = final_writes(history, node).collect();
+    if attempts.is_empty() || attempts.iter().any(|op| op.is_ok()) {
+        return false;
+    }
+
+    // These faults last until the end of the run, and can defeat any number of attempts.
+    let is_unhealthy = options.loss > 0.0
+        || options.nemesis.contains(&NemesisKind::NoStore)
+        || matches!(options.seq_kv, SeqKv::Adversary | SeqKv::Lazy);
+    is_unhealthy || attempts.len() < MAX_ATTEMPTS
 }
 
 /// A read in a successful transaction.

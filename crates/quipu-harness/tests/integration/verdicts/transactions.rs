@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_harness::check::{CauseKind, GoalName, ReadCheckName, Validity};
-use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, Workload};
+use quipu_harness::history::{Challenge, NemesisKind, Operation, Options, Plan, Workload};
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
 use quipu_node::{
-    Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Timer, Value,
+    Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Time, Timer,
+    Value,
 };
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -117,6 +118,23 @@ fn keeping_the_first_of_two_writes_fails_challenge_6a() {
         goal.and_then(|goal| goal.validity)
     });
     assert_eq!(verdicts, [Some(Validity::Invalid), Some(Validity::Valid)]);
+}
+
+#[test]
+fn a_refused_final_write_is_repeated_until_it_succeeds() {
+    let mut options = Options {
+        workload: Workload::TxnRwRegister,
+        node_count: 2,
+        concurrency: 2,
+        ..Options::default()
+    };
+    with_replication_checks(&mut options);
+    let make = map_requests(NodeKind::Txn, refuse_final_writes::<2>);
+    let (run, _) = simulate(&options, &Plan::Random, world_seed(1), &make, false).expect("a run");
+
+    let finals = run.history.iter().filter(|op| op.is_final && op.node == 0);
+    let successes: Vec<_> = finals.map(Operation::is_ok).take(4).collect();
+    assert_eq!(successes, [false, false, true, true]);
 }
 
 #[test]
@@ -342,6 +360,39 @@ fn sending_once(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
         _ => {}
     }
     serve_locally(database, cx, event);
+}
+
+/// True for a write after the quiet time of [`with_replication_checks`].
+fn is_final_write(cx: &Cx<'_>, request: &Request) -> bool {
+    let is_write = |operation: &MicroOperation| operation.kind != MicroKind::Read;
+    cx.now() > Time::from_millis(10_000)
+        && matches!(request, Request::Transact(operations) if operations.iter().any(is_write))
+}
+
+/// Like [`sending_once`], but refuses every final write.
+fn refusing_final_writes(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
+    match event {
+        Event::Request { from, request } if is_final_write(cx, &request) => {
+            cx.reply(
+                from,
+                Reply::error(ErrorKind::TransactionConflict, "not now"),
+            );
+        }
+        event => sending_once(database, cx, event),
+    }
+}
+
+/// Makes a node refuse its first `COUNT` final writes.
+fn refuse_final_writes<const COUNT: u32>(
+    refused: &mut u32,
+    cx: &Cx<'_>,
+    request: Request,
+) -> Request {
+    if *refused < COUNT && is_final_write(cx, &request) {
+        *refused += 1;
+        return Request::Checkout;
+    }
+    request
 }
 
 /// Acknowledges transactions without executing them.
@@ -640,6 +691,12 @@ fn replication() -> Vec<Case> {
             node(sending_once),
         )
         .with(with_replication_checks_and_partitions),
+        Case::wrong_if_strict(
+            "loses writes in a partition, and refuses its final write",
+            UNREPLICATED,
+            node(refusing_final_writes),
+        )
+        .with(with_replication_checks_and_partitions),
         Case::right("applies writes in order of arrival", node(sending_once)).with(|options| {
             with_replication_checks(options);
             options.latency = 100;
@@ -656,6 +713,16 @@ fn replication() -> Vec<Case> {
         Case::right(
             "reads old states of a store until it writes",
             built_in(NodeKind::StaleTxn),
+        )
+        .with(with_replication_checks),
+        Case::right(
+            "reads old states of a store, and refuses its final write three times",
+            map_requests(NodeKind::StaleTxn, refuse_final_writes::<3>),
+        )
+        .with(with_replication_checks),
+        Case::right(
+            "refuses every final write, but is up to date",
+            map_requests(NodeKind::Txn, refuse_final_writes::<{ u32::MAX }>),
         )
         .with(with_replication_checks),
     ]
