@@ -43,7 +43,7 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// *Source:* the flags of `riak_dt`, 2013; the delta form follows Almeida, Shoker and Baquero, 2018.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct DwFlag {
-    marks: DotFun<bool>,
+    updates: DotFun<bool>,
 }
 
 impl DwFlag {
@@ -52,7 +52,7 @@ impl DwFlag {
     /// # Errors
     /// [`Overflow`] if the replica has made 2^64 - 1 changes; then nothing is changed.
     pub fn enable(&mut self, writer: &mut Writer<'_>) -> Result<Self, Overflow> {
-        self.mark(writer, true)
+        self.update(writer, true)
     }
 
     /// Switches the flag off and returns the delta.
@@ -60,19 +60,21 @@ impl DwFlag {
     /// # Errors
     /// As for [`DwFlag::enable`].
     pub fn disable(&mut self, writer: &mut Writer<'_>) -> Result<Self, Overflow> {
-        self.mark(writer, false)
+        self.update(writer, false)
     }
 
     /// True if the flag is on.
     pub fn value(&self) -> bool {
-        !self.marks.is_empty() && self.marks.iter().all(|(_, on)| *on)
+        !self.updates.is_empty() && self.updates.iter().all(|(_, on)| *on)
     }
 
-    /// Replaces the marks that were seen by a new one, and returns the delta.
-    fn mark(&mut self, writer: &mut Writer<'_>, on: bool) -> Result<Self, Overflow> {
+    /// Replaces the updates that were seen by a new one, and returns the delta.
+    fn update(&mut self, writer: &mut Writer<'_>, on: bool) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
-        self.marks.iter().for_each(|(seen, _)| writer.forget(seen));
-        self.marks = DotFun::of(dot, on);
+        self.updates
+            .iter()
+            .for_each(|(seen, _)| writer.forget(seen));
+        self.updates = DotFun::of(dot, on);
         Ok(self.clone())
     }
 }
@@ -97,20 +99,20 @@ impl Causal<DwFlag> {
 
 impl DotStore for DwFlag {
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-        self.marks.join(ours, &other.marks, theirs);
+        self.updates.join(ours, &other.updates, theirs);
     }
 
     fn is_empty(&self) -> bool {
-        self.marks.is_empty()
+        self.updates.is_empty()
     }
 
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.marks.for_each_dot(visit);
+        self.updates.for_each_dot(visit);
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         Self {
-            marks: self.marks.unknown_to(context),
+            updates: self.updates.unknown_to(context),
         }
     }
 }
@@ -118,15 +120,15 @@ impl DotStore for DwFlag {
 impl fmt::Debug for DwFlag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let state = if self.value() { "on" } else { "off" };
-        write!(f, "{state} {:?}", self.marks)
+        write!(f, "{state} {:?}", self.updates)
     }
 }
 
 #[cfg(feature = "serde")]
 impl serde::Serialize for DwFlag {
-    /// Serializes as its dots and marks: `[[["n0@1f", 3], true]]`.
+    /// Serializes as its dots and updates: `[[["n0@1f", 3], true]]`.
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.marks.serialize(serializer)
+        self.updates.serialize(serializer)
     }
 }
 
@@ -134,7 +136,7 @@ impl serde::Serialize for DwFlag {
 impl<'de> serde::Deserialize<'de> for DwFlag {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self {
-            marks: DotFun::deserialize(deserializer)?,
+            updates: DotFun::deserialize(deserializer)?,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The set in which a concurrent remove wins over an add (RW-Set, remove-wins set).
 //!
-//! Adding and removing both store a mark under a new dot, which replaces the element's marks that were seen.
-//! An element is in the set if it has marks and all of them are adds.
+//! Adding and removing both store an *update* under a new dot, which replaces the element's updates that were seen.
+//! An element is in the set if it has updates and all of them are adds.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -54,8 +54,8 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 /// the remove-wins set of Antidote, 2016.
 #[derive(Clone)]
 pub struct RwSet<T> {
-    marks: DotFun<Mark<T>>,
-    /// The dots of each element's live marks, with true for adds: the inverse of `marks`.
+    updates: DotFun<Update<T>>,
+    /// The dots of each element's live updates, with true for adds: the inverse of `updates`.
     dots: BTreeMap<T, SmallVec<[(Dot, bool); 1]>>,
     /// The number of elements in the set.
     len: usize,
@@ -64,8 +64,8 @@ pub struct RwSet<T> {
 /// An element that was added or removed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
-enum Mark<T> {
+#[cfg_attr(feature = "serde", serde(rename = "Mark", rename_all = "snake_case"))]
+enum Update<T> {
     Added(T),
     Removed(T),
 }
@@ -76,7 +76,7 @@ impl<T: Clone + Ord + Hash> RwSet<T> {
     /// # Errors
     /// [`Overflow`] if the replica has made 2^64 - 1 changes; then nothing is changed.
     pub fn add(&mut self, writer: &mut Writer<'_>, element: T) -> Result<Self, Overflow> {
-        self.mark(writer, Mark::Added(element))
+        self.update(writer, Update::Added(element))
     }
 
     /// Removes an element and returns the delta.
@@ -84,25 +84,25 @@ impl<T: Clone + Ord + Hash> RwSet<T> {
     /// # Errors
     /// As for [`RwSet::add`].
     pub fn remove(&mut self, writer: &mut Writer<'_>, element: T) -> Result<Self, Overflow> {
-        self.mark(writer, Mark::Removed(element))
+        self.update(writer, Update::Removed(element))
     }
 
-    /// Stores `mark` under a new dot, in place of the element's marks that were seen. Returns the delta.
-    fn mark(&mut self, writer: &mut Writer<'_>, mark: Mark<T>) -> Result<Self, Overflow> {
+    /// Stores `update` under a new dot, in place of the element's updates that were seen. Returns the delta.
+    fn update(&mut self, writer: &mut Writer<'_>, update: Update<T>) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
 
         let known: SmallVec<[(Dot, bool); 1]> =
-            self.dots.get(mark.element()).cloned().unwrap_or_default();
+            self.dots.get(update.element()).cloned().unwrap_or_default();
         for (seen, _) in known {
             writer.forget(seen);
-            if let Some(old) = self.marks.remove(seen) {
+            if let Some(old) = self.updates.remove(seen) {
                 self.unlink(seen, &old);
             }
         }
 
-        self.link(dot, &mark);
-        self.marks.insert(dot, mark.clone());
-        Ok(Self::from_marks(DotFun::of(dot, mark)))
+        self.link(dot, &update);
+        self.updates.insert(dot, update.clone());
+        Ok(Self::from_updates(DotFun::of(dot, update)))
     }
 }
 
@@ -114,7 +114,7 @@ impl<T: Ord> RwSet<T> {
     {
         self.dots
             .get(element)
-            .is_some_and(|marks| marks.iter().all(|(_, added)| *added))
+            .is_some_and(|updates| updates.iter().all(|(_, added)| *added))
     }
 }
 
@@ -144,54 +144,54 @@ impl<T> RwSet<T> {
         self.elements_by_presence(false)
     }
 
-    /// The marked elements that are in the set, or those that are not.
+    /// The updated elements that are in the set, or those that are not.
     fn elements_by_presence(&self, present: bool) -> impl Iterator<Item = &T> + '_ {
         let is_wanted =
-            move |marks: &[(Dot, bool)]| marks.iter().all(|(_, added)| *added) == present;
+            move |updates: &[(Dot, bool)]| updates.iter().all(|(_, added)| *added) == present;
         self.dots
             .iter()
-            .filter(move |(_, marks)| is_wanted(marks))
+            .filter(move |(_, updates)| is_wanted(updates))
             .map(|(element, _)| element)
     }
 }
 
 impl<T: Clone + Ord> RwSet<T> {
-    fn from_marks(marks: DotFun<Mark<T>>) -> Self {
+    fn from_updates(updates: DotFun<Update<T>>) -> Self {
         let mut set = Self::default();
-        for (dot, mark) in marks.iter() {
-            set.link(dot, mark);
+        for (dot, update) in updates.iter() {
+            set.link(dot, update);
         }
-        set.marks = marks;
+        set.updates = updates;
         set
     }
 
-    /// Adds a mark to the index `dots`, and updates `len`.
-    fn link(&mut self, dot: Dot, mark: &Mark<T>) {
-        let known = self.dots.entry(mark.element().clone()).or_default();
+    /// Adds an update to the index `dots`, and updates `len`.
+    fn link(&mut self, dot: Dot, update: &Update<T>) {
+        let known = self.dots.entry(update.element().clone()).or_default();
         let before = is_present(known);
-        known.push((dot, mark.is_added()));
+        known.push((dot, update.is_added()));
         self.len = self.len + usize::from(is_present(known)) - usize::from(before);
     }
 
-    /// Removes a mark from the index `dots`, and updates `len`.
-    fn unlink(&mut self, dot: Dot, mark: &Mark<T>) {
-        if let Some(known) = self.dots.get_mut(mark.element()) {
+    /// Removes an update from the index `dots`, and updates `len`.
+    fn unlink(&mut self, dot: Dot, update: &Update<T>) {
+        if let Some(known) = self.dots.get_mut(update.element()) {
             let before = is_present(known);
             known.retain(|(other, _)| *other != dot);
             self.len = self.len + usize::from(is_present(known)) - usize::from(before);
             if known.is_empty() {
-                self.dots.remove(mark.element());
+                self.dots.remove(update.element());
             }
         }
     }
 }
 
-/// True if an element with these marks is in the set.
-fn is_present(marks: &[(Dot, bool)]) -> bool {
-    !marks.is_empty() && marks.iter().all(|(_, added)| *added)
+/// True if an element with these updates is in the set.
+fn is_present(updates: &[(Dot, bool)]) -> bool {
+    !updates.is_empty() && updates.iter().all(|(_, added)| *added)
 }
 
-impl<T> Mark<T> {
+impl<T> Update<T> {
     const fn element(&self) -> &T {
         match self {
             Self::Added(element) | Self::Removed(element) => element,
@@ -223,36 +223,36 @@ impl<T: Clone + Ord + Hash> Causal<RwSet<T>> {
 
 impl<T: Clone + Ord + Hash> DotStore for RwSet<T> {
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-        // The marks are taken out, so that the callback can borrow `self` to update the index.
-        let mut marks = core::mem::take(&mut self.marks);
-        marks.join_reporting(ours, &other.marks, theirs, |change| match change {
-            Change::Added(dot, mark) => self.link(dot, mark),
-            Change::Removed(dot, mark) => self.unlink(dot, &mark),
+        // The updates are taken out, so that the callback can borrow `self` to update the index.
+        let mut updates = core::mem::take(&mut self.updates);
+        updates.join_reporting(ours, &other.updates, theirs, |change| match change {
+            Change::Added(dot, update) => self.link(dot, update),
+            Change::Removed(dot, update) => self.unlink(dot, &update),
         });
-        self.marks = marks;
+        self.updates = updates;
     }
 
     fn is_empty(&self) -> bool {
-        self.marks.is_empty()
+        self.updates.is_empty()
     }
 
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.marks.for_each_dot(visit);
+        self.updates.for_each_dot(visit);
     }
 
     fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        self.marks.dots_within(context)
+        self.updates.dots_within(context)
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self::from_marks(self.marks.unknown_to(context))
+        Self::from_updates(self.updates.unknown_to(context))
     }
 }
 
 impl<T> Default for RwSet<T> {
     fn default() -> Self {
         Self {
-            marks: DotFun::default(),
+            updates: DotFun::default(),
             dots: BTreeMap::new(),
             len: 0,
         }
@@ -261,7 +261,7 @@ impl<T> Default for RwSet<T> {
 
 impl<T: PartialEq> PartialEq for RwSet<T> {
     fn eq(&self, other: &Self) -> bool {
-        self.marks == other.marks
+        self.updates == other.updates
     }
 }
 
@@ -269,27 +269,27 @@ impl<T: Eq> Eq for RwSet<T> {}
 
 impl<T: Hash> Hash for RwSet<T> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.marks.hash(state);
+        self.updates.hash(state);
     }
 }
 
 impl<T: fmt::Debug> fmt::Debug for RwSet<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.marks.fmt(f)
+        self.updates.fmt(f)
     }
 }
 
 #[cfg(feature = "serde")]
 impl<T: serde::Serialize> serde::Serialize for RwSet<T> {
-    /// Serializes as its dots and marks: `[[["n0@1f", 3], {"added": "milk"}]]`.
+    /// Serializes as its dots and updates: `[[["n0@1f", 3], {"added": "milk"}]]`.
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.marks.serialize(serializer)
+        self.updates.serialize(serializer)
     }
 }
 
 #[cfg(feature = "serde")]
 impl<'de, T: serde::Deserialize<'de> + Clone + Ord> serde::Deserialize<'de> for RwSet<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self::from_marks(DotFun::deserialize(deserializer)?))
+        Ok(Self::from_updates(DotFun::deserialize(deserializer)?))
     }
 }

@@ -93,9 +93,9 @@ impl Local {
         })
     }
 
-    /// Returns true if closures must share the variable through a box on the heap (a *cell*). Other variables are
+    /// Returns true if closures must share the variable through a box on the heap. Other variables are
     /// captured by copy.
-    pub(crate) fn needs_cell(&self) -> bool {
+    pub(crate) fn needs_box(&self) -> bool {
         self.is_captured.get() && self.is_assigned.get()
     }
 }

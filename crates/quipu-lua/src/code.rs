@@ -13,11 +13,11 @@ pub(crate) const FIRST_CONSTANT: u16 = 256;
 
 /// An instruction of the register machine.
 ///
-/// Fields of type `u8` named `to`, `from`, `at` and `cell` are registers. A `to` of type `u32` is the index of the
+/// Fields of type `u8` named `to`, `from`, `at` and `boxed` are registers. A `to` of type `u32` is the index of the
 /// instruction to jump to. `x`, `y` and `z` are operands: registers or constants. `index` selects a constant, an
 /// upvalue or a nested function.
 ///
-/// A *cell* is a shared box that holds a local variable which a closure has captured.
+/// A *box* is a shared allocation that holds a local variable which a closure has captured.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(8))]
 pub(crate) enum Op {
@@ -37,18 +37,18 @@ pub(crate) enum Op {
         to: u8,
         value: bool,
     },
-    /// Replaces the value in a register by a new cell that holds it, so that closures can share the variable.
+    /// Replaces the value in a register by a new box that holds it, so that closures can share the variable.
     Capture {
         at: u8,
     },
-    /// Reads a local variable through its cell.
+    /// Reads a local variable through its box.
     GetCaptured {
         to: u8,
-        cell: u8,
+        boxed: u8,
     },
-    /// Writes a local variable through its cell.
+    /// Writes a local variable through its box.
     SetCaptured {
-        cell: u8,
+        boxed: u8,
         x: u16,
     },
     GetUpvalue {

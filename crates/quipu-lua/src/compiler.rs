@@ -1,8 +1,8 @@
 //! Compiles the syntax tree to bytecode.
 //!
 //! Each local variable has a register. Expressions are computed in the registers after them. Closures
-//! capture variables by copy. A captured variable that is also assigned lives in a shared cell instead, and
-//! its register refers to the cell.
+//! capture variables by copy. A captured variable that is also assigned lives in a shared box instead, and
+//! its register refers to the box.
 
 mod expressions;
 
@@ -155,10 +155,10 @@ impl Compiler<'_> {
         Ok(first)
     }
 
-    /// Binds a variable to the register that holds its initial value, and moves the value into a cell if needed.
+    /// Binds a variable to the register that holds its initial value, and moves the value into a box if needed.
     fn bind(&mut self, local: &Rc<Local>, register: u8) {
         local.register.set(register);
-        if local.needs_cell() {
+        if local.needs_box() {
             self.emit(Op::Capture { at: register });
         }
     }
@@ -288,7 +288,7 @@ impl Compiler<'_> {
         function: &Function,
     ) -> Result<(), SyntaxError> {
         let at = self.allocate(1)?;
-        if local.needs_cell() {
+        if local.needs_box() {
             self.emit(Op::Nil { to: at, count: 1 });
         }
         self.bind(local, at);
@@ -299,11 +299,11 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Emits an assignment to a local variable. `x` must be a register unless the variable has a cell.
+    /// Emits an assignment to a local variable. `x` must be a register unless the variable has a box.
     fn store(&mut self, local: &Local, x: u16) {
         let register = local.register.get();
-        if local.needs_cell() {
-            self.emit(Op::SetCaptured { cell: register, x });
+        if local.needs_box() {
+            self.emit(Op::SetCaptured { boxed: register, x });
         } else {
             self.emit(Op::Move {
                 to: register,
@@ -409,7 +409,7 @@ impl Compiler<'_> {
         }
 
         if let [Expr::Local(local)] = values
-            && !local.needs_cell()
+            && !local.needs_box()
         {
             self.emit(Op::Return {
                 at: local.register.get(),

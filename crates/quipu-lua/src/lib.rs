@@ -47,7 +47,7 @@
 //! - `lexer.rs`, `parser.rs`, `ast.rs`: source to syntax tree. `syntax_error.rs`: their errors.
 //! - `compiler.rs`, `code.rs`: syntax tree to bytecode.
 //! - `machine.rs`, `machine/`, `thread.rs`: its execution. `machine/fast.rs` is the inner loop.
-//! - `native.rs`: native functions. `task.rs`: those that pause.
+//! - `native.rs`: native functions. `job.rs`: those that pause.
 //! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the cycle collector.
 //! - `library/`: one file for each library. `library/prelude.lua`: the library functions that are written in Lua.
 
@@ -70,6 +70,7 @@
 mod ast;
 mod code;
 mod compiler;
+mod job;
 mod lexer;
 mod library;
 mod machine;
@@ -79,7 +80,6 @@ mod number;
 mod parser;
 mod syntax_error;
 mod table;
-mod task;
 mod text;
 mod thread;
 mod value;

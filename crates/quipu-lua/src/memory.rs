@@ -66,7 +66,7 @@ pub(crate) struct Meter {
     drop_depth: Cell<u32>,
     /// An empty buffer, so that building a short string allocates only the text.
     buffer: Cell<Vec<u8>>,
-    /// The channel between a [task](crate::task) and the machine. The task leaves a function and its arguments here,
+    /// The channel between a [job](crate::job) and the machine. The job leaves a function and its arguments here,
     /// and the machine replaces them with the first result of the call.
     pub(crate) mailbox: RefCell<Vec<Value>>,
     /// The number of the latest collection. An object is marked by storing this number in it.
@@ -115,7 +115,7 @@ impl Drop for Charge {
     }
 }
 
-/// The cell of a local variable that is both captured by a closure and assigned.
+/// The box of a local variable that is both captured by a closure and assigned.
 pub struct Variable {
     pub(crate) value: RefCell<Value>,
     pub(crate) mark_epoch: Cell<u32>,

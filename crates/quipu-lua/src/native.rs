@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use crate::job::Job;
 use crate::machine::{Error, Host, Machine};
 use crate::memory::Meter;
 use crate::number::{formatting_steps, to_integer};
 use crate::table::Table;
-use crate::task::Task;
 use crate::text::Text;
 use crate::value::Value;
 
@@ -90,7 +90,7 @@ pub struct Call<'a> {
     /// The number of results so far. They follow the arguments on the stack.
     pub(crate) results: usize,
     /// The rest of the call, if it has paused.
-    pub(crate) paused: Option<Task>,
+    pub(crate) paused: Option<Job>,
 }
 
 /// A handle that creates strings and tables, and counts them against one machine's memory limit.

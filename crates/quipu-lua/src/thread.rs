@@ -5,8 +5,8 @@
 
 use std::rc::Rc;
 
+use crate::job::Job;
 use crate::memory::{Charge, Meter};
-use crate::task::Task;
 use crate::value::{Closure, Value};
 
 /// Maximum call depth, as in Lua.
@@ -66,14 +66,14 @@ pub(crate) enum Continuation {
     /// Completes the message handler of `xpcall`, which then returns `false` and the handler's first result.
     Handled(Box<Protection>),
     /// Passes the first result to the paused library call that requested it.
-    Task(Box<Paused>),
+    Job(Box<Paused>),
     /// Ends the thread.
     End,
 }
 
 /// A library call that has paused.
 pub(crate) struct Paused {
-    pub(crate) task: Task,
+    pub(crate) job: Job,
     /// The stack position of the function.
     pub(crate) at: usize,
     /// The number of arguments.

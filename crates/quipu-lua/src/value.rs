@@ -40,7 +40,7 @@ pub enum Value {
     Function(Rc<Closure>),
     /// A coroutine.
     Thread(Rc<Coroutine>),
-    /// A *cell*: the box through which closures share a captured variable. Programs never see it as a value.
+    /// The *box* through which closures share a captured variable. Programs never see it as a value.
     #[doc(hidden)]
     Variable(Rc<Variable>),
 }
@@ -52,7 +52,7 @@ pub struct Float(u64);
 /// A Lua function, with the variables that it has captured.
 pub struct Closure {
     pub(crate) proto: Rc<Proto>,
-    /// The upvalues: the cell of each variable, or a copy of its value if the variable is never assigned.
+    /// The upvalues: the box of each variable, or a copy of its value if the variable is never assigned.
     pub(crate) captures: Box<[Value]>,
     /// The number of the last collection that marked this function as reachable.
     pub(crate) mark_epoch: Cell<u32>,
@@ -236,7 +236,7 @@ impl Value {
         )
     }
 
-    /// Returns the value of a captured variable: the content of the cell, or `self` if it was captured by copy.
+    /// Returns the value of a captured variable: the content of the box, or `self` if it was captured by copy.
     #[inline(always)]
     pub(crate) fn read_captured(&self) -> Self {
         match self {
@@ -245,7 +245,7 @@ impl Value {
         }
     }
 
-    /// Stores `value` in this cell. Does nothing if `self` is not a [`Variable`](Self::Variable).
+    /// Stores `value` in this box. Does nothing if `self` is not a [`Variable`](Self::Variable).
     #[inline]
     pub(crate) fn write_captured(&self, value: &Self) {
         if let Self::Variable(variable) = self {

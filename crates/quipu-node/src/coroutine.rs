@@ -23,8 +23,8 @@ use crate::time::Time;
 /// The running coroutines of a node. `T` is a coroutine's result, and normally holds everything that the node needs to
 /// finish the request.
 ///
-/// Start a coroutine with [`Coroutines::start`]. Pass every [`crate::Event::Answer`] to [`Coroutines::answer`] and every
-/// [`Timer::Talk`] to [`Coroutines::timer`]. Each of them returns the coroutine's result if it has ended.
+/// Start a coroutine with [`Coroutines::start`]. Pass every [`crate::Event::Answer`] to [`Coroutines::answer`] and
+/// every [`Timer::Talk`] to [`Coroutines::timer`]. Each of them returns the coroutine's result if it has ended.
 pub struct Coroutines<T> {
     /// The suspended coroutines by number.
     suspended: BTreeMap<u64, Coroutine<T>>,

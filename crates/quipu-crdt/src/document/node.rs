@@ -1,9 +1,9 @@
 //! The node at one location of a document: everything that was written there and not yet replaced.
 //!
 //! A node holds values of all kinds side by side, because replicas may write different kinds concurrently. Each
-//! assignment leaves a *mark*: a scalar, or the kind of a container (object, list or counter). The contents of the
-//! containers are fields, items and *steps*, the increments of a counter. A container exists while its mark or anything
-//! in it is alive. So an edit inside a container survives a replacement that had not seen the edit.
+//! assignment stores a scalar, or the kind of a container (object, list or counter). The contents of the
+//! containers are fields, items and *steps*, the increments of a counter. A container exists while its assignment or
+//! anything in it is alive. So an edit inside a container survives a replacement that had not seen the edit.
 //!
 //! Invariant: `inner` is `None` or not empty.
 
@@ -29,15 +29,15 @@ const MAX_UNSHARED_DEPTH: u32 = 4;
 /// The values at one location.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Node {
-    pub(super) marks: DotFun<Mark>,
+    pub(super) assignments: DotFun<Assignment>,
     pub(super) inner: Option<Box<Inner>>,
 }
 
 /// The kind of value that an assignment wrote, with the value itself if it is a scalar.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
-pub(crate) enum Mark {
+#[cfg_attr(feature = "serde", serde(rename = "Mark", rename_all = "snake_case"))]
+pub(crate) enum Assignment {
     Object,
     List,
     Counter,
@@ -73,7 +73,7 @@ impl Node {
     /// Writes this value into an empty node.
     #[inline]
     fn build(&mut self, writer: &mut Writer<'_>, value: &Json) -> Result<(), DocumentError> {
-        self.marks = DotFun::of(writer.dot()?, Mark::of(value)?);
+        self.assignments = DotFun::of(writer.dot()?, Assignment::of(value)?);
 
         let (mut field_nodes, mut item_nodes, mut steps) = Inner::default();
         match value {
@@ -123,13 +123,13 @@ impl Node {
         let mut inner = self.take_inner();
         let (fields, items, _) = &mut inner;
         let delta = match step {
-            Step::Key(key) if self.has_container(&Mark::Object, !fields.is_empty()) => {
+            Step::Key(key) if self.has_container(&Assignment::Object, !fields.is_empty()) => {
                 let fields = update_field(fields, writer, key, rest, may_create, change);
                 fields.map(|fields| {
                     Self::from_inner((fields, OrMap::default(), ResettableCounter::default()))
                 })
             }
-            Step::At(index) if self.has_container(&Mark::List, !items.is_empty()) => {
+            Step::At(index) if self.has_container(&Assignment::List, !items.is_empty()) => {
                 let items = update_item(items, writer, *index, rest, may_create, change);
                 items.map(|items| {
                     Self::from_inner((OrMap::default(), items, ResettableCounter::default()))
@@ -152,7 +152,7 @@ impl Node {
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
         let (_, items, _) = &mut inner;
-        let delta = if !self.has_container(&Mark::List, !items.is_empty()) {
+        let delta = if !self.has_container(&Assignment::List, !items.is_empty()) {
             Err(DocumentError::NotAList)
         } else if index > items.len() {
             Err(DocumentError::NoSuchPlace)
@@ -205,7 +205,7 @@ impl Node {
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
         let (_, _, steps) = &mut inner;
-        let delta = if self.has_container(&Mark::Counter, !steps.is_empty()) {
+        let delta = if self.has_container(&Assignment::Counter, !steps.is_empty()) {
             steps.add(writer, step).map_err(DocumentError::from)
         } else {
             Err(DocumentError::NotACounter)
@@ -233,7 +233,7 @@ impl Node {
     pub(super) fn items(&self) -> Option<impl DoubleEndedIterator<Item = &Self>> {
         let items = self.inner.as_deref().map(|(_, items, _)| items.iter());
         let is_list = self.has_container(
-            &Mark::List,
+            &Assignment::List,
             items.as_ref().is_some_and(|items| items.len() > 0),
         );
         is_list.then(|| items.into_iter().flatten().map(|(_, item)| item))
@@ -247,21 +247,25 @@ impl Node {
 
         // Containers come first, in the order that `Json::resolved` prefers.
         let mut values = Vec::new();
-        if self.has_container(&Mark::Object, !fields.is_empty()) {
+        if self.has_container(&Assignment::Object, !fields.is_empty()) {
             values.push(object(fields));
         }
         values.extend(
             self.items()
                 .map(|items| Json::List(items.map(Self::value).collect())),
         );
-        if self.has_container(&Mark::Counter, !steps.is_empty()) {
+        if self.has_container(&Assignment::Counter, !steps.is_empty()) {
             values.push(Json::Counter(steps.value()));
         }
 
-        let mut scalars: Vec<&Mark> = self.marks.iter().map(|(_, mark)| mark).collect();
+        let mut scalars: Vec<&Assignment> = self
+            .assignments
+            .iter()
+            .map(|(_, assignment)| assignment)
+            .collect();
         scalars.sort_unstable();
         scalars.dedup();
-        values.extend(scalars.into_iter().filter_map(Mark::scalar));
+        values.extend(scalars.into_iter().filter_map(Assignment::scalar));
 
         if values.len() == 1 {
             values.remove(0)
@@ -270,7 +274,7 @@ impl Node {
         }
     }
 
-    /// Creates a node with these contents and no marks.
+    /// Creates a node with these contents and no assignments.
     #[inline]
     fn from_inner(inner: Inner) -> Self {
         let mut node = Self::default();
@@ -278,10 +282,14 @@ impl Node {
         node
     }
 
-    /// True if this node has a container of this kind: its mark or some of its content is alive.
+    /// True if this node has a container of this kind: its assignment or some of its content is alive.
     #[inline]
-    fn has_container(&self, mark: &Mark, has_content: bool) -> bool {
-        has_content || self.marks.iter().any(|(_, alive)| alive == mark)
+    fn has_container(&self, assignment: &Assignment, has_content: bool) -> bool {
+        has_content
+            || self
+                .assignments
+                .iter()
+                .any(|(_, alive)| alive == assignment)
     }
 
     /// Moves the contents out, so that they can be changed. [`Node::set_inner`] puts them back.
@@ -402,7 +410,7 @@ fn with_shared_prefixes(
     shared
 }
 
-impl Mark {
+impl Assignment {
     #[inline]
     fn of(value: &Json) -> Result<Self, DocumentError> {
         Ok(match value {
@@ -435,7 +443,7 @@ impl Mark {
 impl DotStore for Node {
     #[inline]
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-        self.marks.join(ours, &other.marks, theirs);
+        self.assignments.join(ours, &other.assignments, theirs);
 
         if self.inner.is_some() || other.inner.is_some() {
             let mut inner = self.take_inner();
@@ -466,12 +474,12 @@ impl DotStore for Node {
 
     #[inline]
     fn is_empty(&self) -> bool {
-        self.marks.is_empty() && self.inner.is_none()
+        self.assignments.is_empty() && self.inner.is_none()
     }
 
     #[inline]
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.marks.for_each_dot(visit);
+        self.assignments.for_each_dot(visit);
         if let Some(inner) = &self.inner {
             inner.for_each_dot(visit);
         }
@@ -479,7 +487,7 @@ impl DotStore for Node {
 
     #[inline]
     fn dots(&self) -> CausalContext {
-        let dots = DotStore::dots(&self.marks);
+        let dots = DotStore::dots(&self.assignments);
         self.inner
             .as_ref()
             .map_or(dots.clone(), |inner| dots.joined(&inner.dots()))
@@ -487,7 +495,7 @@ impl DotStore for Node {
 
     #[inline]
     fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        let dots = self.marks.dots_within(context);
+        let dots = self.assignments.dots_within(context);
         self.inner.as_ref().map_or(dots.clone(), |inner| {
             dots.joined(&inner.dots_within(context))
         })
@@ -501,7 +509,7 @@ impl DotStore for Node {
             .map(|inner| inner.unknown_to(context))
             .unwrap_or_default();
         Self {
-            marks: self.marks.unknown_to(context),
+            assignments: self.assignments.unknown_to(context),
             ..Self::from_inner(inner)
         }
     }

@@ -1,6 +1,6 @@
 //! The encoding of documents: nested nodes, with a limit on their depth.
 //!
-//! A [`Node`] holds everything at one location of a document. Its *parts* are its marks, fields, items and steps.
+//! A [`Node`] holds everything at one location of a document. Its *parts* are its assignments, fields, items and steps.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -17,7 +17,7 @@ use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
 use crate::{CausalContext, DotStore, Lattice, OrMap};
 
-/// The keys of an encoded node. `Is` holds the marks. Empty parts are left out.
+/// The keys of an encoded node. `Is` holds the assignments. Empty parts are left out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Part {
@@ -65,16 +65,16 @@ impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let none = Inner::default();
         let (fields, items, steps) = self.inner.as_deref().unwrap_or(&none);
-        let has_marks = !self.marks.is_empty();
+        let has_assignments = !self.assignments.is_empty();
         let has_fields = !fields.is_empty();
         let has_items = !items.is_empty();
         let has_steps = !steps.is_empty();
-        let parts = [has_marks, has_fields, has_items, has_steps];
+        let parts = [has_assignments, has_fields, has_items, has_steps];
         let len = parts.into_iter().map(usize::from).sum();
 
         let mut map = serializer.serialize_map(Some(len))?;
-        if has_marks {
-            map.serialize_entry(&Part::Is, &self.marks)?;
+        if has_assignments {
+            map.serialize_entry(&Part::Is, &self.assignments)?;
         }
         if has_fields {
             map.serialize_entry(&Part::Fields, fields)?;
@@ -126,8 +126,8 @@ impl<'de> Visitor<'de> for NodeSeed {
         while let Some(part) = map.next_key::<Part>()? {
             let new = match part {
                 Part::Is => {
-                    node.marks = map.next_value()?;
-                    DotStore::dots(&node.marks)
+                    node.assignments = map.next_value()?;
+                    DotStore::dots(&node.assignments)
                 }
                 Part::Fields => {
                     inner.0 = map.next_value_seed(MapSeed {

@@ -1,5 +1,5 @@
 //! Runs and deletions with global ids, which mean the same in every copy of a text. [`Change`] combines them into the
-//! delta of one edit. Inside a document, characters have shorter local ids: see [`super::span`].
+//! delta of one edit. Inside a sequence, characters have shorter local ids: see [`super::span`].
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -36,7 +36,7 @@ pub(super) struct IdRange {
 /// built for every keystroke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The edge of the document: its start for a left origin, and its end for a right origin.
+    /// The edge of the text: its start for a left origin, and its end for a right origin.
     Edge,
     /// The character of the run's own replica with this sequence number.
     Own(u32),
@@ -79,12 +79,12 @@ impl Run {
         runs.sort_unstable_by_key(|run| run.id);
     }
 
-    /// The left origin of the first character; `None` for the start of the document.
+    /// The left origin of the first character; `None` for the start of the text.
     pub(super) fn left(&self) -> Option<Id> {
         self.origins[0].id(self.id.replica)
     }
 
-    /// The right origin of all characters; `None` for the end of the document.
+    /// The right origin of all characters; `None` for the end of the text.
     pub(super) fn right(&self) -> Option<Id> {
         self.origins[1].id(self.id.replica)
     }

@@ -32,7 +32,7 @@ impl Part<'_> {
 }
 
 impl Sequence {
-    /// Calls `visit(part, is_conflict)` with each part of a run that would change this document. `is_conflict` is false
+    /// Calls `visit(part, is_conflict)` with each part of a run that would change this sequence. `is_conflict` is false
     /// for unknown characters, and true for those that win over known characters with the same ids.
     pub(super) fn for_each_new_part(&self, run: Part<'_>, visit: &mut dyn FnMut(Part<'_>, bool)) {
         let mut rest = run;
@@ -53,7 +53,7 @@ impl Sequence {
     }
 
     /// Returns known characters from `id` up to the sequence number `end` or earlier, and whether they are deleted.
-    /// They are in the document, or wait for their origins. Returns `None` if `id` is unknown.
+    /// They are in the sequence, or wait for their origins. Returns `None` if `id` is unknown.
     fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
@@ -69,7 +69,7 @@ impl Sequence {
             return Some((part, span.deleted));
         }
 
-        // The character is not in the document, but it may be waiting for its origins.
+        // The character is not in the sequence, but it may be waiting for its origins.
         let run = self.pending.run_at(id)?.part();
         let (is_deleted, until) = self.pending.deleted_until(id, end);
         let (_, rest) = run.split(id.seq - run.id.seq);
@@ -77,14 +77,14 @@ impl Sequence {
         Some((part, is_deleted))
     }
 
-    /// Rebuilds the document with `winners` in place of the known characters with the same ids. Does nothing if there
+    /// Rebuilds the sequence with `winners` in place of the known characters with the same ids. Does nothing if there
     /// are no winners.
     pub(super) fn replace_conflicting(&mut self, winners: &[Run], log: &mut Log) {
         if winners.is_empty() {
             return;
         }
 
-        // Build a new document. The winners go in first, so that they take the ids.
+        // Build a new sequence. The winners go in first, so that they take the ids.
         let mut rebuilt = Self::default();
         let mut silent = Log::default();
         for range in self.deleted() {

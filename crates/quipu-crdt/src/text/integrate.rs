@@ -1,4 +1,4 @@
-//! Integration of remote changes. A run is placed in the document (see [`super::order`]), or buffered until its origins
+//! Integration of remote changes. A run is placed in the sequence (see [`super::order`]), or buffered until its origins
 //! arrive.
 //!
 //! A run that is buffered is *pending*. The argument `log` collects the visible edits, for an editor.

@@ -1,7 +1,7 @@
-//! Operations on all the changes that a document knows, placed or pending: join, inclusion, difference, version and
+//! Operations on all the changes that a sequence knows, placed or pending: join, inclusion, difference, version and
 //! equality. [`Text`](super::Text) implements [`Lattice`] with them.
 //!
-//! A *document* is a [`Sequence`]. A change is *placed* once it has its position in the text, and *pending* while it
+//! A change is *placed* once it has its position in the text, and *pending* while it
 //! waits for characters that it refers to.
 
 use alloc::vec::Vec;
@@ -79,7 +79,7 @@ impl Sequence {
         }
     }
 
-    /// Joins another document, and logs the resulting edits.
+    /// Joins another sequence, and logs the resulting edits.
     pub(super) fn join_sequence(&mut self, other: &Self, log: &mut Log) {
         for range in other.deleted() {
             self.join_deleted(range, log);
@@ -96,7 +96,7 @@ impl Sequence {
         self.replace_conflicting(&winners, log);
     }
 
-    /// The parts of this document that `known` lacks.
+    /// The parts of this sequence that `known` lacks.
     pub(super) fn unknown_to(&self, known: &Self) -> Parts {
         let mut parts = Parts::default();
         for part in self.parts() {
@@ -108,7 +108,7 @@ impl Sequence {
         parts
     }
 
-    /// The parts that another document may lack, given that it has the characters that `version` covers. They include
+    /// The parts that another sequence may lack, given that it has the characters that `version` covers. They include
     /// all deletions, because a version does not count those.
     pub(super) fn since(&self, version: &VersionVector) -> Parts {
         let mut parts = Parts {
@@ -196,7 +196,7 @@ impl Sequence {
         count
     }
 
-    /// The document as one run and its deletions, or `None` if it has more than one run.
+    /// The sequence as one run and its deletions, or `None` if it has more than one run.
     #[cfg(feature = "serde")]
     pub(super) fn as_change(&self) -> Option<Change> {
         let mut whole: Option<Run> = None;
@@ -321,7 +321,7 @@ impl Sequence {
         }
     }
 
-    /// True if both documents have the same characters in the same order, however their spans are cut.
+    /// True if both sequences have the same characters in the same order, however their spans are cut.
     fn same_order(&self, other: &Self) -> bool {
         let mut ours = self.tree.iter();
         let mut theirs = other.tree.iter();

@@ -5,7 +5,7 @@
 //! determine the order of all characters (`FugueMax`), so replicas that know the same characters show the same text.
 //!
 //! A character's id is its replica and a sequence number. A *run* is a sequence of characters that one replica typed
-//! one after another. A character is *placed* once its origins have arrived and it has a position in the document.
+//! one after another. A character is *placed* once its origins have arrived and it has a position in the text.
 //! Until then it is *pending*.
 //!
 //! *Two replicas under one id* give the same number to two characters. Only one of the two is kept, by a rule

@@ -161,7 +161,7 @@ impl Sequence {
         }
     }
 
-    /// The left origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the document yet.
+    /// The left origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the sequence yet.
     fn left_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(
@@ -171,7 +171,7 @@ impl Sequence {
         )
     }
 
-    /// The right origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the document yet.
+    /// The right origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the sequence yet.
     fn right_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(self.tree.span(gap.leaf, gap.index).right)

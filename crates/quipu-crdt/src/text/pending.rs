@@ -1,5 +1,5 @@
 //! The buffer of changes that arrived out of order: runs whose origins are missing, and deletions of characters that
-//! are not in the document yet. A character is *placed* once it has a position in the document.
+//! are not in the sequence yet. A character is *placed* once it has a position in the text.
 //!
 //! They are part of the state, because another replica may need them. Runs are as long as possible, and
 //! ranges do not touch, so each content has one representation. The size is bounded by the received data.

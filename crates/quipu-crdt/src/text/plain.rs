@@ -2,8 +2,8 @@
 //! it.
 //!
 //! The state is that of Fugue: a set of inserted characters, each with its position in the tree, and a set
-//! of deleted ids. A join is the union. The document is computed anew for every request. Each character is a
-//! left or right child of its parent, and the document is the walk *left children, the character, right
+//! of deleted ids. A join is the union. The text is computed anew for every request. Each character is a
+//! left or right child of its parent, and the text is the walk *left children, the character, right
 //! children*. Left siblings are in id order. Right siblings are in the reverse order of their right origins,
 //! then in id order (`FugueMax`). A character whose parent or right origin is not known yet is not part of
 //! the walk.
@@ -55,7 +55,7 @@ struct Node {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Left,
-    /// With the right origin; `None` is the end of the document.
+    /// With the right origin; `None` is the end of the text.
     Right(Option<Dot>),
 }
 
@@ -174,7 +174,7 @@ impl Plain {
             for child in children.get(&node).into_iter().flatten() {
                 match self.inserted[child].side {
                     Side::Left => left.push(*child),
-                    // The end of the document comes before everything else in this direction.
+                    // The end of the text comes before everything else in this direction.
                     Side::Right(origin) => {
                         let passed = origin.and_then(|origin| passed.get(&origin)).copied();
                         right.push((passed.unwrap_or(0), *child));

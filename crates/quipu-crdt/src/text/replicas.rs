@@ -1,4 +1,4 @@
-//! The replicas that have written in a document: their numbers, their texts, and the leaves of the [`Tree`] that hold
+//! The replicas that have written in a sequence: their numbers, their texts, and the leaves of the [`Tree`] that hold
 //! their characters.
 
 use alloc::collections::BTreeMap;
@@ -11,7 +11,7 @@ use super::span::{Local, Span};
 use super::tree::Tree;
 use crate::ReplicaId;
 
-/// The replicas of one document. Their numbers are local to the document.
+/// The replicas of one sequence. Their numbers are local to the sequence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replicas {
     all: Vec<Replica>,
@@ -23,7 +23,7 @@ pub(super) struct Replicas {
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) id: ReplicaId,
-    /// One more than the highest known sequence number, whether its character is in the document, waits for its
+    /// One more than the highest known sequence number, whether its character is in the sequence, waits for its
     /// origins, or is only known as deleted.
     pub(super) next: u32,
     /// The inserted text, in the order of arrival. Spans refer to slices of it.
@@ -162,7 +162,7 @@ impl Replicas {
         }
     }
 
-    /// The global id of a character, or `None` for the edge of the document.
+    /// The global id of a character, or `None` for the edge of the text.
     #[inline]
     pub(super) fn global_id(&self, id: Local) -> Option<Id> {
         (!id.is_edge()).then(|| Id {
@@ -182,13 +182,13 @@ impl Replicas {
         replica.map_or(Origin::Edge, |replica| Origin::Other(replica.id, id.seq))
     }
 
-    /// The leaf of a character, if it has a position in the document.
+    /// The leaf of a character, if it has a position in the text.
     #[inline]
     pub(super) fn leaf_of(&self, id: Local) -> Option<u32> {
         self.get(id.replica).leaves.get(id.seq)
     }
 
-    /// The local id and leaf of a character, if it has a position in the document.
+    /// The local id and leaf of a character, if it has a position in the text.
     pub(super) fn locate(&self, id: Id) -> Option<(Local, u32)> {
         let local = Local {
             replica: self.find(id.replica)?,

@@ -2,7 +2,7 @@
 //! the position of the last edit.
 //!
 //! A character is *placed* once it is in the tree, even if it is deleted. The *edge* is the id that stands for both
-//! ends of the document.
+//! ends of the text.
 
 use alloc::vec::Vec;
 
@@ -16,14 +16,14 @@ use super::tree::{Builder, Cursor, Tree};
 /// An offset within this distance of the last edit, in any unit, is searched from the cursor and not from the root.
 const NEAR: usize = 128;
 
-/// A whole document: all placed characters in order, and the pending changes.
+/// A whole text: all placed characters in order, and the pending changes.
 #[derive(Clone, Debug)]
 pub(super) struct Sequence {
     pub(super) tree: Tree,
     pub(super) replicas: Replicas,
     pub(super) pending: Pending,
     /// The position of the last edit. The next edit is usually near it. It is a span that exists, or index 0 of
-    /// the empty document.
+    /// the empty sequence.
     pub(super) cursor: Cursor,
     /// True if some characters have origins that no single author can have given them (see [`super::order`]).
     pub(super) has_inconsistent_origins: bool,
@@ -104,7 +104,7 @@ impl Default for Sequence {
 }
 
 impl Sequence {
-    /// Creates a document from a finished tree. `replicas` must already have the leaf of each character.
+    /// Creates a sequence from a finished tree. `replicas` must already have the leaf of each character.
     pub(super) fn from_tree(tree: Tree, replicas: Replicas) -> Self {
         let cursor = Cursor {
             leaf: 0,
@@ -322,7 +322,7 @@ impl Sequence {
         }
     }
 
-    /// The character right after a gap, visible or not; [`Local::EDGE`] at the end of the document.
+    /// The character right after a gap, visible or not; [`Local::EDGE`] at the end of the text.
     #[inline]
     pub(super) fn char_after(&self, gap: Gap) -> Local {
         let spans = &self.tree.leaf(gap.leaf).spans;
@@ -335,7 +335,7 @@ impl Sequence {
         }
     }
 
-    /// The character right before a gap, visible or not; [`Local::EDGE`] at the start of the document.
+    /// The character right before a gap, visible or not; [`Local::EDGE`] at the start of the text.
     #[inline]
     pub(super) fn char_before(&self, gap: Gap) -> Local {
         if gap.offset > 0 {
@@ -355,7 +355,7 @@ impl Sequence {
             .map(|span| self.replicas.text(span))
     }
 
-    /// Rebuilds the document without the content of deleted text.
+    /// Rebuilds the sequence without the content of deleted text.
     pub(super) fn drop_deleted_text(&mut self) {
         let mut tree = Builder::default();
         let mut replicas = self.replicas.without_text();

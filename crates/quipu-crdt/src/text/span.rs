@@ -1,6 +1,6 @@
-//! The elements of a document's tree: spans of characters, their local ids, and their sizes.
+//! The elements of a sequence's tree: spans of characters, their local ids, and their sizes.
 //!
-//! A *span* is a stretch of a run that is contiguous in the document. Insertions into a run, and deletions of a part of
+//! A *span* is a stretch of a run that is contiguous in the text. Insertions into a run, and deletions of a part of
 //! it, split the run into several spans.
 
 use super::Unit;
@@ -14,7 +14,7 @@ pub(super) fn narrow(size: usize) -> u32 {
     size as u32
 }
 
-/// The local id of a character: the document's number for its replica, and its sequence number at that replica, from 1.
+/// The local id of a character: the local number of its replica, and its sequence number at that replica, from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Local {
     pub(super) replica: u32,
@@ -22,7 +22,7 @@ pub(super) struct Local {
 }
 
 impl Local {
-    /// The edge of the document, left of the first and right of the last character.
+    /// The edge of the text, left of the first and right of the last character.
     pub(super) const EDGE: Self = Self {
         replica: u32::MAX,
         seq: 0,

@@ -1,4 +1,4 @@
-//! Invariants of a text's data structure, the *document*. After any change, its parts are checked against each other:
+//! Invariants of a text's data structure, the [`Sequence`]. After any change, its parts are checked against each other:
 //! the tree of spans, the index by id, the position of the last edit and the pending changes.
 
 use alloc::collections::BTreeMap;
@@ -19,7 +19,7 @@ fn replica(name: &str) -> ReplicaId {
 }
 
 impl Text {
-    /// Panics unless the parts of the document agree.
+    /// Panics unless the parts of the sequence agree.
     fn assert_sound(&self) {
         if let Repr::Full(sequence) = &self.repr {
             sequence.assert_sound();
@@ -162,7 +162,7 @@ fn edit(text: &mut Text, who: ReplicaId, last: &mut usize, rng: &mut Rng) -> Tex
 }
 
 #[test]
-fn all_parts_of_a_document_agree_after_every_change() {
+fn all_parts_of_a_sequence_agree_after_every_change() {
     for seed in 0..6 {
         let mut rng = Rng::with_seed(seed);
         let mut texts: Vec<(ReplicaId, Text, usize)> = (0..3)

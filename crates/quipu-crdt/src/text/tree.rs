@@ -1,4 +1,4 @@
-//! The order of the document: a B-tree of spans that stores the visible size of each of its parts.
+//! The order of the text: a B-tree of spans that stores the visible size of each of its parts.
 //!
 //! Nodes are stored in two vectors and refer to each other by index. Leaves hold spans and are linked in both
 //! directions. Inner nodes hold the sizes of their children. Spans are cut and merged but never vanish, so no
@@ -136,7 +136,7 @@ impl Tree {
         &mut self.leaves[leaf as usize].spans
     }
 
-    /// The visible size of the document.
+    /// The visible size of the text.
     pub(super) fn total(&self) -> Measure {
         self.total
     }
@@ -153,18 +153,18 @@ impl Tree {
         })
     }
 
-    /// The leaf and index of the span after the given one, or `None` at the end of the document.
+    /// The leaf and index of the span after the given one, or `None` at the end of the text.
     #[inline]
     pub(super) fn next_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index + 1 < self.leaf(leaf).spans.len() {
             return Some((leaf, index + 1));
         }
         let next = self.leaf(leaf).next;
-        // Only the first leaf of an empty document has no spans.
+        // Only the first leaf of an empty sequence has no spans.
         (next != NONE).then_some((next, 0))
     }
 
-    /// The leaf and index of the span before the given one, or `None` at the start of the document.
+    /// The leaf and index of the span before the given one, or `None` at the start of the text.
     pub(super) fn previous_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index > 0 {
             return Some((leaf, index - 1));
@@ -326,7 +326,7 @@ impl Tree {
         start
     }
 
-    /// Compares the positions of two leaves in the document.
+    /// Compares the positions of two leaves in the sequence.
     pub(super) fn compare_leaves(&self, mut one: u32, mut other: u32) -> Ordering {
         if one == other {
             return Ordering::Equal;

@@ -7,7 +7,7 @@ use super::sequence::Sequence;
 #[cfg(feature = "wire")]
 use super::wire::Saved;
 
-/// A full document. A loaded document is decoded lazily, when more than its visible text is needed. Dereferencing it
+/// A full sequence. A loaded sequence is decoded lazily, when more than its visible text is needed. Dereferencing it
 /// decodes it.
 #[derive(Clone)]
 pub(super) enum Whole {

@@ -22,7 +22,7 @@ const MAX_OPERATIONS: usize = 16;
 /// Maximum length of an operation in a sentence, in characters.
 const ACTION_CHARS: usize = 80;
 
-/// An operation that a node carried out and answered. `received` and `replied` are positions in the trace, and `reply`
+/// An operation that a node carried out and answered. `received` and `replied` are moments in the trace, and `reply`
 /// is the id of the reply.
 #[derive(Clone, Copy, Debug)]
 struct CompletedOperation {

@@ -14,15 +14,15 @@ use super::{Cause, CauseKind, Support, Suspect};
 /// A node with the number of its incarnation, or a service with 0.
 type Participant = (Endpoint, usize);
 
-/// The causal past of a node at some position in the trace.
+/// The causal past of a node at some moment in the trace.
 #[derive(Debug)]
 pub(super) struct CausalPast {
-    /// For each participant, the last position in the trace that is in the causal past.
+    /// For each participant, the last moment in the trace that is in the causal past.
     until: BTreeMap<Participant, usize>,
 }
 
 impl CausalPast {
-    /// Computes the causal past of `node` at the position `moment`, by following messages backwards. Messages from and
+    /// Computes the causal past of `node` at `moment`, by following messages backwards. Messages from and
     /// to clients do not count.
     pub(super) fn back_from(timeline: &Timeline<'_>, node: u16, moment: usize) -> Self {
         let end = (Endpoint::Node(node), timeline.incarnation(node, moment));
@@ -50,10 +50,10 @@ impl CausalPast {
                 .get(&participant(transmission.to, at))
                 .is_some_and(|until| *until >= at)
             {
-                let last_position = until
+                let last_moment = until
                     .entry(participant(transmission.from, transmission.sent))
                     .or_default();
-                *last_position = (*last_position).max(transmission.sent);
+                *last_moment = (*last_moment).max(transmission.sent);
             }
         }
 
@@ -75,7 +75,7 @@ pub(super) struct AckedChange {
     /// Its index in the history.
     pub(super) operation: usize,
     pub(super) node: u16,
-    /// The position at which its request reached the node.
+    /// The moment at which its request reached the node.
     pub(super) received: usize,
 }
 
@@ -266,7 +266,7 @@ fn final_pasts(timeline: &Timeline<'_>) -> BTreeMap<u16, CausalPast> {
         .collect()
 }
 
-/// The lost messages between nodes, each as its sender and the position of its sending.
+/// The lost messages between nodes, each as its sender and the moment of its sending.
 #[derive(Default)]
 struct Losses {
     all: BTreeSet<(Endpoint, usize)>,

@@ -41,7 +41,8 @@ const SPINNING: Duration = Duration::from_millis(100);
 /// The number of later requests that a node must serve promptly to show that it could have answered an earlier one.
 const OVERTAKING: usize = 3;
 
-/// Adds the finding [`FindingName::Overload`] if the machine did not keep up, and withdraws the blame for what that explains.
+/// Adds the finding [`FindingName::Overload`] if the machine did not keep up, and withdraws the blame for what that
+/// explains.
 pub fn account_for_overload(
     options: &Options,
     samples: &[CpuSample],

@@ -1,7 +1,7 @@
 //! Finds the answers of a service from which a node computed a read of a counter or register, and whether they were
 //! stale.
 //!
-//! Times such as `received` and `replied` are positions in the trace. An RPC's `held` is the key's value in the state
+//! Times such as `received` and `replied` are moments in the trace. An RPC's `held` is the key's value in the state
 //! from which it was served, and `latest` is the value in the newest state.
 
 use std::collections::BTreeMap;
@@ -304,7 +304,7 @@ pub(super) fn key_of<'a>(rpc: &ServedRpc<'a>) -> Option<&'a Value> {
     }
 }
 
-/// The last change of a key before a position in the trace.
+/// The last change of a key before a moment in the trace.
 pub(super) fn last_change<'t, 'a>(
     timeline: &'t Timeline<'a>,
     key: Key<'_>,

@@ -4,7 +4,7 @@
 //! only when computed from a value that its node had seen earlier, it overwrote the changes made since. A change that
 //! matches only an add already carried out repeated that add.
 //!
-//! The *store* is the key-value service. Times such as `received` and `moment` are positions in the trace. An add is
+//! The *store* is the key-value service. Times such as `received` are moments in the trace. An add is
 //! *open* while it is in progress at its node.
 
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! An index of a run's trace, from which the other files of this directory work. It links each client operation to its
 //! request and reply, each message to its arrivals, and each RPC to its answer.
 //!
-//! All times here are *positions*: indices into the trace. Unlike clock readings, they order any two events. Operations
+//! All times here are *moments*: indices into the trace. Unlike clock readings, they order any two events. Operations
 //! are identified by their index in the history, and messages by their id.
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub(super) struct Timeline<'a> {
     pub(super) rpcs: Vec<ServedRpc<'a>>,
     /// Every message that was sent, by id.
     pub(super) transmissions: BTreeMap<u64, Transmission>,
-    /// The positions of each node's crashes, in ascending order.
+    /// The moments of each node's crashes, in ascending order.
     crashes: BTreeMap<u16, Vec<usize>>,
 }
 
@@ -36,9 +36,9 @@ pub(super) struct Timeline<'a> {
 pub(super) struct OperationMessages {
     /// The id of the request.
     pub(super) request: u64,
-    /// The position at which the request first reached its node.
+    /// The moment at which the request first reached its node.
     pub(super) received: Option<usize>,
-    /// The id of the reply and the position at which the node sent it. `None` unless it reached the client in time.
+    /// The id of the reply and the moment at which the node sent it. `None` unless it reached the client in time.
     pub(super) reply: Option<(u64, usize)>,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct Transmission {
     pub(super) from: Endpoint,
     pub(super) to: Endpoint,
     pub(super) sent: usize,
-    /// The positions of its arrivals; several if the network duplicated it.
+    /// The moments of its arrivals; several if the network duplicated it.
     pub(super) received: Vec<usize>,
     pub(super) lost: Option<LossCause>,
 }
@@ -60,7 +60,7 @@ pub(super) struct ServedRpc<'a> {
     pub(super) service: Service,
     /// The request, and the state of the store from which it was served.
     pub(super) observation: &'a Observation,
-    /// The position at which it was carried out.
+    /// The moment at which it was carried out.
     pub(super) served_at: usize,
     pub(super) request_id: u64,
     /// The id of the service's answer.
@@ -88,7 +88,7 @@ impl<'a> Timeline<'a> {
         timeline
     }
 
-    /// Adds the event at position `at` to the index.
+    /// Adds the event at moment `at` to the index.
     fn record_event(&mut self, at: usize, event: &'a TraceEvent, clients: &mut Clients) {
         match &event.kind {
             TraceKind::Sent => {
@@ -175,14 +175,14 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Number of crashes of a node before a position. Two positions in the same incarnation have the same number.
+    /// Number of crashes of a node before a moment. Two moments in the same incarnation have the same number.
     pub(super) fn incarnation(&self, node: u16, at: usize) -> usize {
         self.crashes
             .get(&node)
             .map_or(0, |crashes| crashes.partition_point(|crash| *crash < at))
     }
 
-    /// The first crash of a node after a position.
+    /// The first crash of a node after a moment.
     pub(super) fn crash_after(&self, node: u16, at: usize) -> Option<usize> {
         let crashes = self.crashes.get(&node)?;
         crashes
@@ -190,7 +190,7 @@ impl<'a> Timeline<'a> {
             .copied()
     }
 
-    /// The position at which the service's answer first reached the node. `None` if it never did.
+    /// The moment at which the service's answer first reached the node. `None` if it never did.
     pub(super) fn answer_received_at(&self, rpc: &ServedRpc<'_>) -> Option<usize> {
         self.transmissions
             .get(&rpc.answer?)?
@@ -223,7 +223,7 @@ impl<'a> Timeline<'a> {
             .collect()
     }
 
-    /// The position at which the node sent the RPC.
+    /// The moment at which the node sent the RPC.
     pub(super) fn request_sent_at(&self, rpc: &ServedRpc<'_>) -> usize {
         self.transmissions
             .get(&rpc.request_id)
@@ -257,7 +257,7 @@ impl<'a> Timeline<'a> {
             .any(|(_, it)| matches!(it.to, Endpoint::Service(_)))
     }
 
-    /// True if a message from another node reached `node` between two positions.
+    /// True if a message from another node reached `node` between two moments.
     pub(super) fn hears_from_peer(&self, node: u16, from: usize, to: usize) -> bool {
         self.run.trace.iter().take(to).skip(from).any(|event| {
             event.kind == TraceKind::Received
@@ -275,7 +275,7 @@ impl<'a> Timeline<'a> {
         )
     }
 
-    /// Seconds between two positions.
+    /// Seconds between two moments.
     pub(super) fn seconds(&self, from: usize, to: usize) -> f64 {
         self.run.trace[to]
             .at

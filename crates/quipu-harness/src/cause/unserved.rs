@@ -107,7 +107,7 @@ fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
             .any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
 }
 
-/// A node, and the positions in the trace between which it was killed or paused. The end is `usize::MAX` if it never
+/// A node, and the moments in the trace between which it was killed or paused. The end is `usize::MAX` if it never
 /// came back.
 type Outage = (u16, usize, usize);
 

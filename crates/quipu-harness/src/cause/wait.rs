@@ -18,7 +18,7 @@ use crate::text::counted;
 /// as many to and from other nodes.
 const MAX_SHOWN: usize = 8;
 
-/// The time from the arrival of a request until its reply, or until its client gave up. `start` and `end` are positions
+/// The time from the arrival of a request until its reply, or until its client gave up. `start` and `end` are moments
 /// in the trace.
 #[derive(Debug)]
 pub(super) struct Wait<'t, 'a> {
@@ -161,7 +161,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// The seconds from a position until the operation completed at its client.
+    /// The seconds from a moment until the operation completed at its client.
     fn seconds_left(&self, at: usize) -> f64 {
         self.op
             .completed

@@ -27,22 +27,22 @@
 
 mod configuration;
 mod conflict;
+mod key_operations;
 mod order;
 mod pools;
 mod reason;
 mod search;
 #[cfg(test)]
 mod search_tests;
-mod tasks;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::{Completion, Operation};
+use key_operations::KeyOperation;
 pub use order::Step;
 pub use reason::Reason;
 use search::Outcome;
-use tasks::Task;
 
 /// An access to one register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,24 +124,24 @@ pub fn check_within(
     history: &[Operation<Access>],
     max_steps: u64,
 ) -> (BTreeMap<u64, Verdict>, u64) {
-    let mut keys: BTreeMap<u64, Vec<Task>> = BTreeMap::new();
+    let mut keys: BTreeMap<u64, Vec<KeyOperation>> = BTreeMap::new();
     for (index, operation) in history.iter().enumerate() {
-        let tasks = keys.entry(operation.action.key).or_default();
-        if let Some(task) = to_task(index, operation) {
-            tasks.push(task);
+        let ops = keys.entry(operation.action.key).or_default();
+        if let Some(op) = to_key_operation(index, operation) {
+            ops.push(op);
         }
     }
 
     let mut verdicts = BTreeMap::new();
     let mut steps = 0;
-    for (key, tasks) in keys {
-        let (outcome, key_steps) = search::run(&tasks, max_steps);
+    for (key, ops) in keys {
+        let (outcome, key_steps) = search::run(&ops, max_steps);
         steps += key_steps;
         let verdict = match outcome {
             Outcome::Possible => Verdict::Linearizable,
             Outcome::Unknown => Verdict::Unknown,
             Outcome::Impossible { at } => {
-                Verdict::Impossible(Box::new(conflict::explain(key, &tasks, at, max_steps)))
+                Verdict::Impossible(Box::new(conflict::explain(key, &ops, at, max_steps)))
             }
         };
         verdicts.insert(key, verdict);
@@ -149,9 +149,9 @@ pub fn check_within(
     (verdicts, steps)
 }
 
-/// Converts an operation to a task of the search. `None` for failed operations and indeterminate reads, which have no
+/// Converts an operation for the search. `None` for failed operations and indeterminate reads, which have no
 /// effect.
-fn to_task(index: usize, operation: &Operation<Access>) -> Option<Task> {
+fn to_key_operation(index: usize, operation: &Operation<Access>) -> Option<KeyOperation> {
     let action = operation.action.action;
     let is_read = matches!(action, Action::Read(_));
     let is_used = match operation.completion {
@@ -160,7 +160,7 @@ fn to_task(index: usize, operation: &Operation<Access>) -> Option<Task> {
         Completion::Indeterminate => !is_read,
     };
     let completed = operation.completed();
-    is_used.then_some(Task {
+    is_used.then_some(KeyOperation {
         index,
         action,
         invoked: operation.invoked,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::Action;
-use super::tasks::{Task, events, seen_until};
+use super::key_operations::{KeyOperation, events, seen_until};
 
 /// An operation in a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Step {
 
 /// The operations that a search has linearized, as a tree with one path per configuration.
 pub(super) struct Trace {
-    /// The nodes of the tree. Entry 0 is the root, and has no task.
+    /// The nodes of the tree. Entry 0 is the root, and has no operation.
     entries: Vec<Entry>,
     /// The index of the completion event that the search is processing.
     at: usize,
@@ -27,13 +27,13 @@ pub(super) struct Trace {
     last: usize,
 }
 
-/// A task that took effect, as a node of a [`Trace`].
+/// An operation that took effect, as a node of a [`Trace`].
 #[derive(Clone, Copy)]
 struct Entry {
     /// The parent entry.
     before: usize,
-    task: usize,
-    /// The event at which the task took effect.
+    op: usize,
+    /// The event at which the operation took effect.
     at: usize,
 }
 
@@ -42,7 +42,7 @@ impl Trace {
         Self {
             entries: vec![Entry {
                 before: 0,
-                task: usize::MAX,
+                op: usize::MAX,
                 at: 0,
             }],
             at: 0,
@@ -56,21 +56,21 @@ impl Trace {
         self.last = last;
     }
 
-    /// Adds a task that takes effect after the entry `before`. Returns the new entry.
-    pub(super) fn push(&mut self, before: usize, task: usize) -> usize {
+    /// Adds an operation that takes effect after the entry `before`. Returns the new entry.
+    pub(super) fn push(&mut self, before: usize, op: usize) -> usize {
         self.entries.push(Entry {
             before,
-            task,
+            op,
             at: self.at,
         });
         self.entries.len() - 1
     }
 
-    /// A linearization of all tasks that completed before the current event.
+    /// A linearization of all operations that completed before the current event.
     ///
-    /// The search records only tasks that change the register and are seen. The other tasks are placed between those:
-    /// tasks that leave the value as it is, and writes that are overwritten at once.
-    pub(super) fn order(&self, tasks: &[Task]) -> Vec<Step> {
+    /// The search records only operations that change the register and are seen. The other operations are placed
+    /// between those: operations that leave the value as it is, and writes that are overwritten at once.
+    pub(super) fn order(&self, ops: &[KeyOperation]) -> Vec<Step> {
         let mut changes = Vec::new();
         let mut entry = self.last;
         while entry != 0 {
@@ -79,42 +79,42 @@ impl Trace {
         }
         changes.reverse();
 
-        let events = events(tasks);
-        let seen_until = seen_until(tasks, &events);
-        let mut is_placed = vec![false; tasks.len()];
-        // Each element is a gap, a placement in it, an event that breaks ties, and a task. Gap n follows the nth
+        let events = events(ops);
+        let seen_until = seen_until(ops, &events);
+        let mut is_placed = vec![false; ops.len()];
+        // Each element is a gap, a placement in it, an event that breaks ties, and an operation. Gap n follows the nth
         // change.
         let mut placements = Vec::new();
         for (number, change) in changes.iter().enumerate() {
-            is_placed[change.task] = true;
-            placements.push((number + 1, Placement::Change, change.at, change.task));
+            is_placed[change.op] = true;
+            placements.push((number + 1, Placement::Change, change.at, change.op));
         }
 
-        let mut invoked = vec![0; tasks.len()];
+        let mut invoked = vec![0; ops.len()];
         for (at, event) in events[..self.at].iter().enumerate() {
             if !event.is_completion {
-                invoked[event.task] = at;
-            } else if !is_placed[event.task] {
-                let action = tasks[event.task].action;
-                let invoked = invoked[event.task];
-                let (gap, placement) = find_gap(action, invoked, at, &changes, tasks, &seen_until);
-                placements.push((gap, placement, invoked, event.task));
+                invoked[event.op] = at;
+            } else if !is_placed[event.op] {
+                let action = ops[event.op].action;
+                let invoked = invoked[event.op];
+                let (gap, placement) = find_gap(action, invoked, at, &changes, ops, &seen_until);
+                placements.push((gap, placement, invoked, event.op));
             }
         }
 
         placements.sort_unstable();
-        let step = |task: usize| Step {
-            operation: tasks[task].index,
-            value: tasks[task].action.value_after(),
+        let step = |op: usize| Step {
+            operation: ops[op].index,
+            value: ops[op].action.value_after(),
         };
         placements
             .into_iter()
-            .map(|(_, _, _, task)| step(task))
+            .map(|(_, _, _, op)| step(op))
             .collect()
     }
 }
 
-/// The position of a task within the gap between two changes.
+/// The position of an operation within the gap between two changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Placement {
     /// The change that opens the gap.
@@ -125,14 +125,14 @@ enum Placement {
     Unseen,
 }
 
-/// Finds the first gap in which a task that the search did not record can take effect. `invoked` and `completed` are
-/// event indices. Returns the number of changes before the gap, and the task's placement in it.
+/// Finds the first gap in which an operation that the search did not record can take effect. `invoked` and `completed`
+/// are event indices. Returns the number of changes before the gap, and the operation's placement in it.
 fn find_gap(
     action: Action,
     invoked: usize,
     completed: usize,
     changes: &[Entry],
-    tasks: &[Task],
+    ops: &[KeyOperation],
     seen_until: &BTreeMap<Option<i64>, usize>,
 ) -> (usize, Placement) {
     let first = changes.partition_point(|change| change.at < invoked);
@@ -140,7 +140,7 @@ fn find_gap(
     for gap in first..=changes.len() {
         let value = gap
             .checked_sub(1)
-            .and_then(|before| tasks[changes[before].task].action.value_after());
+            .and_then(|before| ops[changes[before].op].action.value_after());
 
         let is_seen = seen_until
             .get(&value)
@@ -156,8 +156,7 @@ fn find_gap(
         let is_unseen = seen_until
             .get(&value)
             .is_none_or(|until| *until < next.map_or(completed, |next| next.at));
-        if is_write(action)
-            && (is_unseen || next.is_some_and(|next| is_write(tasks[next.task].action)))
+        if is_write(action) && (is_unseen || next.is_some_and(|next| is_write(ops[next.op].action)))
         {
             return (gap, Placement::Unseen);
         }
@@ -165,5 +164,5 @@ fn find_gap(
             break;
         }
     }
-    unreachable!("the search completes a task only if it has a position")
+    unreachable!("the search completes a op only if it has a position")
 }

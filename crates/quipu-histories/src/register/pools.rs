@@ -10,8 +10,8 @@ use super::Action;
 /// Indeterminate operations with the same action. They never complete, so they are interchangeable.
 pub(super) struct Pool {
     pub(super) action: Action,
-    /// The tasks invoked so far that can still take effect in some configuration.
-    pub(super) tasks: VecDeque<usize>,
+    /// The operations invoked so far that can still take effect in some configuration.
+    pub(super) ops: VecDeque<usize>,
 }
 
 /// All pools, numbered in the order of their first invocation.
@@ -24,13 +24,13 @@ pub(super) struct Pools {
 }
 
 impl Pools {
-    /// Adds a task to the pool of its action.
-    pub(super) fn add(&mut self, action: Action, task: usize) {
+    /// Adds an operation to the pool of its action.
+    pub(super) fn add(&mut self, action: Action, op: usize) {
         let pool = *self.by_action.entry(action).or_insert(self.list.len());
         if pool == self.list.len() {
             self.list.push(Pool {
                 action,
-                tasks: VecDeque::new(),
+                ops: VecDeque::new(),
             });
             self.by_result
                 .entry(action.value_after())
@@ -40,7 +40,7 @@ impl Pools {
                 self.by_expected.entry(expected).or_default().push(pool);
             }
         }
-        self.list[pool].tasks.push_back(task);
+        self.list[pool].ops.push_back(op);
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -65,7 +65,7 @@ impl Pools {
                 continue;
             }
             let producers = self.by_result.get(&value).into_iter().flatten();
-            for &pool in producers.filter(|pool| !self.list[**pool].tasks.is_empty()) {
+            for &pool in producers.filter(|pool| !self.list[**pool].ops.is_empty()) {
                 found.push(pool);
                 values.extend(self.list[pool].action.expected_value());
             }

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::Action;
-use super::tasks::Task;
+use super::key_operations::KeyOperation;
 
 /// The kind of a contradiction, with its actions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,14 +44,13 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Classifies a minimal contradiction. Its tasks must be sorted by time of invocation.
-    pub(super) fn classify(tasks: &[Task]) -> Self {
-        let precedes =
-            |a: &Task, b: &Task| a.completed.is_some_and(|completed| completed < b.invoked);
-        match tasks {
-            [task] => Self::NeverWritten {
-                seen_by: task.action,
-            },
+    /// Classifies a minimal contradiction. Its operations must be sorted by time of invocation.
+    pub(super) fn classify(ops: &[KeyOperation]) -> Self {
+        let precedes = |a: &KeyOperation, b: &KeyOperation| {
+            a.completed.is_some_and(|completed| completed < b.invoked)
+        };
+        match ops {
+            [op] => Self::NeverWritten { seen_by: op.action },
             [a, b] if precedes(a, b) && b.action.expected_value().is_some() => Self::Replaced {
                 seen_by: b.action,
                 newer: a.action,
@@ -83,7 +82,7 @@ impl Reason {
                 }
             }
             _ => Self::NoOrder {
-                actions: tasks.iter().map(|task| task.action).collect(),
+                actions: ops.iter().map(|op| op.action).collect(),
             },
         }
     }

@@ -13,16 +13,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::Action;
 use super::configuration::{Configuration, State, bits};
+use super::key_operations::{Event, KeyOperation, events, seen_until};
 use super::order::Trace;
 use super::pools::Pools;
-use super::tasks::{Event, Task, events, seen_until};
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// A linearization exists.
     Possible,
-    /// No linearization explains the answer of the task with the index `at`.
+    /// No linearization explains the answer of the operation with the index `at`.
     Impossible { at: usize },
     /// The search ran out of steps or slots.
     Unknown,
@@ -32,7 +32,7 @@ pub(super) enum Outcome {
 /// number of steps.
 ///
 /// Each search gives up after `max_steps` steps, or if more than 128 definite operations run at once.
-pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
+pub(super) fn run(ops: &[KeyOperation], max_steps: u64) -> (Outcome, u64) {
     let mut steps = 0;
     for scope in [
         Scope::Narrow(WIDTH),
@@ -40,7 +40,7 @@ pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
         Scope::Narrow(8 * WIDTH),
         Scope::Full,
     ] {
-        let (outcome, is_certain, scope_steps) = run_within(tasks, scope, max_steps);
+        let (outcome, is_certain, scope_steps) = run_within(ops, scope, max_steps);
         steps += scope_steps;
         if is_certain {
             return (outcome, steps);
@@ -50,8 +50,12 @@ pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
 }
 
 /// Searches within `scope`. Returns the outcome, whether it also holds for the full search, and the number of steps.
-pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outcome, bool, u64) {
-    let mut search = Search::new(tasks, scope, max_steps, None);
+pub(super) fn run_within(
+    ops: &[KeyOperation],
+    scope: Scope,
+    max_steps: u64,
+) -> (Outcome, bool, u64) {
+    let mut search = Search::new(ops, scope, max_steps, None);
     let outcome = search.run();
     let is_certain = match outcome {
         Outcome::Possible => scope != Scope::Generous || search.pools.is_empty(),
@@ -61,9 +65,9 @@ pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outco
     (outcome, is_certain, search.steps)
 }
 
-/// Runs the first beam search again, and records in `trace` the order in which it linearizes tasks.
-pub(super) fn record(tasks: &[Task], max_steps: u64, trace: &mut Trace) -> Outcome {
-    Search::new(tasks, Scope::Narrow(WIDTH), max_steps, Some(trace)).run()
+/// Runs the first beam search again, and records in `trace` the order in which it linearizes operations.
+pub(super) fn record(ops: &[KeyOperation], max_steps: u64, trace: &mut Trace) -> Outcome {
+    Search::new(ops, Scope::Narrow(WIDTH), max_steps, Some(trace)).run()
 }
 
 /// The set of linearizations that a search considers.
@@ -89,8 +93,8 @@ enum Choice {
 
 /// The state of a search in one [`Scope`].
 struct Search<'a> {
-    tasks: &'a [Task],
-    /// The task in each slot.
+    ops: &'a [KeyOperation],
+    /// The operation in each slot.
     slots: [usize; 128],
     /// The slots in use.
     busy: u128,
@@ -111,7 +115,12 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(tasks: &'a [Task], scope: Scope, max_steps: u64, trace: Option<&'a mut Trace>) -> Self {
+    fn new(
+        ops: &'a [KeyOperation],
+        scope: Scope,
+        max_steps: u64,
+        trace: Option<&'a mut Trace>,
+    ) -> Self {
         let first = Configuration {
             state: State::Value(None),
             available: 0,
@@ -120,7 +129,7 @@ impl<'a> Search<'a> {
             last: 0,
         };
         Self {
-            tasks,
+            ops,
             slots: [0; 128],
             busy: 0,
             reads: 0,
@@ -139,24 +148,22 @@ impl<'a> Search<'a> {
 
     /// Processes all events in order, until no configuration remains or a limit is reached.
     fn run(&mut self) -> Outcome {
-        let events = events(self.tasks);
-        self.seen_until = seen_until(self.tasks, &events);
+        let events = events(self.ops);
+        self.seen_until = seen_until(self.ops, &events);
 
-        let mut slot_of = vec![0; self.tasks.len()];
+        let mut slot_of = vec![0; self.ops.len()];
         for (at, event) in events.into_iter().enumerate() {
             let Event {
-                task,
-                is_completion,
-                ..
+                op, is_completion, ..
             } = event;
             if is_completion {
-                self.complete(slot_of[task], at);
+                self.complete(slot_of[op], at);
                 if self.configurations.is_empty() && self.steps <= self.max_steps {
-                    return Outcome::Impossible { at: task };
+                    return Outcome::Impossible { at: op };
                 }
-            } else if self.tasks[task].completed.is_none() {
+            } else if self.ops[op].completed.is_none() {
                 // An indeterminate operation never completes, so it joins a pool and takes no slot.
-                self.pools.add(self.tasks[task].action, task);
+                self.pools.add(self.ops[op].action, op);
                 if self.scope == Scope::Generous {
                     let mut configurations = std::mem::take(&mut self.configurations);
                     for configuration in &mut configurations {
@@ -167,7 +174,7 @@ impl<'a> Search<'a> {
             } else if self.busy == u128::MAX {
                 return Outcome::Unknown;
             } else {
-                slot_of[task] = self.invoke(task);
+                slot_of[op] = self.invoke(op);
             }
             if self.steps > self.max_steps {
                 return Outcome::Unknown;
@@ -176,15 +183,15 @@ impl<'a> Search<'a> {
         Outcome::Possible
     }
 
-    /// Handles the invocation of the task `number`: opens it in all configurations, and returns the slot assigned to
-    /// it.
+    /// Handles the invocation of the operation `number`: opens it in all configurations, and returns the slot assigned
+    /// to it.
     fn invoke(&mut self, number: usize) -> u32 {
-        let task = &self.tasks[number];
+        let op = &self.ops[number];
         let slot = (!self.busy).trailing_zeros();
         let bit = 1 << slot;
         self.slots[slot as usize] = number;
         self.busy |= bit;
-        match task.action {
+        match op.action {
             Action::Read(_) => self.reads |= bit,
             Action::Write(_) => self.writes |= bit,
             Action::CompareAndSwap { .. } => self.swaps |= bit,
@@ -192,10 +199,10 @@ impl<'a> Search<'a> {
 
         let mut configurations = std::mem::take(&mut self.configurations);
         for configuration in &mut configurations {
-            if !matches!(task.action, Action::Read(_)) {
+            if !matches!(op.action, Action::Read(_)) {
                 configuration.available |= bit;
             }
-            if task.is_required {
+            if op.is_required {
                 configuration.required |= bit;
                 self.linearize_harmless(configuration);
             }
@@ -261,7 +268,7 @@ impl<'a> Search<'a> {
         }
 
         self.configurations = after;
-        self.drop_used_pool_tasks();
+        self.drop_used_pool_ops();
         for slot_set in [
             &mut self.busy,
             &mut self.reads,
@@ -273,7 +280,7 @@ impl<'a> Search<'a> {
     }
 
     /// Removes the indeterminate operations that all configurations have used.
-    fn drop_used_pool_tasks(&mut self) {
+    fn drop_used_pool_ops(&mut self) {
         let Some(first) = self.configurations.first() else {
             return;
         };
@@ -285,7 +292,7 @@ impl<'a> Search<'a> {
                 .min();
             let used = used.unwrap_or(0);
             if used > 0 {
-                self.pools[pool].tasks.drain(..used as usize);
+                self.pools[pool].ops.drain(..used as usize);
                 for configuration in &mut self.configurations {
                     for (other, number) in &mut configuration.used {
                         if *other == pool {
@@ -344,7 +351,7 @@ impl<'a> Search<'a> {
 
             for &pool in pools {
                 let action = self.pools[pool].action;
-                if self.has_unused_task(&configuration, pool)
+                if self.has_unused_op(&configuration, pool)
                     && self.can_take_effect(&configuration, action)
                     && self.is_value_awaited(&configuration, action.value_after(), 0)
                 {
@@ -371,10 +378,7 @@ impl<'a> Search<'a> {
                     after.used.retain(|(other, _)| *other != pool);
                     after.used.push((pool, used + 1));
                 }
-                (
-                    self.pools[pool].tasks[used as usize],
-                    self.pools[pool].action,
-                )
+                (self.pools[pool].ops[used as usize], self.pools[pool].action)
             }
         };
 
@@ -460,7 +464,7 @@ impl<'a> Search<'a> {
     }
 
     fn action(&self, slot: u32) -> Action {
-        self.tasks[self.slots[slot as usize]].action
+        self.ops[self.slots[slot as usize]].action
     }
 
     /// True if the action can take effect in a configuration.
@@ -471,8 +475,8 @@ impl<'a> Search<'a> {
     }
 
     /// True if a pool has an operation that has not taken effect in a configuration.
-    fn has_unused_task(&self, configuration: &Configuration, pool: usize) -> bool {
-        (configuration.used_count(pool) as usize) < self.pools[pool].tasks.len()
+    fn has_unused_op(&self, configuration: &Configuration, pool: usize) -> bool {
+        (configuration.used_count(pool) as usize) < self.pools[pool].ops.len()
     }
 
     /// True if a required read, an available swap outside the slots in `except`, or an unused indeterminate swap
@@ -490,7 +494,7 @@ impl<'a> Search<'a> {
                 .pools
                 .expecting(value)
                 .iter()
-                .any(|pool| self.has_unused_task(configuration, *pool))
+                .any(|pool| self.has_unused_op(configuration, *pool))
     }
 
     /// True if a read or swap may still observe the value after event `at`.

@@ -6,17 +6,17 @@
 use fastrand::Rng;
 
 use super::Action;
+use super::key_operations::KeyOperation;
 use super::search::{Outcome, Scope, run, run_within};
-use super::tasks::Task;
 
 const MAX_STEPS: u64 = 1_000_000;
 
-/// Generates 4 to 15 random tasks, of which some writes and swaps are indeterminate.
-fn tasks(rng: &mut Rng) -> Vec<Task> {
+/// Generates 4 to 15 random operations, of which some writes and swaps are indeterminate.
+fn ops(rng: &mut Rng) -> Vec<KeyOperation> {
     let length = rng.usize(4..16);
     let lost = rng.u8(1..8);
     let span = rng.u64(10..100);
-    let task = |index| {
+    let op = |index| {
         let from = rng.i64(0..3);
         let to = rng.i64(0..3);
         let action = match rng.u8(0..6) {
@@ -27,7 +27,7 @@ fn tasks(rng: &mut Rng) -> Vec<Task> {
         let invoked = rng.u64(0..span);
         let is_lost = rng.u8(0..10) < lost && !matches!(action, Action::Read(_));
         let completed = (!is_lost).then(|| invoked + rng.u64(0..30));
-        Task {
+        KeyOperation {
             index,
             action,
             invoked,
@@ -35,7 +35,7 @@ fn tasks(rng: &mut Rng) -> Vec<Task> {
             is_required: completed.is_some(),
         }
     };
-    (0..length).map(task).collect()
+    (0..length).map(op).collect()
 }
 
 #[test]
@@ -45,16 +45,16 @@ fn all_scopes_agree_where_they_are_certain() {
     let mut certain = [[0; 2]; 4];
 
     for _ in 0..2_000 {
-        let tasks = tasks(&mut rng);
+        let ops = ops(&mut rng);
         let is_possible = |outcome| match outcome {
             Outcome::Possible => true,
             Outcome::Impossible { .. } => false,
             Outcome::Unknown => panic!("small histories are always decided"),
         };
 
-        let (full, is_certain, _) = run_within(&tasks, Scope::Full, MAX_STEPS);
+        let (full, is_certain, _) = run_within(&ops, Scope::Full, MAX_STEPS);
         assert!(is_certain);
-        assert_eq!(is_possible(run(&tasks, MAX_STEPS).0), is_possible(full));
+        assert_eq!(is_possible(run(&ops, MAX_STEPS).0), is_possible(full));
 
         let scopes = [
             Scope::Narrow(1),
@@ -63,12 +63,12 @@ fn all_scopes_agree_where_they_are_certain() {
             Scope::Generous,
         ];
         for (scope, certain) in scopes.into_iter().zip(&mut certain) {
-            let (outcome, is_certain, _) = run_within(&tasks, scope, MAX_STEPS);
+            let (outcome, is_certain, _) = run_within(&ops, scope, MAX_STEPS);
             if is_certain {
                 assert_eq!(
                     is_possible(outcome),
                     is_possible(full),
-                    "{scope:?}: {tasks:#?}"
+                    "{scope:?}: {ops:#?}"
                 );
                 certain[usize::from(is_possible(full))] += 1;
             }

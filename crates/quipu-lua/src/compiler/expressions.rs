@@ -1,6 +1,6 @@
 //! Compiles expressions, calls and assignments.
 //!
-//! An *operand* is the number of a register or, from `FIRST_CONSTANT` on, of a constant. A *cell* is the shared box
+//! An *operand* is the number of a register or, from `FIRST_CONSTANT` on, of a constant. A *box* is the allocation
 //! of a local variable that is both captured by a closure and assigned to.
 
 use std::rc::Rc;
@@ -20,7 +20,7 @@ const DEDUP_WINDOW: usize = 64;
 /// The target of an assignment.
 enum Target {
     Variable,
-    /// The operands of a table and its key. `None` stands for a variable in a cell, which is read only at the
+    /// The operands of a table and its key. `None` stands for a variable in a box, which is read only at the
     /// assignment.
     Element(Option<u16>, Option<u16>),
 }
@@ -81,10 +81,10 @@ impl Compiler<'_> {
     }
 
     /// Returns an operand with the value of an expression. It gets a new register, unless it is a local variable
-    /// without a cell, or a constant whose index fits an operand.
+    /// without a box, or a constant whose index fits an operand.
     fn operand(&mut self, expr: &Expr) -> Result<u16, SyntaxError> {
         match expr {
-            Expr::Local(local) if !local.needs_cell() => Ok(local.register.get().into()),
+            Expr::Local(local) if !local.needs_box() => Ok(local.register.get().into()),
             Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => {
                 self.operand(inner)
             }
@@ -98,12 +98,12 @@ impl Compiler<'_> {
     /// Returns the operands of one instruction.
     ///
     /// In Lua, an instruction reads a local variable from its register when it executes, so it sees an
-    /// assignment made by a call in a later operand. To match this, variables in cells are read last.
+    /// assignment made by a call in a later operand. To match this, variables in boxes are read last.
     fn operands<const N: usize>(&mut self, exprs: [&Expr; N]) -> Result<[u16; N], SyntaxError> {
         let mut operands = [0; N];
         for is_late in [false, true] {
             for (operand, expr) in operands.iter_mut().zip(exprs) {
-                if cell_of(expr).is_some() == is_late {
+                if boxed_local(expr).is_some() == is_late {
                     *operand = self.operand(expr)?;
                 }
             }
@@ -150,8 +150,8 @@ impl Compiler<'_> {
         match expr {
             Expr::Local(local) => {
                 let from = local.register.get();
-                self.emit(if local.needs_cell() {
-                    Op::GetCaptured { to, cell: from }
+                self.emit(if local.needs_box() {
+                    Op::GetCaptured { to, boxed: from }
                 } else {
                     Op::Move { to, from }
                 });
@@ -317,7 +317,7 @@ impl Compiler<'_> {
             _ => {
                 let free = self.free;
                 let at = match condition {
-                    Expr::Local(local) if !local.needs_cell() => local.register.get(),
+                    Expr::Local(local) if !local.needs_box() => local.register.get(),
                     _ => self.push(condition)?,
                 };
                 self.free = free;
@@ -574,16 +574,16 @@ impl Compiler<'_> {
 
     /// Compiles the table or the key of an element in a multiple assignment, and returns its register.
     ///
-    /// Returns `None` for a variable in a cell, which is read at the assignment, as in Lua. The `later` targets are
+    /// Returns `None` for a variable in a box, which is read at the assignment, as in Lua. The `later` targets are
     /// assigned before this element, so a variable among them is copied now instead.
     fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, SyntaxError> {
         let is_target = |local| {
             later
                 .iter()
-                .filter_map(cell_of)
+                .filter_map(boxed_local)
                 .any(|other| Rc::ptr_eq(local, other))
         };
-        if cell_of(part).is_some_and(|local| !is_target(local)) {
+        if boxed_local(part).is_some_and(|local| !is_target(local)) {
             return Ok(None);
         }
         Ok(Some(self.push(part)?.into()))
@@ -601,7 +601,7 @@ impl Compiler<'_> {
         );
 
         match target {
-            Expr::Local(local) if is_simple && !local.needs_cell() => {
+            Expr::Local(local) if is_simple && !local.needs_box() => {
                 self.compute(value, local.register.get())
             }
             Expr::Local(_) => {
@@ -653,11 +653,11 @@ impl Compiler<'_> {
     }
 }
 
-/// Returns the variable if the expression is a local variable that needs a cell.
-fn cell_of(expr: &Expr) -> Option<&Rc<Local>> {
+/// Returns the variable if the expression is a local variable that needs a box.
+fn boxed_local(expr: &Expr) -> Option<&Rc<Local>> {
     match expr {
-        Expr::Local(local) if local.needs_cell() => Some(local),
-        Expr::Single(inner) => cell_of(inner),
+        Expr::Local(local) if local.needs_box() => Some(local),
+        Expr::Single(inner) => boxed_local(inner),
         _ => None,
     }
 }

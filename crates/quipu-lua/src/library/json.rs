@@ -3,11 +3,11 @@
 use smallvec::smallvec;
 
 use super::json_reader::Reader;
+use crate::job::JobError;
 use crate::machine::Error;
 use crate::native::{Call, Factory, Native};
 use crate::number::{floor, formatting_steps, write_number};
 use crate::table::Table;
-use crate::task::TaskError;
 use crate::value::Value;
 
 /// The steps for writing a value, and those that a table adds.
@@ -257,7 +257,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
 
-    call.start_task(async move {
+    call.start_job(async move {
         Ok(smallvec![
             Reader::new(text.bytes(), &settings, factory)
                 .document()
@@ -274,7 +274,7 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     let value = call.get(0).clone();
-    call.start_task(async move {
+    call.start_job(async move {
         let mut writer = Writer {
             settings,
             bytes: factory.0.buffer(),
@@ -292,12 +292,12 @@ struct Writer {
     bytes: Vec<u8>,
 }
 
-fn unsupported(value: &Value, reason: &str) -> TaskError {
-    TaskError::Raised(format!("Cannot serialise {}: {reason}", value.type_name()))
+fn unsupported(value: &Value, reason: &str) -> JobError {
+    JobError::Raised(format!("Cannot serialise {}: {reason}", value.type_name()))
 }
 
 impl Writer {
-    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), TaskError> {
+    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), JobError> {
         match value {
             Value::Nil | Value::Null => self.bytes.extend(b"null"),
             Value::False => self.bytes.extend(b"false"),
@@ -312,7 +312,7 @@ impl Writer {
         self.factory.check_memory(self.bytes.len())
     }
 
-    fn number(&mut self, number: f64) -> Result<(), TaskError> {
+    fn number(&mut self, number: f64) -> Result<(), JobError> {
         let settings = &self.settings;
         if !number.is_finite() && settings.encodes_invalid_as_null {
             self.bytes.extend(b"null");
@@ -329,7 +329,7 @@ impl Writer {
         Ok(())
     }
 
-    async fn quoted(&mut self, text: &[u8]) -> Result<(), TaskError> {
+    async fn quoted(&mut self, text: &[u8]) -> Result<(), JobError> {
         self.bytes.push(b'"');
         for chunk in text.chunks(CHUNK) {
             self.escape(chunk);
@@ -365,9 +365,9 @@ impl Writer {
         }
     }
 
-    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), TaskError> {
+    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), JobError> {
         if depth > self.settings.encode_depth.min(MAX_DEPTH) {
-            return Err(TaskError::Raised(format!(
+            return Err(JobError::Raised(format!(
                 "Cannot serialise, excessive nesting ({depth})"
             )));
         }
@@ -406,7 +406,7 @@ impl Writer {
     }
 
     /// Returns the length of the array that a table becomes, or 0 if it becomes an object.
-    fn length(&self, table: &Table) -> Result<i64, TaskError> {
+    fn length(&self, table: &Table) -> Result<i64, JobError> {
         // An index beyond 32 bits, such as a time in milliseconds, makes the table an object, as in Redis.
         let Some((max_index, count)) = largest_index(table) else {
             return Ok(0);

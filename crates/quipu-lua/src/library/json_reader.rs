@@ -1,9 +1,9 @@
 //! The decoder of `cjson`. Its error messages equal those in Redis.
 
 use super::json::{MAX_DEPTH, Settings};
+use crate::job::JobError;
 use crate::native::Factory;
 use crate::number::parse_number;
-use crate::task::TaskError;
 use crate::text::PARSE_COST;
 use crate::value::Value;
 
@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses the whole input as one value.
-    pub(super) async fn document(&mut self) -> Result<Value, TaskError> {
+    pub(super) async fn document(&mut self) -> Result<Value, JobError> {
         let token = self.next();
         let value = self.value(token, 0).await?;
         match self.next() {
@@ -49,7 +49,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn unexpected(&self, expected: &str, found: &Token) -> TaskError {
+    fn unexpected(&self, expected: &str, found: &Token) -> JobError {
         let name = match found {
             Token::Symbol(b'{') => "T_OBJ_BEGIN",
             Token::Symbol(b'}') => "T_OBJ_END",
@@ -65,13 +65,13 @@ impl<'a> Reader<'a> {
             Token::Error(name) => name,
         };
 
-        TaskError::Raised(format!(
+        JobError::Raised(format!(
             "Expected {expected} but found {name} at character {}",
             self.begin + 1
         ))
     }
 
-    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, TaskError> {
+    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, JobError> {
         self.factory.check_memory(0)?;
         self.factory.work(VALUE_STEPS).await;
         match token {
@@ -82,17 +82,17 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn check_depth(&self, depth: i64) -> Result<(), TaskError> {
+    fn check_depth(&self, depth: i64) -> Result<(), JobError> {
         if depth > self.settings.decode_depth.min(MAX_DEPTH) {
             let at = self.begin + 1;
-            return Err(TaskError::Raised(format!(
+            return Err(JobError::Raised(format!(
                 "Found too many nested data structures ({depth}) at character {at}"
             )));
         }
         Ok(())
     }
 
-    async fn object(&mut self, depth: i64) -> Result<Value, TaskError> {
+    async fn object(&mut self, depth: i64) -> Result<Value, JobError> {
         self.check_depth(depth)?;
         let table = self.factory.table(0, 0);
         let mut token = self.next();
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    async fn array(&mut self, depth: i64) -> Result<Value, TaskError> {
+    async fn array(&mut self, depth: i64) -> Result<Value, JobError> {
         self.check_depth(depth)?;
         let table = self.factory.table(0, 0);
         let mut token = self.next();

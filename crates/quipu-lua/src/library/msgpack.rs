@@ -3,10 +3,10 @@
 use smallvec::smallvec;
 
 use super::json::largest_index;
+use crate::job::{JobError, Values};
 use crate::machine::Error;
 use crate::native::{Call, Factory, MAX_RESULTS, Native};
 use crate::table::Table;
-use crate::task::{TaskError, Values};
 use crate::value::Value;
 
 /// Maximum nesting depth for encoding. Deeper tables become nil, as in Redis.
@@ -45,7 +45,7 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
         .map(|index| call.get(index).clone())
         .collect();
     let factory = call.factory();
-    call.start_task(async move {
+    call.start_job(async move {
         let mut bytes = factory.0.buffer();
         for value in &values {
             write(&factory, value, &mut bytes, 0).await?;
@@ -60,7 +60,7 @@ async fn write(
     value: &Value,
     out: &mut Vec<u8>,
     depth: usize,
-) -> Result<(), TaskError> {
+) -> Result<(), JobError> {
     match value {
         Value::False => out.push(0xc2),
         Value::True => out.push(0xc3),
@@ -122,7 +122,7 @@ async fn write_table(
     table: &Table,
     out: &mut Vec<u8>,
     depth: usize,
-) -> Result<(), TaskError> {
+) -> Result<(), JobError> {
     factory.work(TABLE_STEPS).await;
 
     let length = largest_index(table).filter(|(max_index, count)| max_index == count);
@@ -171,7 +171,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
 
     let decodes_all = limit == 0 && offset == 0;
     let factory = call.factory();
-    call.start_task(async move {
+    call.start_job(async move {
         let mut reader = Reader { rest: &text.bytes()[offset as usize..], factory };
         let mut values = Values::new();
         while !reader.rest.is_empty() && (decodes_all || (values.len() as i64) < limit) {
@@ -195,26 +195,26 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn take(&mut self, count: usize) -> Result<&[u8], TaskError> {
+    fn take(&mut self, count: usize) -> Result<&[u8], JobError> {
         let (bytes, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
         self.rest = rest;
         Ok(bytes)
     }
 
     /// Reads a big-endian integer of `size` bytes.
-    fn unsigned(&mut self, size: usize) -> Result<u64, TaskError> {
+    fn unsigned(&mut self, size: usize) -> Result<u64, JobError> {
         Ok(self
             .take(size)?
             .iter()
             .fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
     }
 
-    fn signed(&mut self, size: usize) -> Result<f64, TaskError> {
+    fn signed(&mut self, size: usize) -> Result<f64, JobError> {
         let shift = 64 - 8 * size as u32;
         Ok((((self.unsigned(size)? << shift) as i64) >> shift) as f64)
     }
 
-    async fn value(&mut self, depth: usize) -> Result<Value, TaskError> {
+    async fn value(&mut self, depth: usize) -> Result<Value, JobError> {
         if depth > MAX_DECODE_DEPTH {
             return Err(MALFORMED.into());
         }
@@ -255,12 +255,12 @@ impl Reader<'_> {
         })
     }
 
-    fn text(&mut self, length: u64) -> Result<Value, TaskError> {
+    fn text(&mut self, length: u64) -> Result<Value, JobError> {
         let factory = self.factory.clone();
         Ok(factory.text(self.take(usize::try_from(length).unwrap_or(usize::MAX))?))
     }
 
-    async fn array(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
+    async fn array(&mut self, length: u64, depth: usize) -> Result<Value, JobError> {
         let table = self.factory.table(0, 0);
         for index in 1..=length {
             table.set(&Value::from(index as f64), self.value(depth + 1).await?);
@@ -268,12 +268,12 @@ impl Reader<'_> {
         Ok(Value::Table(table))
     }
 
-    async fn map(&mut self, length: u64, depth: usize) -> Result<Value, TaskError> {
+    async fn map(&mut self, length: u64, depth: usize) -> Result<Value, JobError> {
         let table = self.factory.table(0, 0);
         for _ in 0..length {
             let key = self.value(depth + 1).await?;
             let value = self.value(depth + 1).await?;
-            table.try_set(&key, value).map_err(TaskError::BadKey)?;
+            table.try_set(&key, value).map_err(JobError::BadKey)?;
         }
         Ok(Value::Table(table))
     }

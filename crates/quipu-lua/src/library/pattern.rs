@@ -8,8 +8,8 @@ use std::task::Poll;
 use smallvec::SmallVec;
 
 use super::class::Class;
+use crate::job::JobError;
 use crate::native::Factory;
-use crate::task::TaskError;
 use crate::value::Value;
 
 /// Maximum number of captures in a pattern.
@@ -28,7 +28,7 @@ const OPEN: usize = usize::MAX;
 const POSITION: usize = usize::MAX - 1;
 
 /// The position after a matched item, or `None` if the item does not match.
-type Found = Result<Option<usize>, TaskError>;
+type Found = Result<Option<usize>, JobError>;
 
 /// A position in the text and one in the pattern.
 type Cursor = (usize, usize);
@@ -112,7 +112,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Finds the first match that begins at a position or later. Returns its start and end.
-    pub(super) async fn search(&mut self, at: usize) -> Result<Option<(usize, usize)>, TaskError> {
+    pub(super) async fn search(&mut self, at: usize) -> Result<Option<(usize, usize)>, JobError> {
         self.begin = at;
         loop {
             match self.advance()? {
@@ -127,14 +127,14 @@ impl<'a> Matcher<'a> {
     pub(super) fn try_search(
         &mut self,
         at: usize,
-    ) -> Result<Poll<Option<(usize, usize)>>, TaskError> {
+    ) -> Result<Poll<Option<(usize, usize)>>, JobError> {
         self.begin = at;
         Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
     }
 
     /// Continues the search until it ends or the fuel is used up. Returns the end of the match, or `None` if there is
     /// no match.
-    fn advance(&mut self) -> Result<Poll<Option<usize>>, TaskError> {
+    fn advance(&mut self) -> Result<Poll<Option<usize>>, JobError> {
         while self.begin <= self.text.len() {
             let cursor = self.paused.take().unwrap_or_else(|| self.begin_attempt());
             match self.run(cursor)? {
@@ -192,7 +192,7 @@ impl<'a> Matcher<'a> {
         begin: usize,
         end: usize,
         emit: &mut dyn FnMut(Value),
-    ) -> Result<(), TaskError> {
+    ) -> Result<(), JobError> {
         for index in 0..self.captures.len().max(1) {
             emit(match self.capture(index, begin, end)? {
                 Capture::Text(text) => {
@@ -212,7 +212,7 @@ impl<'a> Matcher<'a> {
         index: usize,
         begin: usize,
         end: usize,
-    ) -> Result<Capture<'a>, TaskError> {
+    ) -> Result<Capture<'a>, JobError> {
         match self.captures.get(index) {
             None if index == 0 => Ok(Capture::Text(&self.text[begin..end])),
             None => Err("invalid capture index".into()),
@@ -224,7 +224,7 @@ impl<'a> Matcher<'a> {
 
     /// Continues the current attempt until it ends or the fuel is used up. Returns the end of the match, or `None` if
     /// the attempt fails.
-    fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, TaskError> {
+    fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, JobError> {
         while !self.factory.0.is_out_of_fuel() {
             self.factory.0.add_steps(1);
             if self.retries.len() > MAX_RETRIES {
@@ -256,7 +256,7 @@ impl<'a> Matcher<'a> {
 
     /// Matches a class with its optional quantifier. Returns the next cursor, or `None` if it does not match.
     #[inline]
-    fn item(&mut self, s: usize, p: usize) -> Result<Option<Cursor>, TaskError> {
+    fn item(&mut self, s: usize, p: usize) -> Result<Option<Cursor>, JobError> {
         let end = end_of_class(self.pattern, p, self.factory)?;
         let class = Class::new(&self.pattern[p..end]);
         Ok(match self.pattern.get(end) {
@@ -324,7 +324,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Starts a capture at `s`. `length` is [`OPEN`] or [`POSITION`].
-    fn open(&mut self, s: usize, length: usize) -> Result<(), TaskError> {
+    fn open(&mut self, s: usize, length: usize) -> Result<(), JobError> {
         if self.captures.len() >= MAX_CAPTURES {
             return Err("too many captures".into());
         }
@@ -334,7 +334,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Ends the innermost open capture at `s`.
-    fn close(&mut self, s: usize) -> Result<(), TaskError> {
+    fn close(&mut self, s: usize) -> Result<(), JobError> {
         let open = self
             .captures
             .iter()
@@ -428,7 +428,7 @@ fn leading_class<'a>(pattern: &'a [u8], factory: &Factory) -> Option<(Class<'a>,
 
 /// Returns the end of the single byte, class or set that begins at `p`.
 #[inline(always)]
-fn end_of_class(pattern: &[u8], p: usize, factory: &Factory) -> Result<usize, TaskError> {
+fn end_of_class(pattern: &[u8], p: usize, factory: &Factory) -> Result<usize, JobError> {
     match pattern[p..] {
         [b'%'] => Err("malformed pattern (ends with '%')".into()),
         [b'%', ..] => Ok(p + 2),

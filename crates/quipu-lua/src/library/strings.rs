@@ -7,11 +7,11 @@ use smallvec::smallvec;
 
 use super::format::format;
 use super::pattern::{Capture, Matcher};
+use crate::job::{JobError, Values};
 use crate::machine::Error;
 use crate::native::{Call, Factory, MAX_RESULTS, Native};
 use crate::number::formatting_steps;
 use crate::table::Table;
-use crate::task::{TaskError, Values};
 use crate::text::PARSE_COST;
 use crate::value::Value;
 
@@ -147,7 +147,7 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
         return search_from(call, first, Output::Positions);
     }
 
-    call.start_task(async move {
+    call.start_job(async move {
         let Some(at) = find_plain(&factory, text.bytes(), pattern.bytes(), first).await else {
             return Ok(smallvec![Value::Nil]);
         };
@@ -209,19 +209,19 @@ fn search_from(call: &mut Call<'_>, first: usize, output: Output) -> Result<(), 
     let allows_anchor = !matches!(output, Output::Next(_));
     factory.0.add_steps(MATCH_STEPS);
 
-    // Nearly all searches end without a pause, and need no task. The others restart as a task.
+    // Nearly all searches end without a pause, and need no job. The others restart as a job.
     let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), allows_anchor, &factory);
     if let Poll::Ready(found) = matcher
         .try_search(first)
-        .map_err(|error| call.convert_task_error(error))?
+        .map_err(|error| call.convert_job_error(error))?
     {
         return output
             .emit_results(&matcher, found, &mut |value| call.push_result(value))
-            .map_err(|error| call.convert_task_error(error));
+            .map_err(|error| call.convert_job_error(error));
     }
     drop(matcher);
 
-    call.start_task(async move {
+    call.start_job(async move {
         let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), allows_anchor, &factory);
         let found = matcher.search(first).await?;
         let mut values = Values::new();
@@ -237,7 +237,7 @@ impl Output {
         matcher: &Matcher<'_>,
         found: Option<(usize, usize)>,
         emit: &mut dyn FnMut(Value),
-    ) -> Result<(), TaskError> {
+    ) -> Result<(), JobError> {
         let Some((begin, end)) = found else {
             emit(Value::Nil);
             return Ok(());
@@ -301,7 +301,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
     };
     let max_count = call.integer_or(3, text.bytes().len() as i64 + 1)?;
 
-    call.start_task(async move {
+    call.start_job(async move {
         let text = text.bytes();
         let mut matcher = Matcher::new(text, pattern.bytes(), true, &factory);
         let mut result = factory.0.buffer();
@@ -341,7 +341,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
                     Some(bytes) => factory.append(&mut result, &bytes)?,
                     None if !value.is_true() => factory.append(&mut result, &text[begin..end])?,
                     None => {
-                        return Err(TaskError::Raised(format!(
+                        return Err(JobError::Raised(format!(
                             "invalid replacement value (a {})",
                             value.type_name()
                         )));
@@ -371,7 +371,7 @@ async fn expand_template(
     matcher: &Matcher<'_>,
     (begin, end): (usize, usize),
     result: &mut Vec<u8>,
-) -> Result<(), TaskError> {
+) -> Result<(), JobError> {
     loop {
         let plain = replacement.iter().take_while(|byte| **byte != b'%').count();
         factory.append(result, &replacement[..plain])?;

@@ -3,11 +3,11 @@
 use smallvec::smallvec;
 
 use super::sort::Sorter;
+use crate::job::JobError;
 use crate::machine::Error;
 use crate::native::{Call, Native};
 use crate::number::formatting_steps;
 use crate::table::Table;
-use crate::task::TaskError;
 use crate::value::Value;
 
 /// The steps for reading an element and writing another one.
@@ -33,13 +33,13 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let last = call.integer_or(3, table.len() as i64)?;
 
     let factory = call.factory();
-    call.start_task(async move {
+    call.start_job(async move {
         let mut text = factory.0.buffer();
         for index in first..=last {
             let value = table.get(&Value::from(index as f64));
             let Some(part) = value.to_bytes() else {
                 let kind = value.type_name();
-                return Err(TaskError::Raised(format!(
+                return Err(JobError::Raised(format!(
                     "invalid value ({kind}) at index {index} in table for 'concat'"
                 )));
             };
@@ -167,7 +167,7 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         return Ok(());
     }
 
-    call.start_task(async move {
+    call.start_job(async move {
         let mut sorter = Sorter::new(length);
         while !table.with_list(|list| sorter.run(list, &factory.0)) {
             factory.work(0).await;

@@ -11,10 +11,10 @@ use std::rc::Rc;
 
 use super::{Error, Event, Host, Machine, Parent};
 use crate::code::{ALL, Proto};
+use crate::job::Job;
 use crate::memory::Charge;
 use crate::native::{Call, Kind, Native};
 use crate::number::formatting_steps;
-use crate::task::Task;
 use crate::text::Text;
 use crate::thread::{
     Continuation, Frame, MAX_CALL_DEPTH, MAX_STACK_LEN, NOT_STORED, Paused, Protection, Thread,
@@ -112,15 +112,15 @@ impl Machine {
         self.shared.meter.add_steps(NATIVE_STEPS + count + results);
         result?;
 
-        if let Some(task) = paused {
+        if let Some(job) = paused {
             let then = Continuation::Store {
                 to: at,
                 count: wanted,
             };
-            return self.park_task(
+            return self.park_job(
                 host,
                 Box::new(Paused {
-                    task,
+                    job,
                     at,
                     count,
                     then,
@@ -327,12 +327,12 @@ impl Machine {
     ) -> Result<(), Error> {
         let mut call = self.begin_native("", paused.at, paused.count, &paused.then);
         let outcome = call
-            .poll(&mut paused.task)
+            .poll(&mut paused.job)
             .map(|has_ended| has_ended.then_some(call.results));
         self.hides_location = false;
 
         let Some(outcome) = outcome.transpose() else {
-            return self.park_task(host, paused);
+            return self.park_job(host, paused);
         };
         self.end_native(
             host,
@@ -341,9 +341,9 @@ impl Machine {
         )
     }
 
-    /// Handles a task that has returned `Pending`. If it has left a function and its arguments in `Meter::mailbox`,
+    /// Handles a job that has returned `Pending`. If it has left a function and its arguments in `Meter::mailbox`,
     /// begins that call. Otherwise it ran out of fuel, and is stored to be polled again.
-    fn park_task(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
+    fn park_job(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
         let at = paused.at + 1 + paused.count;
         let mut mailbox = self.shared.meter.mailbox.borrow_mut();
         let Some(count) = mailbox.len().checked_sub(1) else {
@@ -355,7 +355,7 @@ impl Machine {
             self.thread.write(at + mailbox.len(), value);
         }
         drop(mailbox);
-        self.call(host, at, count, Continuation::Task(paused))
+        self.call(host, at, count, Continuation::Job(paused))
     }
 
     /// Builds the [`Call`] for a native function. If `pcall` or `xpcall` calls it directly, sets `hides_location`, so
@@ -379,14 +379,14 @@ impl Machine {
         }
     }
 
-    /// Handles the outcome of a native function: the number of its results, a paused task that will produce them, or an
+    /// Handles the outcome of a native function: the number of its results, a paused job that will produce them, or an
     /// error.
     #[inline]
     fn end_native(
         &mut self,
         host: &mut dyn Host,
         (at, count, then): Prepared,
-        outcome: Result<(usize, Option<Task>), Error>,
+        outcome: Result<(usize, Option<Job>), Error>,
     ) -> Result<(), Error> {
         self.hides_location = false;
         self.shared.meter.add_steps(NATIVE_STEPS + count);
@@ -395,10 +395,10 @@ impl Machine {
                 self.shared.meter.add_steps(results);
                 self.deliver_results(host, at + 1 + count, results, then)
             }
-            Ok((_, Some(task))) => self.park_task(
+            Ok((_, Some(job))) => self.park_job(
                 host,
                 Box::new(Paused {
-                    task,
+                    job,
                     at,
                     count,
                     then,
@@ -494,7 +494,7 @@ impl Machine {
                     return self.concat(host, to, first, parts);
                 }
                 Continuation::Ignore => return Ok(()),
-                Continuation::Task(paused) => {
+                Continuation::Job(paused) => {
                     let result = if count > 0 {
                         self.thread.stack[from].take()
                     } else {

@@ -218,7 +218,7 @@ impl Machine {
             | Continuation::Compare { .. }
             | Continuation::Concat { .. }
             | Continuation::Ignore
-            | Continuation::Task(_) => Err(error),
+            | Continuation::Job(_) => Err(error),
         }
     }
 }

@@ -103,8 +103,10 @@ impl Activation<'_> {
                 Op::Constant { to, index } => self.put(to, self.constant(index).clone_inline()),
                 Op::Nil { to, count } => self.clear(to, count),
                 Op::Bool { to, value } => self.put(to, value.into()),
-                Op::GetCaptured { to, cell } => self.put(to, self.register(cell).read_captured()),
-                Op::SetCaptured { cell, x } => self.register(cell).write_captured(self.operand(x)),
+                Op::GetCaptured { to, boxed } => self.put(to, self.register(boxed).read_captured()),
+                Op::SetCaptured { boxed, x } => {
+                    self.register(boxed).write_captured(self.operand(x))
+                }
                 Op::GetUpvalue { to, index } => self.put(to, self.captured(index).read_captured()),
                 Op::SetUpvalue { index, x } => self.captured(index).write_captured(self.operand(x)),
                 Op::GetGlobal { to, index } => self.get_global(to, index)?,

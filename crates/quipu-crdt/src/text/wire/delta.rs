@@ -16,11 +16,11 @@ use crate::text::span::{Measure, narrow};
 pub(super) const FULL: u8 = 1;
 /// The change has a run.
 const RUN: u8 = 2;
-/// The left origin is stored by id. Without this flag or `LEFT_OWN`, it is the start of the document.
+/// The left origin is stored by id. Without this flag or `LEFT_OWN`, it is the start of the text.
 const LEFT: u8 = 4;
 /// The left origin is the same replica's character with the previous sequence number.
 const LEFT_OWN: u8 = 8;
-/// The right origin is stored by id. Without this flag or `RIGHT_NEXT`, it is the end of the document.
+/// The right origin is stored by id. Without this flag or `RIGHT_NEXT`, it is the end of the text.
 const RIGHT: u8 = 16;
 /// The run is deleted, and its text was dropped. Only its number of characters is stored.
 const DROPPED: u8 = 32;

@@ -1,6 +1,6 @@
-//! The full encoding: everything in the order of the document, in columns.
+//! The full encoding: everything in the order of the text, in columns.
 //!
-//! The document is a sequence of *pieces*: parts of runs whose characters are adjacent. Most properties of a piece
+//! The text is a sequence of *pieces*: parts of runs whose characters are adjacent. Most properties of a piece
 //! follow from the pieces before it. Writer and reader keep a stack of the pieces that later pieces may still refer to.
 //!
 //! Each piece has a parent on the stack, and all pieces above the parent are popped. Either the piece starts a new run,
@@ -109,7 +109,7 @@ struct Piece {
 }
 
 impl Piece {
-    /// The start of the document, after which the first piece is put.
+    /// The start of the text, after which the first piece is put.
     const START: Self = Self {
         id: Local::EDGE,
         chars: 1,

@@ -3,7 +3,7 @@
 //! A compact text is a sequence of bytes. Its first byte distinguishes these encodings:
 //! - The *delta* encoding has at most one run of at most 256 bytes, and deletions. Edits make such changes. A
 //!   typed character takes about 10 bytes and the replica's id.
-//! - The *full* encoding has everything, in the order of the document, in columns of small numbers. Each column
+//! - The *full* encoding has everything, in the order of the text, in columns of small numbers. Each column
 //!   is compressed separately. Loading it builds the tree from left to right, without searching for any
 //!   position.
 //! - The *saved* encoding has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.

@@ -217,7 +217,7 @@ impl Saved {
             let inserted = alone.insert(placeholder_id, Offset::Chars(0), self.text());
             inserted
                 .map(|_| alone)
-                .expect("a text of this length fits into a new document")
+                .expect("a text of this length fits into a new sequence")
         })
     }
 }

@@ -26,7 +26,7 @@ impl Text {
     /// ```
     ///
     /// Only texts have this encoding, and releases from before its introduction cannot read it. Texts with more than
-    /// one run of characters or more than 256 bytes, such as whole documents, and empty deltas are written as
+    /// one run of characters or more than 256 bytes, such as whole texts, and empty deltas are written as
     /// `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
         let Some(change) = self.as_delta() else {

@@ -1,6 +1,6 @@
 //! Detects nodes that wait for an answer which they do not read, or which never comes.
 //!
-//! Times of the type `usize` are *positions*: indices into the run's trace. `rpcs` are the RPCs that the node sent
+//! Times of the type `usize` are *moments*: indices into the run's trace. `rpcs` are the RPCs that the node sent
 //! during the wait.
 
 use std::collections::BTreeSet;
@@ -128,7 +128,7 @@ impl<'a> Wait<'_, 'a> {
         (ignored.len(), noticed.len())
     }
 
-    /// True if the position `sent` follows `arrival` closely enough to be a reaction to it.
+    /// True if the moment `sent` follows `arrival` closely enough to be a reaction to it.
     fn is_reaction(&self, arrival: usize, sent: usize) -> bool {
         arrival < sent && self.timeline.seconds(arrival, sent) <= REACTION_SECONDS
     }

@@ -63,13 +63,13 @@ type Entries = BTreeMap<Arc<str>, Entry>;
 /// Creates the versioned counter. See the [module documentation](self).
 pub fn versioned(settings: &Settings) -> impl Node + use<> {
     let attempts = settings.attempts;
-    let epoch = Arc::new(AtomicU64::new(0));
+    let session_number = Arc::new(AtomicU64::new(0));
     let latest = Cell::new((0, Entry::default()));
 
     PerRequest::new(move |call: Call, request| {
-        // The boot number is new at every start, and the counter `epoch` grows after a failure. Either begins a new
+        // The boot number is new at every start, and `session_number` grows after a failure. Either begins a new
         // session.
-        let current = epoch.load(Ordering::Relaxed);
+        let current = session_number.load(Ordering::Relaxed);
         let session = format!("{}-{:x}-{current}", call.identity.me, call.identity.boot);
         let (previous, entry) = latest.get();
         let mut entry = if previous == current {
@@ -87,7 +87,7 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
         latest.set((current, entry));
 
         let kv = KvClient::seq_kv(call.line, TIMEOUT).until(call.deadline - TIMEOUT);
-        let epoch = Arc::clone(&epoch);
+        let session_number = Arc::clone(&session_number);
         async move {
             if !matches!(request, Request::Add(_) | Request::Read) {
                 return Reply::not_served_by_counter(&request);
@@ -97,7 +97,7 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
                 Ok(_) => Reply::AddOk,
                 Err(error) => {
                     // End the session. Otherwise a read could publish a failed add much later, and change the counter.
-                    epoch.fetch_max(current + 1, Ordering::Relaxed);
+                    session_number.fetch_max(current + 1, Ordering::Relaxed);
                     error.into()
                 }
             }

@@ -1,4 +1,4 @@
-//! The pieces of a document in the order of their ids, for checks and for the index of leaves.
+//! The pieces of a sequence in the order of their ids, for checks and for the index of leaves.
 //!
 //! A *piece* is a part of a run whose characters are adjacent. The *leaves* are those of the B-tree of spans.
 
@@ -19,8 +19,8 @@ struct Entry {
     number: u32,
 }
 
-/// An index of the decoded pieces, sorted by id. The *number* of a piece is its index in document order.
-/// Piece 0 stands for the start of the document, and is not in the index.
+/// An index of the decoded pieces, sorted by id. The *number* of a piece is its index in text order.
+/// Piece 0 stands for the start of the text, and is not in the index.
 pub(super) struct ById {
     entries: Vec<Entry>,
     /// For each piece, the number of the piece that continues its ids; 0 if there is none.

@@ -1,7 +1,7 @@
 //! Reading and checking the full encoding.
 //!
 //! The [parent module](super) describes the format. A *piece* is a part of a run whose characters are adjacent. The
-//! *edge* of the document stands in for a missing origin: it is left of the first and right of the last character.
+//! *edge* of the text stands in for a missing origin: it is left of the first and right of the last character.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::text::sequence::{Log, Sequence};
 use crate::text::span::{Local, Measure, Span, narrow};
 use crate::text::tree::{Builder, Tree};
 
-/// Reads a document. `first` is its first byte, which the caller has consumed.
+/// Reads a sequence. `first` is its first byte, which the caller has consumed.
 pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequence, Malformed> {
     if first != delta::FULL {
         return Err(Malformed::UnknownEncoding);
@@ -66,7 +66,7 @@ fn utf8(column: &[u8]) -> Result<&str, Malformed> {
     core::str::from_utf8(column).map_err(|_| Malformed::BadText)
 }
 
-/// The pieces in the order of the document, after [`Piece::START`].
+/// The pieces in the order of the text, after [`Piece::START`].
 pub(super) struct Pieces {
     pub(super) all: Vec<Piece>,
     /// For each piece, the piece that contains its right origin.
@@ -78,7 +78,7 @@ pub(super) struct Pieces {
 /// A reference to the piece that contains a right origin. [`ById::check_order`] resolves it.
 #[derive(Clone, Copy)]
 pub(super) enum Holder {
-    /// None: the character is the edge of the document.
+    /// None: the character is the edge of the text.
     None,
     /// The piece with this number, which begins with the character.
     Ahead(u32),

@@ -26,7 +26,7 @@ const TEXT: usize = 8;
 const DELETED_TEXT: usize = 9;
 const PENDING: usize = 10;
 
-/// The columns of a document of the replicas m and n.
+/// The columns of a sequence of the replicas m and n.
 #[derive(Clone, Default)]
 struct Encoded([Vec<u8>; COLUMNS]);
 
@@ -97,7 +97,7 @@ fn spans(sequence: &Sequence) -> Vec<(u32, bool, bool)> {
 }
 
 #[test]
-fn documents_encode_to_the_expected_columns() {
+fn sequences_encode_to_the_expected_columns() {
     let deleted = Encoded::deleted;
     let waiting = [
         1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z',
@@ -165,9 +165,9 @@ fn documents_encode_to_the_expected_columns() {
     );
 }
 
-/// The same document may have longer encodings.
+/// The same sequence may have longer encodings.
 #[test]
-fn redundant_encodings_decode_to_the_same_document() {
+fn redundant_encodings_decode_to_the_same_sequence() {
     let simple = Encoded::simple().read().expect("well formed");
     let between = kind::REPLICA | kind::RIGHT_AHEAD;
     let named = kind::REPLICA | kind::RIGHT_NAMED;

@@ -76,13 +76,13 @@ fn replicas(sequence: &Sequence) -> Vec<ReplicaId> {
     all.into_iter().collect()
 }
 
-/// The pieces of a document, with an index from their first characters.
+/// The pieces of a sequence, with an index from their first characters.
 struct Pieces<'a> {
     sequence: &'a Sequence,
     all: Vec<Piece>,
     /// The number of pieces that begin before each leaf.
     before_leaf: Vec<usize>,
-    /// The document's number for each replica, by its index in the encoded list.
+    /// The local number of each replica, by its index in the encoded list.
     numbers: Vec<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! The input of the search: the operations on one key, called *tasks*, and their invocation and completion events.
+//! The input of the search: the operations on one key, and their invocation and completion events.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::Action;
 
 /// An operation on one key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Task {
+pub(super) struct KeyOperation {
     /// Its index in the history.
     pub(super) index: usize,
     pub(super) action: Action,
@@ -17,29 +17,29 @@ pub(super) struct Task {
     pub(super) is_required: bool,
 }
 
-/// The invocation or the completion of a task. The order of the fields is the order of events: at one position,
+/// The invocation or the completion of an operation. The order of the fields is the order of events: at one position,
 /// invocations come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Event {
     position: u64,
     pub(super) is_completion: bool,
-    pub(super) task: usize,
+    pub(super) op: usize,
 }
 
-/// All events in order. Indeterminate tasks have no completion.
-pub(super) fn events(tasks: &[Task]) -> Vec<Event> {
-    let mut events = Vec::with_capacity(2 * tasks.len());
-    for (number, task) in tasks.iter().enumerate() {
+/// All events in order. Indeterminate operations have no completion.
+pub(super) fn events(ops: &[KeyOperation]) -> Vec<Event> {
+    let mut events = Vec::with_capacity(2 * ops.len());
+    for (number, op) in ops.iter().enumerate() {
         events.push(Event {
-            position: task.invoked,
+            position: op.invoked,
             is_completion: false,
-            task: number,
+            op: number,
         });
-        if let Some(completed) = task.completed {
+        if let Some(completed) = op.completed {
             events.push(Event {
-                position: completed.max(task.invoked),
+                position: completed.max(op.invoked),
                 is_completion: true,
-                task: number,
+                op: number,
             });
         }
     }
@@ -49,12 +49,12 @@ pub(super) fn events(tasks: &[Task]) -> Vec<Event> {
 
 /// For each value that a read or swap expects, the index of the last event at which one may observe it. This is
 /// `usize::MAX` if an indeterminate swap expects the value.
-pub(super) fn seen_until(tasks: &[Task], events: &[Event]) -> BTreeMap<Option<i64>, usize> {
+pub(super) fn seen_until(ops: &[KeyOperation], events: &[Event]) -> BTreeMap<Option<i64>, usize> {
     let mut seen_until = BTreeMap::new();
     for (at, event) in events.iter().enumerate() {
-        let task = &tasks[event.task];
-        if let Some(value) = task.action.expected_value() {
-            let until = if task.completed.is_some() {
+        let op = &ops[event.op];
+        if let Some(value) = op.action.expected_value() {
+            let until = if op.completed.is_some() {
                 at
             } else {
                 usize::MAX
