@@ -39,7 +39,7 @@
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
-//! The tests of whole servers are in `crates/quipu/tests/serve`.
+//! The tests of whole servers are in `tests/server`.
 
 mod acl;
 mod client;

@@ -32,7 +32,7 @@ const PROCESS_TESTS: &str = "serve";
 const SERVER_PATHS: [&str; 3] = [
     "crates/quipu-server/",
     "crates/quipu/src/server",
-    "crates/quipu/tests/serve/",
+    "tests/server/",
 ];
 
 /// Tests what has changed. Returns the last line to print.
@@ -84,6 +84,7 @@ impl Changes {
         });
         let package = |path: &str| match path.split('/').collect::<Vec<_>>()[..] {
             ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package.to_owned()),
+            ["tests", "server", ..] => Some("quipu".to_owned()),
             _ => None,
         };
         let is_of_server = |path: &str| SERVER_PATHS.iter().any(|start| path.starts_with(start));

@@ -209,8 +209,15 @@ mod tests {
             let name = filter.trim_end_matches(':').rsplit(':').next().unwrap();
 
             let mut grep = Command::new("git");
-            grep.current_dir(&root)
-                .args(["grep", "--no-index", "-qFe", name, "--", "crates/*.rs"]);
+            grep.current_dir(&root).args([
+                "grep",
+                "--no-index",
+                "-qFe",
+                name,
+                "--",
+                "crates/*.rs",
+                "tests/*.rs",
+            ]);
             let is_found = run_quietly(&mut grep, &[0, 1]).unwrap().code == 0;
             assert!(is_found, "{}: no test `{name}`", bug.patch.display());
         }

@@ -62,7 +62,12 @@ impl Ignored {
 /// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
 pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
-    for path in [tree::files(root, "crates")?, tree::files(root, "xtask")?].concat() {
+    let directories = ["crates", "tests", "xtask"].map(|directory| tree::files(root, directory));
+    for path in directories
+        .into_iter()
+        .collect::<Result<Vec<_>>>()?
+        .concat()
+    {
         if path.extension().is_some_and(|extension| extension == "rs") {
             let context = || path.display().to_string();
             let source = fs::read_to_string(&path).with_context(context)?;

@@ -16,7 +16,7 @@ use crate::bench::server::Client;
 use crate::command::run_quietly;
 
 #[expect(dead_code, clippy::unwrap_used, reason = "the file belongs to tests")]
-#[path = "../../../../crates/quipu/tests/serve/proxy.rs"]
+#[path = "../../../../tests/server/proxy.rs"]
 mod proxy;
 pub(crate) use proxy::Proxy;
 

@@ -11,10 +11,10 @@ use crate::nats::Nats;
 use crate::{Site, program, wait_for};
 
 /// Commands that create every type, in its small and its large encoding.
-const CONTENT: &str = include_str!("../../formats/content");
+const CONTENT: &str = include_str!("../recorded/content");
 
 /// Commands whose replies are recorded. Those after the empty line write.
-const QUERIES: &str = include_str!("../../formats/questions");
+const QUERIES: &str = include_str!("../recorded/questions");
 
 /// Commands for two sites while they are linked. The pop at the second site is forwarded to the home.
 const LINKED: [[&str; 5]; 2] = [

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 use crate::redis::Redis;
+use crate::tools::root;
 use crate::{Client, Site};
 
 /// Replacements for a number. `N` stands for the number itself.
@@ -92,8 +92,7 @@ fn nothing_is_accepted_that_redis_refuses() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
 
-    let files =
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
+    let files = fs::read_dir(root().join("tests/server/redis")).unwrap();
     let mut scripts: Vec<String> = files
         .map(|file| fs::read_to_string(file.unwrap().path()).unwrap())
         .collect();

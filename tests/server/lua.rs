@@ -14,7 +14,7 @@ fn doubles_are_formatted_as_in_redis() {
     compare_files(
         &redis,
         &Site::start("paris", ""),
-        [root().join("crates/quipu/tests/serve/lua/numbers.txt")],
+        [root().join("tests/server/lua/numbers.txt")],
     );
 }
 
@@ -27,7 +27,7 @@ fn random_programs_get_the_replies_of_redis() {
     let mut compare = tool_command("python3");
     compare
         .arg("-B")
-        .arg(root().join("crates/quipu/tests/serve/lua/compare.py"));
+        .arg(root().join("tests/server/lua/compare.py"));
     let output = compare
         .args([site.port, redis.port].map(|port| port.to_string()))
         .output()

@@ -1,6 +1,6 @@
 //! Stored data of earlier releases. Every later release must read all of it.
 //!
-//! `tests/formats/N` holds the fixtures of the release with format N, each with the replies to some commands:
+//! `recorded/N` holds the fixtures of the release with format N, each with the replies to some commands:
 //!
 //! | fixture | content |
 //! |---|---|
@@ -21,6 +21,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use crate::nats::Nats;
+use crate::tools::root;
 use crate::{Site, TempDir, wait_for};
 use link::{replay_accepted, replay_dialled};
 
@@ -88,7 +89,7 @@ fn a_set_that_this_release_records_is_read_completely() {
 }
 
 fn formats_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats")
+    root().join("tests/server/recorded")
 }
 
 /// Checks every recorded set that has this fixture.

@@ -1,12 +1,11 @@
 //! Clusters of earlier releases become clusters with an elected home.
 
-use std::path::Path;
-
 use super::{
     NAMES, add_jobs, quipu, replication_field, retry_while_loading, try_quipu, until_field,
     wait_for,
 };
 use crate::formats::copy_directory;
+use crate::tools::root;
 use crate::{Site, TempDir, program};
 
 /// Switches the cluster to an elected home. Repeats `quipu home --auto` until it succeeds.
@@ -20,7 +19,7 @@ fn elect(site: &Site) {
 fn a_directory_of_format_5_opens_and_elects() {
     let dir = TempDir::new();
     copy_directory(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/5/folder"),
+        &root().join("tests/server/recorded/5/folder"),
         &dir.0.join("data"),
     );
 

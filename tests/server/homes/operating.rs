@@ -13,6 +13,7 @@ use super::{fencing_token, move_home, retry_while_loading};
 use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::settings::startup_error;
+use crate::tools::root;
 use crate::{Site, wait_for};
 
 /// Runs `quipu` in a site's directory. Returns whether it succeeded, and its stdout followed by its stderr.
@@ -178,7 +179,7 @@ fn an_unreachable_home_is_shown_everywhere() {
 #[test]
 fn a_cluster_of_a_release_without_homes_warns_until_it_has_one() {
     let dir = crate::TempDir::new();
-    let recorded = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/4/folder");
+    let recorded = root().join("tests/server/recorded/4/folder");
     fs::create_dir(dir.0.join("data")).unwrap();
     for file in fs::read_dir(recorded).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), dir.0.join("data").join(file.file_name())).unwrap();

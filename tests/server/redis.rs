@@ -5,9 +5,10 @@
 //! `docs/server/compatibility.md`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
+use crate::tools::root;
 use crate::{Client, Site, TempDir, free_ports, tool_command, wait_for};
 
 /// Number of random command sequences, and of commands in each.
@@ -71,8 +72,7 @@ impl Drop for Redis {
 fn replies_are_those_of_a_running_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
-    let files =
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
+    let files = fs::read_dir(root().join("tests/server/redis")).unwrap();
     compare_files(&redis, &site, files.map(|file| file.unwrap().path()));
 }
 
