@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use quipu_testkit::{Client, Site, root};
+
 use crate::redis::Redis;
-use crate::tools::root;
-use crate::{Client, Site};
 
 /// Replacements for a number. `N` stands for the number itself.
 const NUMBERS: [&str; 7] = [

@@ -4,9 +4,7 @@ mod stops;
 
 use std::collections::BTreeSet;
 
-use crate::Site;
-use crate::client::Client;
-use crate::proxy::Proxy;
+use quipu_testkit::{Client, Proxy, Site};
 
 /// The reply of a blocking command that has timed out.
 const NULL_ARRAY: &str = "*-1";

@@ -1,6 +1,6 @@
 //! Limits on the memory that clients can make the server use: output buffers, input buffers and transactions.
 
-use crate::{Client, Site, wait_for};
+use quipu_testkit::{Client, Site, connect, wait_for};
 
 /// Starts a site with a string `big` of one megabyte, and connects to it.
 fn site_with_a_large_value(options: &str) -> (Site, Client) {
@@ -18,7 +18,7 @@ fn mget(megabytes: usize) -> String {
 /// Returns the peak of the server's resident memory, in megabytes.
 #[cfg(target_os = "linux")]
 pub(crate) fn peak_memory_mb(site: &Site) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", site.process.id())).unwrap();
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("VmHWM:"))
@@ -130,7 +130,7 @@ fn input_transactions_and_subscriptions_count_against_the_budget() {
         each("WATCH"),
         each("SUBSCRIBE"),
     ]) {
-        let mut stream = std::net::TcpStream::connect(("127.0.0.1", site.port)).unwrap();
+        let mut stream = connect(site.port);
         // The server may close the connection before it has everything.
         let _ = std::io::Write::write_all(&mut stream, input.as_bytes());
         wait_for(&input[..9], || {

@@ -3,18 +3,18 @@
 use std::fs;
 use std::process::Command;
 
-use crate::process::Process;
+use quipu_testkit::{Run, TempDir, free_port, temp_dir};
+
 use crate::settings::startup_error;
 use crate::tls::create_certificates;
-use crate::{TempDir, free_ports};
+use crate::{run_quipu, spawn_server};
 
 /// Runs `openssl` in `dir`, and returns true if it succeeds.
 fn openssl(dir: &TempDir, line: &str) -> bool {
     Command::new("openssl")
         .args(line.split(' '))
-        .current_dir(&dir.0)
-        .output()
-        .unwrap()
+        .current_dir(&dir)
+        .run()
         .status
         .success()
 }
@@ -22,8 +22,8 @@ fn openssl(dir: &TempDir, line: &str) -> bool {
 /// Returns a directory with the certificates `server` and `client`, and with `v1.crt`, an X.509 version 1 certificate
 /// for the server's key.
 fn create_test_certificates() -> TempDir {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server", "client"]);
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server", "client"]);
     // OpenSSL 3.2 and later need `-x509v1` for version 1. Earlier versions lack that option, and use the fallback.
     let sign = "-key server.key -subj /CN=old -CA ca.crt -CAkey ca.key -out v1.crt";
     assert!(
@@ -76,22 +76,22 @@ fn an_unusable_file_is_named_with_the_cause() {
 #[ignore = "needs openssl"]
 fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
     let dir = create_test_certificates();
-    let port = free_ports();
+    let port = free_port();
     let read = |name: &str| {
-        fs::read_to_string(dir.0.join(name))
+        fs::read_to_string(dir.path().join(name))
             .unwrap()
             .replace('\n', "\r\n")
     };
     fs::write(
-        dir.0.join("all.pem"),
+        dir.path().join("all.pem"),
         format!("\u{feff}{}\u{feff}{}", read("v1.crt"), read("server.key")),
     )
     .unwrap();
 
-    fs::create_dir(dir.0.join("trusted")).unwrap();
-    fs::write(dir.0.join("trusted/1.0"), read("ca.crt")).unwrap();
+    fs::create_dir(dir.path().join("trusted")).unwrap();
+    fs::write(dir.path().join("trusted/1.0"), read("ca.crt")).unwrap();
     let options = "--tls-cert-file all.pem --tls-key-file all.pem --tls-ca-cert-dir trusted --tls-protocols TLSv1.3";
-    let mut site = Process::serve(&dir, &format!("--port {port} {options}"));
+    let site = spawn_server(&dir, &format!("--port {port} {options}"));
     site.client(port);
 
     let connect = |more: &str| {
@@ -110,10 +110,10 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
         ("-cert ca.crt -key ca.key", "CA:FALSE"),
     ] {
         connect(identity);
-        site.until_reported(cause);
+        site.until_logged(cause);
     }
 
-    let (_, output) = Process::run(
+    let (_, output) = run_quipu(
         &dir,
         &format!("members --server 127.0.0.1:{port} --cacert ca.crt"),
     );

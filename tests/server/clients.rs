@@ -1,6 +1,6 @@
 //! Client management: pausing, unblocking, limiting and killing connections.
 
-use crate::Site;
+use quipu_testkit::Site;
 
 #[test]
 fn a_pause_delays_writes_until_it_ends() {

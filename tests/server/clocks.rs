@@ -2,22 +2,20 @@
 
 use std::path::PathBuf;
 
-use crate::proxy::Proxy;
-use crate::tools::write_script;
-use crate::{Site, TempDir, program};
+use quipu_testkit::{Proxy, Site, TempDir, program, temp_dir, write_script};
 
 /// A host whose wall clock can be set.
 struct Host(TempDir);
 
 impl Host {
     fn new(offset: &str) -> Self {
-        let host = Self(TempDir::new());
+        let host = Self(temp_dir());
         host.set_offset(offset);
         let script = format!(
             "#!/bin/sh\nexport LD_PRELOAD='{}' FAKETIME_TIMESTAMP_FILE='{}' FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1\n\
              exec '{}' \"$@\"\n",
             faketime_library().display(),
-            host.0.0.join("offset").display(),
+            host.0.path().join("offset").display(),
             program().display(),
         );
         write_script(&host.program(), &script);
@@ -26,13 +24,13 @@ impl Host {
 
     /// Returns the wrapper script that runs `quipu` with this host's clock.
     fn program(&self) -> PathBuf {
-        self.0.0.join("quipu")
+        self.0.path().join("quipu")
     }
 
     /// Sets the offset from the real time, such as `+1h`. It also applies to running servers.
     fn set_offset(&self, offset: &str) {
-        std::fs::write(self.0.0.join("next"), offset).unwrap();
-        std::fs::rename(self.0.0.join("next"), self.0.0.join("offset")).unwrap();
+        std::fs::write(self.0.path().join("next"), offset).unwrap();
+        std::fs::rename(self.0.path().join("next"), self.0.path().join("offset")).unwrap();
     }
 }
 

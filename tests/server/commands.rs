@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quipu_testkit::{Client, Reply, Site};
+
 use crate::redis::Redis;
-use crate::{Client, Site};
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/commands.md");
 
@@ -57,29 +58,17 @@ struct Tree {
 impl Tree {
     /// Sends a command, and parses its reply.
     fn from_call(client: &mut Client, line: &str) -> Self {
-        Self::parse(&mut client.call(line).as_str())
+        Self::new(client.request(line))
     }
 
-    /// Parses one value in the notation of [`Client::reply`], and advances `rest` past it.
-    fn parse(rest: &mut &str) -> Self {
-        let length = match rest.strip_prefix('"') {
-            Some(quoted) => quoted.replace("\\\"", "__").find('"').unwrap() + 2,
-            None => rest.find([' ', '[', ']']).unwrap_or(rest.len()),
+    fn new(reply: Reply) -> Self {
+        let (text, parts) = match reply {
+            Reply::Line(line) => (line, Vec::new()),
+            Reply::Bulk(bytes) => (bytes.escape_ascii().to_string(), Vec::new()),
+            Reply::Aggregate(type_byte, elements) => (type_byte.into(), elements),
         };
-        let mut tree = Self {
-            text: rest[..length].trim_matches('"').to_owned(),
-            parts: Vec::new(),
-        };
-
-        *rest = &rest[length..];
-        if rest.starts_with('[') {
-            while !rest.starts_with(']') && !rest.starts_with("[]") {
-                *rest = &rest[1..];
-                tree.parts.push(Self::parse(rest));
-            }
-            *rest = rest.split_once(']').unwrap().1;
-        }
-        tree
+        let parts = parts.into_iter().map(Self::new).collect();
+        Self { text, parts }
     }
 
     /// Returns the value of a map's field.

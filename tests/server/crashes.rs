@@ -9,13 +9,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-#[cfg(target_os = "linux")]
-use crate::program;
+use quipu_testkit::{Site, program, wait_for};
+
 #[cfg(target_os = "linux")]
 use crate::run_then_stop;
 use crate::settings::startup_error;
-use crate::{Site, wait_for};
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_site_keeps_its_data_across_a_clean_stop() {
     let mut site = Site::start("paris", "");
@@ -134,7 +134,7 @@ fn a_missing_or_truncated_file_prevents_the_start_and_is_named() {
     assert_eq!(site.stop(), Some(0));
     drop(paris);
 
-    let data = site.dir.0.join("data");
+    let data = site.dir.path().join("data");
     for name in site
         .files()
         .filter(|name| name.starts_with("log-") || name.starts_with("copy-"))
@@ -268,13 +268,7 @@ fn a_server_that_stops_with_a_full_disk_logs_the_lost_keys() {
         .until("INFO persistence", |info| info.contains("log_problem:File"));
 
     assert_eq!(site.stop(), Some(255));
-    wait_for("the message", || {
-        site.log
-            .lock()
-            .unwrap()
-            .contains("has them: `n`")
-            .then_some(())
-    });
+    site.process.until_logged("has them: `n`");
 
     site.restart();
     site.client()
@@ -289,7 +283,7 @@ fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
     site.kill();
 
     // With SIGXFSZ ignored, a file size limit of 0 behaves like a full disk.
-    let full = site.dir.0.join("full");
+    let full = site.dir.path().join("full");
     let script = format!("trap '' XFSZ; ulimit -S -f 0; exec {:?} \"$@\"", program());
     fs::write(&full, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(&full, Permissions::from_mode(0o755)).unwrap();

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::client::Client;
+use quipu_testkit::{Client, Site, TempDir, free_port, temp_dir, wait_for};
+
 use crate::nats::Nats;
-use crate::process::Process;
-use crate::{Site, TempDir, free_ports, wait_for};
+use crate::{run_quipu, spawn_server};
 
 /// The SHA-256 of `old`.
 const OLD_PASSWORD_HASH: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4";
@@ -14,7 +14,7 @@ const OLD_PASSWORD_HASH: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910
 const NOAUTH: &str = "-NOAUTH Authentication required.";
 
 fn write(dir: &TempDir, name: &str, text: &str) -> PathBuf {
-    let path = dir.0.join(name);
+    let path = dir.path().join(name);
     fs::write(&path, text).unwrap();
     path
 }
@@ -47,7 +47,7 @@ fn login(site: &Site, login: &str) -> Client {
 #[test]
 #[ignore = "needs nats-server"]
 fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let nats = Nats::start();
     let file = write(
         &dir,
@@ -74,7 +74,7 @@ fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command()
 
 #[test]
 fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let file = write(
         &dir,
         "users.acl",
@@ -84,7 +84,7 @@ fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
         "tokyo",
         &format!(
             "--peer 127.0.0.1:{} --aclfile {}",
-            free_ports(),
+            free_port(),
             file.display()
         ),
     );
@@ -95,7 +95,7 @@ fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
 
 #[test]
 fn a_client_that_connected_before_the_users_arrived_must_log_in() {
-    let mut paris = Site::start("paris", &format!("--port {}", free_ports()));
+    let mut paris = Site::start("paris", &format!("--port {}", free_port()));
     paris.client().expect(&[("ACL SETUSER default >pw", "+OK")]);
     assert_eq!(paris.stop(), Some(0));
 
@@ -113,7 +113,7 @@ fn a_client_that_connected_before_the_users_arrived_must_log_in() {
 
 #[test]
 fn only_a_changed_file_replaces_the_users() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let text = "user default on nopass ~* &* +@all\nuser leaver on >pw ~* +@all\n";
     let [first, second] = ["paris.acl", "tokyo.acl"].map(|name| write(&dir, name, text));
     let paris = Site::start("paris", &format!("--aclfile {}", first.display()));
@@ -152,7 +152,7 @@ fn only_a_changed_file_replaces_the_users() {
 
 #[test]
 fn a_restored_site_brings_no_deleted_user_back() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let users = "user default on nopass ~* &* +@all\nuser leaver on >pw\n";
     let option = format!("--aclfile {}", write(&dir, "users.acl", users).display());
     let paris = Site::start("paris", &option);
@@ -163,7 +163,7 @@ fn a_restored_site_brings_no_deleted_user_back() {
     tokyo.until_member();
 
     assert_eq!(
-        Process::run(&tokyo.dir, "backup backup --data data").0,
+        run_quipu(&tokyo.dir, "backup backup --data data").0,
         Some(0)
     );
 
@@ -173,8 +173,12 @@ fn a_restored_site_brings_no_deleted_user_back() {
         .expect(&[("ACL LOAD", "+OK"), ("ACL DELUSER leaver", ":1")]);
 
     assert_eq!(tokyo.stop(), Some(0));
-    fs::remove_dir_all(tokyo.dir.0.join("data")).unwrap();
-    fs::rename(tokyo.dir.0.join("backup"), tokyo.dir.0.join("data")).unwrap();
+    fs::remove_dir_all(tokyo.dir.path().join("data")).unwrap();
+    fs::rename(
+        tokyo.dir.path().join("backup"),
+        tokyo.dir.path().join("data"),
+    )
+    .unwrap();
     tokyo.restart();
 
     tokyo
@@ -190,7 +194,7 @@ fn a_restored_site_brings_no_deleted_user_back() {
 
 #[test]
 fn the_last_user_line_can_be_removed() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let mut site = start_with_config(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
     assert!(can_log_in(&site, "visitor pw"));
 
@@ -206,10 +210,10 @@ fn the_last_user_line_can_be_removed() {
 
 #[test]
 fn a_rewrite_saves_changed_users_only() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let text = "user one on >pw ~* +@all\ntimeout 0\n";
     let mut site = start_with_config(&dir, text);
-    let conf = || fs::read_to_string(dir.0.join("redis.conf")).unwrap();
+    let conf = || fs::read_to_string(dir.path().join("redis.conf")).unwrap();
     site.client().expect(&[("CONFIG REWRITE", "+OK")]);
     assert_eq!(conf(), text);
 
@@ -232,7 +236,7 @@ fn a_rewrite_saves_changed_users_only() {
 
 #[test]
 fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let included = write(&dir, "users.conf", "user one on >pw\n");
     let site = start_with_config(&dir, &format!("include {}\n", included.display()));
     site.client()
@@ -246,7 +250,7 @@ fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
 
 #[test]
 fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let line =
         format!("user default on #{OLD_PASSWORD_HASH} sanitize-payload ~* &* alldbs +@all\n");
     let mut site = start_with_config(&dir, &format!("requirepass old\n{line}"));
@@ -299,8 +303,8 @@ fn files_without_an_effect_and_replaced_users_are_reported() {
         ),
         ("--config", &other_password, "`requirepass` has no effect"),
     ] {
-        let dir = TempDir::new();
+        let dir = temp_dir();
         write(&dir, "file", text);
-        Process::serve(&dir, &format!("--port 0 {flag} file")).until_reported(message);
+        spawn_server(&dir, &format!("--port 0 {flag} file")).until_logged(message);
     }
 }

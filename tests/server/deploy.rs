@@ -5,9 +5,11 @@
 use std::fs;
 use std::process::Command;
 
-use crate::process::Process;
-use crate::tools::root;
-use crate::{Client, TempDir, free_ports, wait_for};
+use quipu_testkit::{
+    Client, Process, Run, TempDir, free_port, free_ports, quipu_command, root, temp_dir, wait_for,
+};
+
+use crate::spawn_server;
 
 /// Environment variables, as pairs of name and value.
 type Variables = Vec<(String, String)>;
@@ -84,8 +86,8 @@ impl Template {
         Self {
             containers: containers.collect(),
             probe,
-            dir: TempDir::new(),
-            first_port: free_ports(),
+            dir: temp_dir(),
+            first_port: free_ports(6),
         }
     }
 
@@ -151,8 +153,8 @@ impl Template {
         Self {
             containers: containers.collect(),
             probe: probes.join(" && "),
-            dir: TempDir::new(),
-            first_port: free_ports(),
+            dir: temp_dir(),
+            first_port: free_ports(6),
         }
     }
 
@@ -184,21 +186,16 @@ impl Template {
     /// Starts container `index` as a process, and waits until it listens.
     fn start(&self, index: usize) -> Process {
         let (host, arguments, variables) = &self.containers[index];
-        let arguments: Vec<_> = arguments
-            .iter()
-            .map(|argument| self.localize(index, argument))
-            .collect();
-        let variables: Vec<_> = variables
-            .iter()
-            .map(|(name, value)| (name.clone(), self.localize(index, value)))
-            .collect();
+        let mut command = quipu_command("");
+        command.current_dir(&self.dir);
+        for argument in arguments {
+            command.arg(self.localize(index, argument));
+        }
+        for (name, value) in variables {
+            command.env(name, self.localize(index, value));
+        }
 
-        let mut process = Process::spawn(
-            &self.dir,
-            host,
-            &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
-            &variables,
-        );
+        let process = Process::spawn(host, &mut command);
         process.client(self.port(index));
         process
     }
@@ -206,8 +203,7 @@ impl Template {
     fn is_ready(&self, index: usize) -> bool {
         Command::new("bash")
             .args(["-c", &self.localize(index, &self.probe)])
-            .output()
-            .unwrap()
+            .run()
             .status
             .success()
     }
@@ -245,7 +241,7 @@ impl Template {
         assert_eq!(
             sites
                 .iter()
-                .filter(|site| site.output().contains("has founded"))
+                .filter(|site| site.log().contains("has founded"))
                 .count(),
             1
         );
@@ -278,7 +274,7 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
 
     sites.clear();
     for index in [0, 1] {
-        fs::remove_dir_all(template.dir.0.join(format!("volume-{index}"))).unwrap();
+        fs::remove_dir_all(template.dir.path().join(format!("volume-{index}"))).unwrap();
         sites.push(template.start(index));
     }
 
@@ -312,11 +308,7 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
         );
     }
 
-    assert!(
-        !sites
-            .iter()
-            .any(|site| site.output().contains("has founded"))
-    );
+    assert!(!sites.iter().any(|site| site.log().contains("has founded")));
 }
 
 #[test]
@@ -348,10 +340,10 @@ fn the_example_of_the_manual_has_the_settings_of_the_templates() {
 
 #[test]
 fn the_bootstrapping_site_loads_the_configured_users() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     let options = format!("--port {port} --peer 127.0.0.1:{port} --user ann on >one ~* +@all");
-    let mut site = Process::serve(&dir, &options);
+    let site = spawn_server(&dir, &options);
     site.client(port)
         .until("AUTH ann one", |reply| reply == "+OK");
 }

@@ -4,8 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::tools::write_script;
-use crate::{Site, TempDir, program, wait_for};
+use quipu_testkit::{Run, Site, TempDir, program, temp_dir, wait_for, write_script};
 
 /// The C source of a preloaded library that injects faults into `fdatasync` of the WAL.
 ///
@@ -32,15 +31,15 @@ int fdatasync(int file) {
 
 /// Compiles [`FAILING_SYNC`], and returns the path of a script that runs `quipu` with it.
 fn build_failing_sync_wrapper(tools: &TempDir) -> PathBuf {
-    fs::write(tools.0.join("sync.c"), FAILING_SYNC).unwrap();
+    fs::write(tools.path().join("sync.c"), FAILING_SYNC).unwrap();
     let mut compile = Command::new("cc");
     compile
         .args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"])
-        .current_dir(&tools.0);
-    assert!(compile.status().unwrap().success());
+        .current_dir(&tools);
+    assert!(compile.run().status.success());
 
-    let wrapper = tools.0.join("quipu");
-    let library = tools.0.join("sync.so");
+    let wrapper = tools.path().join("quipu");
+    let library = tools.path().join("sync.so");
     let script = format!(
         "#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n",
         library.display(),
@@ -52,11 +51,11 @@ fn build_failing_sync_wrapper(tools: &TempDir) -> PathBuf {
 
 #[test]
 fn a_failed_fsync_is_logged_and_loses_nothing() {
-    let tools = TempDir::new();
+    let tools = temp_dir();
     let wrapper = build_failing_sync_wrapper(&tools);
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
 
-    fs::write(site.dir.0.join("fail"), "").unwrap();
+    fs::write(site.dir.path().join("fail"), "").unwrap();
     site.client().expect(&[("INCR n", ":1")]);
     site.until_reported("fsync of the write-ahead log failed");
     assert!(site.metric("quipu_disk_errors_total") >= 1);
@@ -68,7 +67,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
 
 #[test]
 fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
-    let tools = TempDir::new();
+    let tools = temp_dir();
     let wrapper = build_failing_sync_wrapper(&tools);
     let paris = Site::start_as(wrapper.as_os_str(), "paris", "--fsync no");
     let options = format!("--fsync no --peer 127.0.0.1:{}", paris.port);
@@ -84,7 +83,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     ] {
         let is_local = site.port == paris.port;
         client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
-        fs::write(site.dir.0.join(fault), "").unwrap();
+        fs::write(site.dir.path().join(fault), "").unwrap();
 
         if !is_local {
             client.expect(&[
@@ -103,7 +102,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
             .client()
             .until("CLIENT LIST", |list| list.contains(" flags=b "));
 
-        fs::remove_file(site.dir.0.join(fault)).unwrap();
+        fs::remove_file(site.dir.path().join(fault)).unwrap();
         assert_eq!(client.reply(), "*[:1 :1]", "{fault}");
     }
 }
@@ -111,7 +110,7 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
 #[test]
 fn bgrewriteaof_takes_a_snapshot_or_reports_why_not() {
     let [working, broken] = ["paris", "tokyo"].map(|name| Site::start(name, ""));
-    fs::create_dir(broken.dir.0.join("data/copy-unfinished")).unwrap();
+    fs::create_dir(broken.dir.path().join("data/copy-unfinished")).unwrap();
     for site in [&working, &broken] {
         site.client().expect(&[
             ("SET k v", "+OK"),

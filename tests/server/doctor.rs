@@ -1,24 +1,14 @@
 //! `quipu doctor`, `QUIPU.RACES` and the metrics of races, with real sites.
 
-use std::process::Command;
-
+use quipu_testkit::{Proxy, Site, wait_for};
 use serde_json::Value;
 
-use crate::proxy::Proxy;
-use crate::{Site, program, wait_for};
+use crate::run_quipu_at;
 
 /// Runs `quipu` against a site, and returns its exit code and output.
 fn quipu(site: &Site, args: &str) -> (i32, String) {
-    let server = ["--server".to_owned(), format!("127.0.0.1:{}", site.port)];
-    let output = Command::new(program())
-        .args(args.split(' '))
-        .args(server)
-        .output()
-        .unwrap();
-    (
-        output.status.code().unwrap(),
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
-    )
+    let (code, output) = run_quipu_at(site, args);
+    (code.unwrap(), output)
 }
 
 /// Returns the exit code of `quipu doctor`, and its findings.

@@ -1,7 +1,6 @@
 //! `maxmemory`: the eviction of keys, and the memory that counts against the limit.
 
-use crate::client::Client;
-use crate::{Site, wait_for};
+use quipu_testkit::{Client, Site, wait_for};
 
 /// Returns a numeric field of `INFO`.
 fn info_number(client: &mut Client, name: &str) -> u64 {

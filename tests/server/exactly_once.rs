@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::client::Client;
-use crate::proxy::Proxy;
-use crate::{Site, run_then_stop, wait_for};
+use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
+
+use crate::run_then_stop;
 
 /// Starts two sites whose link the proxies can cut.
 fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
@@ -190,20 +190,13 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
                 proxies.iter().for_each(Proxy::heal);
 
                 for site in [&paris, &tokyo] {
-                    let id = site.child.id().to_string();
-                    assert!(
-                        std::process::Command::new("kill")
-                            .args(["-9", &id])
-                            .status()
-                            .unwrap()
-                            .success()
-                    );
+                    site.process.signal(Signal::KILL);
                 }
             });
         });
 
         for (site, proxy) in [&mut paris, &mut tokyo].into_iter().zip(&proxies) {
-            site.child.wait().unwrap();
+            site.process.until_exited();
             site.restart();
             proxy.set_target(site.port);
         }

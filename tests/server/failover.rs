@@ -7,13 +7,12 @@ mod shared_log;
 mod upgrade;
 mod witness;
 
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::process::Process;
-use crate::proxy::Proxy;
-use crate::{Client, Site, run_then_stop};
+use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
+
+use crate::{run_quipu_at, run_then_stop};
 
 const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 
@@ -97,24 +96,9 @@ impl Voters {
     }
 }
 
-/// Like [`crate::wait_for`], but polls less often, because elections take a while.
-#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    crate::wait_for(what, || {
-        attempt().or_else(|| {
-            std::thread::sleep(Duration::from_millis(50));
-            None
-        })
-    })
-}
-
 /// Returns a field of `INFO replication`, or an empty string if it is missing.
 fn replication_field(site: &Site, name: &str) -> String {
-    let info = String::from_utf8(site.client().call_for_bytes("INFO replication")).unwrap();
-    info.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-        .unwrap_or_default()
-        .to_owned()
+    site.client().info("replication", name).unwrap_or_default()
 }
 
 /// Waits until a field of `INFO replication` has this value.
@@ -124,37 +108,11 @@ fn until_field(site: &Site, name: &str, value: &str) {
     });
 }
 
-/// Waits until a site has logged a text at least once.
-fn until_logged(site: &Site, text: &str) {
-    wait_for(text, || {
-        site.log.lock().unwrap().contains(text).then_some(())
-    });
-}
-
-/// Runs a command of `quipu` against a site. Returns its exit code and its output.
-fn try_quipu(site: &Site, line: &str) -> (Option<i32>, String) {
-    Process::run(
-        &site.dir,
-        &format!("{line} --server 127.0.0.1:{}", site.port),
-    )
-}
-
 /// Runs a command of `quipu` that must succeed, and returns its output.
 fn quipu(site: &Site, line: &str) -> String {
-    let (code, output) = try_quipu(site, line);
+    let (code, output) = run_quipu_at(site, line);
     assert_eq!(code, Some(0), "{line}: {output}");
     output
-}
-
-/// Sends a signal such as `-STOP` to the site's process.
-fn signal(site: &Site, name: &str) {
-    assert!(
-        Command::new("kill")
-            .args([name, &site.child.id().to_string()])
-            .status()
-            .unwrap()
-            .success()
-    );
 }
 
 /// Repeats a command while it fails with `LOADING`, as it does until the site has its data and knows a leader. Returns
@@ -223,7 +181,7 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
 /// Starts a cluster, and sends a signal to its leader while one client holds a lock and others pop jobs. Checks that
 /// the lock survives. Returns the time until the next decision, minus the delays of a busy machine.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn measure_failover(round_trip_ms: u64, signal_name: &str) -> Duration {
+fn measure_failover(round_trip_ms: u64, signal: Signal) -> Duration {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 500);
     voters.shape(round_trip_ms, None);
@@ -243,7 +201,7 @@ fn measure_failover(round_trip_ms: u64, signal_name: &str) -> Duration {
     let mut time = Duration::ZERO;
     with_workers(vec![one.client(), other.client()], || {
         let delay = time_rejection().saturating_sub(Duration::from_millis(round_trip_ms));
-        signal(leader, signal_name);
+        leader.process.signal(signal);
         // The pre-vote, the vote, the first entry and the decision are each delayed like an ordinary decision.
         time = time_rejection().saturating_sub(4 * delay);
     });
@@ -266,12 +224,12 @@ fn check_failover_time(fail_over: impl Fn() -> Duration) {
 
 #[test]
 fn clients_get_one_reply_within_three_seconds_of_a_kill() {
-    check_failover_time(|| measure_failover(80, "-KILL"));
+    check_failover_time(|| measure_failover(80, Signal::KILL));
 }
 
 #[test]
 fn clients_get_one_reply_within_three_seconds_when_a_distant_leader_freezes() {
-    check_failover_time(|| measure_failover(200, "-STOP"));
+    check_failover_time(|| measure_failover(200, Signal::STOP));
 }
 
 #[test]
@@ -313,13 +271,13 @@ fn a_deposed_leader_hands_out_nothing_twice() {
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let mut stale = leader.client();
 
-    signal(leader, "-STOP");
+    leader.process.signal(Signal::STOP);
     stale.send(b"LPOP jobs\r\nSET lock stale NX\r\n");
     other
         .client()
         .expect(&[("LPOP jobs", "\"0\""), ("SET lock new NX", "+OK")]);
 
-    signal(leader, "-CONT");
+    leader.process.signal(Signal::CONT);
     assert_eq!([stale.reply(), stale.reply()], ["\"1\"", "$-1"]);
 }
 

@@ -3,11 +3,12 @@
 //! *Promotion* is `REPLICAOF NO ONE`. It asks the Redis for its offset with `INFO`, waits for the changes up to there,
 //! and reports anything that may be missing.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
+use quipu_testkit::{Client, Site, accept};
+
 use crate::ranges::Machine;
-use crate::{Client, Site, wait_for};
 
 /// The bytes of an RDB file before its keys, and after them. The checksum is disabled.
 const RDB_HEADER: &[u8] = b"REDIS0010\xfe\x00";
@@ -28,7 +29,7 @@ impl FakeRedis {
     /// Like [`Self::attach`], but sends `REPLICAOF` through `client`.
     fn attach_through(mut client: Client) -> (Self, Client) {
         let source = Self(TcpListener::bind("127.0.0.1:0").unwrap());
-        source.0.set_nonblocking(true).unwrap();
+
         let port = source.0.local_addr().unwrap().port();
         client.expect(&[(&format!("REPLICAOF 127.0.0.1 {port}"), "+OK")]);
         (source, client)
@@ -36,11 +37,7 @@ impl FakeRedis {
 
     /// Accepts a connection, and replies `+OK` to its commands until one contains `word`. That one is left unanswered.
     fn accept(&self, word: &str) -> TcpStream {
-        let (mut stream, _) = wait_for(word, || match self.0.accept() {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => None,
-            accepted => Some(accepted.unwrap()),
-        });
-        stream.set_nonblocking(false).unwrap();
+        let mut stream = accept(&self.0);
 
         let mut bytes = [0; 1000];
         loop {

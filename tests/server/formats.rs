@@ -20,9 +20,9 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
+use quipu_testkit::{Site, accept, root, temp_dir, wait_for};
+
 use crate::nats::Nats;
-use crate::tools::root;
-use crate::{Site, TempDir, wait_for};
 use link::{replay_accepted, replay_dialled};
 
 /// Announces an address that nobody can connect to, so that sites started from a fixture dial no recorded peer.
@@ -66,8 +66,8 @@ fn shared_logs_of_earlier_releases_are_read_completely() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_set_that_this_release_records_is_read_completely() {
-    let set = TempDir::new();
-    let format = record::record_set(&set.0);
+    let set = temp_dir();
+    let format = record::record_set(set.path());
     for check in [
         check_directory,
         check_link,
@@ -76,14 +76,14 @@ fn a_set_that_this_release_records_is_read_completely() {
         check_shared_log,
         elected::check,
     ] {
-        check(&set.0);
+        check(set.path());
     }
 
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         let recorded = formats_dir().join(format.to_string());
         // A release that keeps the format adds no set.
         if !recorded.exists() {
-            copy_directory(&set.0, &recorded);
+            copy_directory(set.path(), &recorded);
         }
     }
 }
@@ -128,7 +128,7 @@ fn check_link(set: &Path) {
         &format!("{ANNOUNCE_NOTHING} --peer 127.0.0.1:{port}"),
     );
 
-    let _paris = replay_accepted(&listener.accept().unwrap().0, &accepted);
+    let _paris = replay_accepted(&accept(&listener), &accepted);
     site.client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
     let _tokyo = replay_dialled(site.port, &dialled);
@@ -165,8 +165,8 @@ fn check_ranges(set: &Path) {
 
 /// A new site joins through the recorded log, while no other site runs.
 fn check_shared_log(set: &Path) {
-    let dir = TempDir::new();
-    copy_directory(&set.join("shared-log"), &dir.0.join("jetstream"));
+    let dir = temp_dir();
+    copy_directory(&set.join("shared-log"), &dir.path().join("jetstream"));
     let nats = Nats::start_in(dir);
     let site = Site::start("rome", &format!("{ANNOUNCE_NOTHING} {}", nats.option()));
 
@@ -233,8 +233,8 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 
 /// Starts a server with a copy of a recorded directory.
 fn start_from_fixture(recorded: &Path, options: &str) -> Site {
-    let dir = TempDir::new();
-    copy_directory(recorded, &dir.0.join("data"));
+    let dir = temp_dir();
+    copy_directory(recorded, &dir.path().join("data"));
     Site::start_in(
         dir,
         "tokyo",

@@ -6,11 +6,9 @@ mod operating;
 mod pipelines;
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::Site;
-use crate::client::Client;
+use quipu_testkit::{Client, Run, Site, quipu_command};
 
 /// The null reply.
 const NULL: &str = "$-1";
@@ -21,11 +19,10 @@ const UNREACHABLE: &str = "-LOADING paris decides about this key and cannot be r
 /// Runs `quipu home` with these arguments against `site`, and checks that it succeeds.
 fn move_home(site: &Site, options: &[&str]) {
     let server = format!("127.0.0.1:{}", site.port);
-    let output = Command::new(env!("CARGO_BIN_EXE_quipu"))
-        .args(["home", "--server", &server])
+    let output = quipu_command("home")
+        .args(["--server", &server])
         .args(options)
-        .output()
-        .unwrap();
+        .run();
     assert!(
         output.status.success(),
         "{}",

@@ -1,9 +1,9 @@
 //! Broken, slow and hostile clients, which must not harm the server or other clients.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 
-use crate::{Client, Site, wait_for};
+use quipu_testkit::{Client, Site, accept, connect, wait_for};
 
 /// Returns the server's `used_memory`, in megabytes.
 fn used_memory_mb(client: &mut Client) -> u64 {
@@ -52,7 +52,7 @@ fn random_bytes_do_not_stop_the_server() {
         let bytes: Vec<u8> = (0..200)
             .map(|_| *rng.choice(b"*$:\r\n019- QUIPU.LINK\0\xff").unwrap())
             .collect();
-        let mut stream = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
+        let mut stream = connect(site.port);
         // The server may have closed the connection already.
         let _ = stream.write_all(&bytes);
     }
@@ -100,7 +100,7 @@ fn a_client_that_does_not_read_gets_backpressure() {
     client.call(&format!("SET k {}", "x".repeat(60_000)));
     let before = used_memory_mb(&mut client);
 
-    let mut greedy = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
+    let mut greedy = connect(site.port);
     greedy.set_nonblocking(true).unwrap();
     let requests = b"GET k\r\n".repeat(10_000);
     // The replies take 600 MB. The server stops reading requests while the client does not read replies.
@@ -139,7 +139,7 @@ fn an_unauthenticated_peer_cannot_send_a_large_message() {
         &format!("--peer {}", listener.local_addr().unwrap()),
     );
 
-    let (mut link, _) = listener.accept().unwrap();
+    let mut link = accept(&listener);
     let mut greeting = [0; 22];
     link.read_exact(&mut greeting).unwrap();
     assert_eq!(&greeting, b"*2\r\n$10\r\nQUIPU.LINK\r\n$");

@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
+use quipu_testkit::{Site, connect, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use crate::tls::{create_certificates, expect_hello};
-use crate::{Site, TIMEOUT, TempDir, wait_for};
 
 /// An HTTP response. A body that is not JSON is stored as a JSON string.
 pub(crate) struct Response {
@@ -17,36 +17,40 @@ pub(crate) struct Response {
     pub(crate) body: Value,
 }
 
-impl Site {
+/// The HTTP API of a [`Site`].
+pub(crate) trait HttpApi {
     /// Waits until the server has logged a URL that ends with `path`, and returns its port. `openapi.json` selects the
     /// port of the HTTP API, and `metrics` that for metrics.
-    pub(crate) fn http_port(&self, path: &str) -> u16 {
-        let port = |log: &str| {
-            let line = log
-                .lines()
-                .find(|line| line.contains(" http   http") && line.ends_with(path))?;
-            line.split([':', '/']).rev().nth(1)?.parse().ok()
-        };
-        wait_for("the address for HTTP", || port(&self.log.lock().unwrap()))
-    }
+    fn http_port(&self, path: &str) -> u16;
 
     /// Sends a request such as `GET /health` to the HTTP API. `head` has extra headers, each ending in CRLF.
-    pub(crate) fn request(&self, line: &str, head: &str, body: &str) -> Response {
+    fn request(&self, line: &str, head: &str, body: &str) -> Response {
         request(self.http_port("openapi.json"), line, head, body)
     }
 
     /// Sends a request, checks the status, and returns the body.
-    pub(crate) fn call_http(&self, line: &str, body: &str, status: u16) -> Value {
+    fn call_http(&self, line: &str, body: &str, status: u16) -> Value {
         let response = self.request(line, "", body);
         assert_eq!(response.status, status, "{line} {body}: {}", response.body);
         response.body
     }
 }
 
+impl HttpApi for Site {
+    fn http_port(&self, path: &str) -> u16 {
+        let port = |log: &str| {
+            let line = log
+                .lines()
+                .find(|line| line.contains(" http   http") && line.ends_with(path))?;
+            line.split([':', '/']).rev().nth(1)?.parse().ok()
+        };
+        wait_for("the address for HTTP", || port(&self.log()))
+    }
+}
+
 /// Sends a request on a new connection, and returns the connection without reading the response.
 pub(crate) fn send_request(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut stream = connect(port);
     let host = if head.contains("Host:") {
         ""
     } else {
@@ -688,9 +692,9 @@ fn users_have_their_permissions_over_http_too() {
 #[test]
 #[ignore = "needs curl and openssl"]
 fn the_certificate_of_the_server_serves_https_too() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server"]);
-    let files = dir.0.display();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server"]);
+    let files = dir.path().display();
     let flags =
         format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let site = Site::start("paris", &flags);
@@ -703,7 +707,7 @@ fn the_certificate_of_the_server_serves_https_too() {
     expect_hello(
         Command::new("curl")
             .args(["--silent", "--show-error", "--cacert"])
-            .arg(dir.0.join("ca.crt"))
+            .arg(dir.path().join("ca.crt"))
             .arg(url),
     );
 }

@@ -1,12 +1,11 @@
 //! Limits for HTTP clients that are too slow, or whose requests or responses are too large.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
 
+use quipu_testkit::{Site, connect, wait_for};
 use serde_json::json;
 
-use crate::http::send_request;
-use crate::{Site, TIMEOUT, wait_for};
+use crate::http::{HttpApi, send_request};
 
 #[test]
 fn a_body_that_does_not_end_gets_a_timeout() {
@@ -14,8 +13,7 @@ fn a_body_that_does_not_end_gets_a_timeout() {
     site.client()
         .expect(&[("CONFIG SET http-timeout 1", "+OK")]);
 
-    let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut stream = connect(site.http_port("openapi.json"));
     stream
         .write_all(b"POST /v1/commands HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n[")
         .unwrap();
@@ -152,8 +150,7 @@ fn the_events_that_a_head_request_omits_do_not_count() {
     let site = Site::start("paris", "--http 0");
     let mut client = site.client();
     client.expect(&[("SETRANGE zeros 9999 x", ":10000")]);
-    let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut stream = connect(site.http_port("openapi.json"));
     let mut lines = BufReader::new(stream.try_clone().unwrap())
         .lines()
         .map(Result::unwrap);

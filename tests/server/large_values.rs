@@ -1,8 +1,8 @@
 //! Memory use for large values: a process holds at most two copies while it writes, replicates, saves or recovers one.
 
+use quipu_testkit::{Client, Proxy, Site, wait_for};
+
 use crate::buffers::peak_memory_mb;
-use crate::proxy::Proxy;
-use crate::{Client, Site, wait_for};
 
 /// The size of a value in megabytes. Writing two of them triggers a snapshot.
 const SIZE: u64 = 40;

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use quipu_testkit::{Proxy, Run, Site, temp_dir, wait_for};
+
+use crate::http::HttpApi;
 use crate::nats::Nats;
-use crate::proxy::Proxy;
 use crate::shared_log::until_all;
-use crate::{Site, TempDir, wait_for};
 
 /// Kills each site once it has caught up with the shared log. Then starts a new site, which can get the data only from
 /// the log, and waits until it replies to `command` with `value`.
@@ -42,8 +43,8 @@ fn replace_directory(from: &Path, to: &Path) {
         Command::new("cp")
             .arg("-R")
             .args([from, to])
-            .status()
-            .unwrap()
+            .run()
+            .status
             .success()
     );
 }
@@ -98,14 +99,14 @@ fn sites_append_their_changes_again_after_nats_is_restored_from_an_older_directo
 
     count(10, 10);
 
-    let older = TempDir::new();
+    let older = temp_dir();
     nats.stop();
-    replace_directory(&nats.dir.0, &older.0);
+    replace_directory(nats.dir.path(), older.path());
     nats.restart();
 
     count(20, 30);
     nats.stop();
-    replace_directory(&older.0, &nats.dir.0);
+    replace_directory(older.path(), nats.dir.path());
     nats.restart();
 
     count(2, 32);
@@ -124,9 +125,7 @@ fn a_second_process_with_the_same_name_cannot_append_unnoticed() {
     wait_for("the message", || {
         first.client().call("INCR n");
         first
-            .log
-            .lock()
-            .unwrap()
+            .log()
             .contains("log: two sites have the same name")
             .then_some(())
     });

@@ -3,14 +3,14 @@
 //! `lua/programs.py` generates the programs. C leaves some of their conversions to the processor, and the server has
 //! the results of x86-64.
 
+use quipu_testkit::{Run, Site, root, temp_dir, tool_command};
+
 use crate::redis::{Redis, compare_files};
-use crate::tools::{root, tool_command};
-use crate::{Site, TempDir};
 
 #[test]
 #[ignore = "needs redis-server-7.4"]
 fn doubles_are_formatted_as_in_redis() {
-    let redis = Redis::launch("redis-server-7.4", TempDir::new(), &[]);
+    let redis = Redis::launch("redis-server-7.4", temp_dir(), &[]);
     compare_files(
         &redis,
         &Site::start("paris", ""),
@@ -21,7 +21,7 @@ fn doubles_are_formatted_as_in_redis() {
 #[test]
 #[ignore = "needs python3 and redis-server-7.4"]
 fn random_programs_get_the_replies_of_redis() {
-    let redis = Redis::launch("redis-server-7.4", TempDir::new(), &[]);
+    let redis = Redis::launch("redis-server-7.4", temp_dir(), &[]);
     let site = Site::start("paris", "");
 
     let mut compare = tool_command("python3");
@@ -30,8 +30,7 @@ fn random_programs_get_the_replies_of_redis() {
         .arg(root().join("tests/server/lua/compare.py"));
     let output = compare
         .args([site.port, redis.port].map(|port| port.to_string()))
-        .output()
-        .unwrap();
+        .run();
     assert!(
         output.status.success(),
         "{}",

@@ -1,45 +1,26 @@
 //! The server's log messages, and `CONFIG REWRITE`.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
+use quipu_testkit::{Site, temp_dir, wait_for};
 use serde_json::Value;
 
-use crate::{Site, TempDir, wait_for};
+use crate::spawn_server;
 
 #[test]
 fn messages_have_time_and_level_and_go_to_a_file() {
-    let dir = TempDir::new();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args([
-        "serve",
-        "--port",
-        "0",
-        "--data",
-        "data",
-        "--site",
-        "paris",
-        "--log-format",
-        "json",
-    ]);
-    command
-        .args(["--loglevel", "verbose", "--logfile", "quipu.log"])
-        .current_dir(&dir.0);
-    let mut server = command.stderr(Stdio::null()).spawn().unwrap();
+    let dir = temp_dir();
+    let server = spawn_server(
+        &dir,
+        "--port 0 --data data --site paris --log-format json --loglevel verbose --logfile quipu.log",
+    );
 
-    let read = || fs::read_to_string(dir.0.join("quipu.log")).unwrap_or_default();
+    let read = || fs::read_to_string(dir.path().join("quipu.log")).unwrap_or_default();
     wait_for("the first message", || {
         read().contains("INCR likes").then_some(())
     });
 
-    assert!(
-        Command::new("kill")
-            .arg(server.id().to_string())
-            .status()
-            .unwrap()
-            .success()
-    );
-    assert!(server.wait().unwrap().success());
+    assert_eq!(server.stop(), Some(0));
 
     let text = read();
     let lines: Vec<Value> = text
@@ -66,8 +47,8 @@ fn messages_have_time_and_level_and_go_to_a_file() {
 
 #[test]
 fn config_rewrite_saves_changed_settings() {
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     fs::write(
         &path,
         "# cache\nmaxmemory 100  # megabytes\nnotify-keyspace-events Ex\n",

@@ -1,6 +1,6 @@
 //! The statistics in `INFO` and in the Prometheus metrics.
 
-use crate::Site;
+use quipu_testkit::Site;
 
 #[test]
 fn info_and_metrics_count_what_clients_do() {

@@ -4,17 +4,15 @@ mod commands;
 
 use std::collections::BTreeMap;
 use std::fs;
-#[cfg(target_os = "linux")]
-use std::fs::File;
 use std::path::Path;
-#[cfg(target_os = "linux")]
-use std::process::Stdio;
-use std::process::{Command, Output};
+use std::process::Command;
 
+use quipu_testkit::{Client, Process, Run, Site, quipu_command, temp_dir};
+
+use crate::printed;
 use crate::redis::{Redis, sorted_tokens};
+
 #[cfg(target_os = "linux")]
-use crate::wait_for;
-use crate::{Client, Site, TempDir, program};
 
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
@@ -128,15 +126,8 @@ fn read_dataset(port: u16) -> BTreeMap<String, String> {
 
 /// Runs a command of `quipu`, and returns its exit code and its output.
 fn quipu(args: &[&str]) -> (i32, String) {
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = Command::new(program()).args(args).output().unwrap();
-    (
-        status.code().unwrap(),
-        String::from_utf8([stdout, stderr].concat()).unwrap(),
-    )
+    let output = quipu_command("").args(args).run();
+    (output.status.code().unwrap(), printed(&output))
 }
 
 /// Runs `quipu import` for `path` against the site, and returns its exit code and its output.
@@ -158,7 +149,7 @@ fn a_file_of_redis_is_imported() {
     fill(&mut Client::connect(redis.port));
     assert_eq!(Client::connect(redis.port).call("SAVE"), "+OK");
     let site = Site::start("paris", "");
-    let file = redis.dir.0.join("dump.rdb");
+    let file = redis.dir.path().join("dump.rdb");
 
     let (code, output) = import(&file, &site, &[]);
     assert!(
@@ -214,7 +205,7 @@ fn the_commands_of_an_append_only_file_are_imported() {
     client.until("EXISTS counter", |reply| reply == ":0");
 
     let site = Site::start("paris", "");
-    let dir = redis.dir.0.join("appendonlydir");
+    let dir = redis.dir.path().join("appendonlydir");
     site.client().call("SET k v");
     let (code, output) = import(&dir, &site, &[]);
     assert!(
@@ -232,34 +223,20 @@ fn the_commands_of_an_append_only_file_are_imported() {
 #[test]
 fn an_import_says_that_the_server_cannot_write() {
     let site = Site::start("paris", "");
-    let dir = TempDir::new();
-    let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
+    let dir = temp_dir();
+    let file = dir.path().join("appendonly.aof");
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
     // The server's writes at startup must not fail, or the import would be refused before it has begun.
     site.client()
         .expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
     site.limit_file_size("0");
 
-    let mut import = Command::new(program());
-    import
-        .arg("import")
-        .arg(&file)
-        .args(["--server", &format!("127.0.0.1:{}", site.port)]);
-    let mut import = import
-        .stdout(Stdio::null())
-        .stderr(File::create(&output).unwrap())
-        .spawn()
-        .unwrap();
-
-    wait_for("the reason", || {
-        fs::read_to_string(&output)
-            .unwrap()
-            .contains("MISCONF the write-ahead log")
-            .then_some(())
-    });
+    let mut import = quipu_command(&format!("import --server 127.0.0.1:{}", site.port));
+    let import = Process::spawn("import", import.arg(&file));
+    import.until_logged("MISCONF the write-ahead log");
 
     site.limit_file_size("unlimited");
-    assert_eq!(import.wait().unwrap().code(), Some(0));
+    assert_eq!(import.until_exited(), Some(0));
     site.client().expect(&[("GET k", "\"v\"")]);
 }
 
@@ -304,20 +281,24 @@ fn redis_loads_what_is_saved_while_clients_write() {
     });
 
     drop(redis);
-    let dir = TempDir::new();
-    fs::copy(site.dir.0.join("data/dump.rdb"), dir.0.join("dump.rdb")).unwrap();
+    let dir = temp_dir();
+    fs::copy(
+        site.dir.path().join("data/dump.rdb"),
+        dir.path().join("dump.rdb"),
+    )
+    .unwrap();
     let redis = Redis::start_in(dir, &[]);
     assert_eq!(read_dataset(redis.port), before);
 
     site.client().call("SET k v");
-    let file = redis.dir.0.join("copy.rdb");
+    let file = redis.dir.path().join("copy.rdb");
     let args = [
         "-p",
         &site.port.to_string(),
         "--rdb",
         file.to_str().unwrap(),
     ];
-    let copied = Command::new("redis-cli").args(args).output().unwrap();
+    let copied = Command::new("redis-cli").args(args).run();
     assert!(copied.status.success(), "{copied:?}");
     assert!(
         fs::read(&file)
@@ -390,8 +371,8 @@ fn a_backup_is_a_consistent_snapshot() {
             .collect::<Vec<_>>(),
     );
 
-    let data = site.dir.0.join("data");
-    let backup = site.dir.0.join("backup");
+    let data = site.dir.path().join("data");
+    let backup = site.dir.path().join("backup");
     let args = [
         "backup",
         backup.to_str().unwrap(),
@@ -413,7 +394,7 @@ fn a_backup_is_a_consistent_snapshot() {
     // An operator's mistake, which the backup undoes.
     site.client().call("FLUSHALL");
     site.stop();
-    fs::rename(&data, site.dir.0.join("flushed")).unwrap();
+    fs::rename(&data, site.dir.path().join("flushed")).unwrap();
     fs::rename(&backup, &data).unwrap();
     site.options = "--alone".to_owned();
     site.restart();
@@ -433,8 +414,8 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
 
-    let data = tokyo.dir.0.join("data");
-    let backup = tokyo.dir.0.join("backup");
+    let data = tokyo.dir.path().join("data");
+    let backup = tokyo.dir.path().join("backup");
     assert_eq!(
         quipu(&[
             "backup",

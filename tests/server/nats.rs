@@ -1,51 +1,48 @@
 //! A NATS server for the tests of the shared log. The log is named `shop`.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 
+use quipu_testkit::{Server, TempDir, connect, temp_dir, tool_command};
 use serde_json::Value;
-
-use crate::{TIMEOUT, TempDir, free_ports, tool};
 
 /// A running NATS server.
 pub(crate) struct Nats {
-    program: PathBuf,
-    child: Child,
+    server: Server,
     pub(crate) port: u16,
     pub(crate) dir: TempDir,
 }
 
 impl Nats {
     pub(crate) fn start() -> Self {
-        Self::start_in(TempDir::new())
+        Self::start_in(temp_dir())
     }
 
-    /// Starts a server with the streams that are stored in `dir`. Does not wait until it listens.
+    /// Starts a server with the streams that are stored in `dir`, and with its configuration file `conf` if it exists.
     pub(crate) fn start_in(dir: TempDir) -> Self {
-        let program = tool("nats-server");
-        let port = free_ports();
-        let child = launch(&program, port, &dir);
-        Self {
-            program,
-            child,
-            port,
-            dir,
+        let mut command = tool_command("nats-server");
+        command
+            .args(["--addr", "127.0.0.1", "--user", "ann", "--pass", "s3cret"])
+            .args(["--jetstream", "--store_dir"])
+            .arg(dir.path());
+        let settings = dir.path().join("conf");
+        if settings.exists() {
+            command.arg("--config").arg(settings);
         }
+
+        let server = Server::start("nats-server", command);
+        let port = server.port();
+        Self { server, port, dir }
     }
 
     /// Kills the server and starts it again with the same directory.
     pub(crate) fn restart(&mut self) {
-        self.stop();
-        self.child = launch(&self.program, self.port, &self.dir);
+        self.server.restart();
     }
 
     /// Kills the server, if it still runs.
     pub(crate) fn stop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.server.process.kill();
     }
 
     /// Returns the flag that makes a site use the shared log on this server.
@@ -60,8 +57,7 @@ impl Nats {
 
     /// Sends a NATS request, and returns the JSON reply. Panics if the reply is an error.
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let mut stream = connect(self.port);
 
         let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
         write!(
@@ -105,39 +101,9 @@ impl Nats {
     /// Returns the directory with the messages of a stream.
     pub(crate) fn messages_dir(&self, stream: &str) -> PathBuf {
         self.dir
-            .0
+            .path()
             .join("jetstream/$G/streams")
             .join(stream)
             .join("msgs")
     }
-}
-
-impl Drop for Nats {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
-/// Starts `nats-server`, with the configuration file `conf` in `dir` if it exists. Does not wait until it listens.
-fn launch(program: &PathBuf, port: u16, dir: &TempDir) -> Child {
-    let mut command = Command::new(program);
-    let settings = dir.0.join("conf");
-    if settings.exists() {
-        command.arg("--config").arg(settings);
-    }
-
-    command.args([
-        "--addr",
-        "127.0.0.1",
-        "--port",
-        &port.to_string(),
-        "--jetstream",
-        "--store_dir",
-    ]);
-    command
-        .arg(&dir.0)
-        .args(["--user", "ann", "--pass", "s3cret"])
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    command.spawn().unwrap()
 }

@@ -2,9 +2,10 @@
 
 use std::fs;
 
-use crate::process::Process;
+use quipu_testkit::{Process, TempDir, free_port, free_ports, quipu_command, temp_dir};
+
 use crate::tls::create_certificates;
-use crate::{TempDir, free_ports};
+use crate::{spawn_server, spawn_tool};
 
 /// An nkey that exists only for this test.
 const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
@@ -12,9 +13,9 @@ const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTO
 
 /// Starts a NATS server with a configuration, and returns it with its port.
 fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
-    let port = free_ports();
-    fs::write(dir.0.join(format!("{port}.conf")), conf).unwrap();
-    let mut server = Process::spawn_tool(
+    let port = free_port();
+    fs::write(dir.path().join(format!("{port}.conf")), conf).unwrap();
+    let server = spawn_tool(
         dir,
         "nats-server",
         &format!("-a 127.0.0.1 -p {port} -c {port}.conf"),
@@ -26,27 +27,27 @@ fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
 /// Starts two sites with `options`. Checks that a write reaches the second site, that a command from there reaches the
 /// home, and that the first site does not log the password.
 fn check_replication(dir: &TempDir, options: &str) {
-    let port = free_ports();
+    let port = free_ports(2);
     let start = |name: &str, port: u16| {
         let line = format!("serve --site {name} --data {name}-{port} --port {port} {options}");
-        Process::spawn(dir, name, &line.split_whitespace().collect::<Vec<_>>(), &[])
+        Process::spawn(name, quipu_command(&line).current_dir(dir))
     };
 
-    let mut paris = start("paris", port);
+    let paris = start("paris", port);
     let mut first = paris.client(port);
     first.until("SET k 1", |reply| reply == "+OK");
 
-    let mut tokyo = start("tokyo", port + 1);
+    let tokyo = start("tokyo", port + 1);
     let mut second = tokyo.client(port + 1);
     second.until("GET k", |reply| reply == "\"1\"");
     second.until("SET lock 1 NX", |reply| reply == "+OK");
-    assert!(!paris.output().contains("hunter2"));
+    assert!(!paris.log().contains("hunter2"));
 }
 
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_log_in_with_a_token_or_an_nkey() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let (_nats, port) = start_nats(
         &dir,
         "jetstream { store_dir: one }\nauthorization { token: \"hunter2/\" }",
@@ -60,7 +61,11 @@ fn sites_log_in_with_a_token_or_an_nkey() {
         "jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}"
     );
     let (_nats, port) = start_nats(&dir, &conf);
-    fs::write(dir.0.join("user.nk"), format!("{SEED}\r\n{PUBLIC_KEY}\r\n")).unwrap();
+    fs::write(
+        dir.path().join("user.nk"),
+        format!("{SEED}\r\n{PUBLIC_KEY}\r\n"),
+    )
+    .unwrap();
     check_replication(
         &dir,
         &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"),
@@ -70,19 +75,19 @@ fn sites_log_in_with_a_token_or_an_nkey() {
 #[test]
 #[ignore = "needs nats-server and openssl"]
 fn sites_trust_a_private_authority_and_present_certificates() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server", "client"]);
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server", "client"]);
     let tls = "tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt, verify: true }";
     let (_nats, port) = start_nats(&dir, &format!("jetstream {{ store_dir: one }}\n{tls}"));
 
     let log = format!("--shared-log tls://localhost:{port}");
-    Process::serve(&dir, &format!("--port 0 {log}"))
-        .until_reported("not signed by a trusted CA; see --tls-ca-cert-file");
-    Process::serve(
+    spawn_server(&dir, &format!("--port 0 {log}"))
+        .until_logged("not signed by a trusted CA; see --tls-ca-cert-file");
+    spawn_server(
         &dir,
         &format!("--port 0 --data anonymous {log} --tls-ca-cert-file ca.crt"),
     )
-    .until_reported("NATS requires a client certificate");
+    .until_logged("NATS requires a client certificate");
 
     check_replication(
         &dir,
@@ -95,8 +100,8 @@ fn sites_trust_a_private_authority_and_present_certificates() {
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
-    let dir = TempDir::new();
-    let leaves = free_ports();
+    let dir = temp_dir();
+    let leaves = free_port();
     let _hub = start_nats(
         &dir,
         &format!(
@@ -118,7 +123,7 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
 
     for (server, stream) in [("edge", "near-0"), ("hub", "far-0"), ("hub", "OBJ_far")] {
         assert!(
-            dir.0
+            dir.path()
                 .join(server)
                 .join("jetstream/$G/streams")
                 .join(stream)
@@ -131,7 +136,7 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
 #[test]
 #[ignore = "needs nats-server"]
 fn streams_get_a_size_if_the_account_requires_one() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let account = "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
     let (_nats, port) = start_nats(
         &dir,
@@ -141,8 +146,8 @@ fn streams_get_a_size_if_the_account_requires_one() {
     );
 
     let log = format!("--shared-log nats://ann:hunter2@127.0.0.1:{port}");
-    Process::serve(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
-        .until_reported("see --shared-log-max-bytes");
+    spawn_server(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
+        .until_logged("see --shared-log-max-bytes");
     check_replication(&dir, &log);
     check_replication(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
 }
@@ -151,15 +156,15 @@ fn streams_get_a_size_if_the_account_requires_one() {
 #[test]
 #[ignore = "needs openssl"]
 fn a_site_begins_with_tls_if_nats_does_not_greet() {
-    let dir = TempDir::new();
-    let port = free_ports();
-    create_certificates(&dir.0, &["server"]);
+    let dir = temp_dir();
+    let port = free_port();
+    create_certificates(dir.path(), &["server"]);
     let options =
         format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
-    let mut silent = Process::spawn_tool(&dir, "openssl", &options);
+    let silent = spawn_tool(&dir, "openssl", &options);
     silent.client(port);
 
     let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");
-    let _site = Process::serve(&dir, &options);
-    silent.until_reported("CONNECTION ESTABLISHED");
+    let _site = spawn_server(&dir, &options);
+    silent.until_logged("CONNECTION ESTABLISHED");
 }

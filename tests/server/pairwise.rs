@@ -6,11 +6,12 @@
 mod cluster;
 mod table;
 
+use quipu_testkit::{Client, temp_dir, wait_for};
+
+use crate::http;
+use crate::settings::startup_error;
 use cluster::Cluster;
 use table::{Combination, Home, Operation, Topology};
-
-use crate::settings::startup_error;
-use crate::{Client, TempDir, http, wait_for};
 
 /// Keys that are written once and must survive. With shards, both ranges have some.
 const BYSTANDERS: [&str; 4] = ["bar", "foo", "session:1", "session:2"];
@@ -50,9 +51,7 @@ fn every_pair_of_features_survives_a_flush() {
 
 #[test]
 fn shards_without_a_shared_log_are_refused() {
-    assert!(
-        startup_error(&TempDir::new(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log")
-    );
+    assert!(startup_error(&temp_dir(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log"));
 }
 
 #[expect(

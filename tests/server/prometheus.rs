@@ -2,32 +2,31 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
+use quipu_testkit::{
+    Process, Run, Site, TempDir, free_port, root, temp_dir, tool, try_connect, wait_for,
+};
 use serde_json::Value;
-
-use crate::tools::{self, tool};
-use crate::{Site, TempDir, free_ports, wait_for};
 
 /// A running Prometheus that scrapes some sites every second.
 struct Prometheus {
-    child: Child,
+    _process: Process,
     port: u16,
     _dir: TempDir,
 }
 
 impl Prometheus {
     fn start(program: &Path, sites: &[&Site]) -> Self {
-        let port = free_ports();
-        let dir = TempDir::new();
+        let port = free_port();
+        let dir = temp_dir();
 
         let targets: Vec<String> = sites
             .iter()
             .map(|site| format!("\"127.0.0.1:{}\"", site.port))
             .collect();
-        let rules = tools::root()
+        let rules = root()
             .join("deploy/prometheus-alerts.yml")
             .canonicalize()
             .unwrap();
@@ -37,21 +36,16 @@ impl Prometheus {
             rules.display(),
             targets.join(", ")
         );
-        fs::write(dir.0.join("prometheus.yml"), settings).unwrap();
+        fs::write(dir.path().join("prometheus.yml"), settings).unwrap();
 
         let mut command = Command::new(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
         command
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .current_dir(&dir.0);
-        let child = command
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+            .current_dir(&dir);
 
         Self {
-            child,
+            _process: Process::spawn("prometheus", &mut command),
             port,
             _dir: dir,
         }
@@ -63,7 +57,7 @@ impl Prometheus {
             .bytes()
             .fold(String::new(), |query, byte| format!("{query}%{byte:02x}"));
 
-        let mut socket = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
+        let mut socket = try_connect(self.port).ok()?;
         write!(socket, "GET /api/v1/query?query={query} HTTP/1.0\r\n\r\n").ok()?;
         let mut answer = String::new();
         socket.read_to_string(&mut answer).ok()?;
@@ -80,14 +74,6 @@ impl Prometheus {
     }
 }
 
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 #[ignore = "needs prometheus"]
 fn every_panel_of_the_dashboard_shows_something() {
@@ -97,7 +83,7 @@ fn every_panel_of_the_dashboard_shows_something() {
     let _oslo = Site::join("oslo", &paris);
     let prometheus = Prometheus::start(&program, &[&paris, &tokyo]);
 
-    let dashboard = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
+    let dashboard = fs::read_to_string(root().join("deploy/grafana.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     let queries = panels
@@ -143,9 +129,8 @@ fn the_alerts_fire_when_they_should() {
     ] {
         let output = Command::new(&program)
             .args(arguments)
-            .current_dir(tools::root().join("deploy"))
-            .output()
-            .unwrap();
+            .current_dir(root().join("deploy"))
+            .run();
         assert!(output.status.success(), "{output:?}");
     }
 }

@@ -1,9 +1,9 @@
 //! The Redis protocol at a single server: transactions, RESP3, Pub/Sub, `MONITOR` and pipelines.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 
-use crate::{Site, TIMEOUT};
+use quipu_testkit::{Site, connect};
 
 #[test]
 fn a_transaction_runs_completely_or_not_at_all() {
@@ -220,7 +220,7 @@ fn a_client_can_stop_the_server() {
 
     client.send(b"SHUTDOWN\r\n");
     assert_eq!(client.read_until_closed(), "");
-    assert_eq!(site.child.wait().unwrap().code(), Some(0));
+    assert_eq!(site.process.until_exited(), Some(0));
     site.restart();
     assert_eq!(site.client().call("GET k"), "\"v\"");
 }
@@ -282,9 +282,7 @@ fn a_pipeline_of_any_depth_is_answered_in_order() {
 #[test]
 fn a_client_may_write_a_large_pipeline_before_it_reads() {
     let site = Site::start("paris", "");
-    let mut stream = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
-    stream.set_write_timeout(Some(TIMEOUT)).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut stream = connect(site.port);
 
     // More than the operating system buffers in both directions.
     let count = 100;

@@ -5,8 +5,7 @@ mod notifications;
 mod sharded;
 mod strong;
 
-use crate::proxy::Proxy;
-use crate::{Client, Site};
+use quipu_testkit::{Client, Proxy, Site};
 
 /// The one-way delay between two sites.
 const DELAY_MS: u64 = 20;

@@ -2,20 +2,25 @@
 //!
 //! A server *holds* the ranges whose keys it stores.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::client::Client;
+use quipu_testkit::{
+    Client, Process, Run, SPEEDUP, Signal, Site, TempDir, free_ports, quipu_command, signal,
+    temp_dir, wait_for,
+};
+
 use crate::nats::Nats;
-use crate::{Site, TempDir, free_ports, program, run_then_stop, wait_for};
+use crate::run_then_stop;
 
 /// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
 
+/// The largest value of `--cores` in any test.
+const MAX_PROCESSES: u16 = 3;
+
 /// A `quipu serve` on fixed ports. With `--cores N`, it supervises N processes on consecutive ports.
 pub(crate) struct Machine {
-    child: Child,
+    process: Process,
     /// The port of the first process.
     pub(crate) port: u16,
     dir: TempDir,
@@ -24,14 +29,14 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn start(options: &str) -> Self {
-        Self::start_at(free_ports(), options)
+        Self::start_at(free_ports(MAX_PROCESSES), options)
     }
 
     pub(crate) fn start_at(port: u16, options: &str) -> Self {
-        let dir = TempDir::new();
-        let child = launch(&dir, port, options);
+        let dir = temp_dir();
+        let process = launch(&dir, port, options);
         Self {
-            child,
+            process,
             port,
             dir,
             options: options.to_owned(),
@@ -40,7 +45,7 @@ impl Machine {
 
     /// Returns the id of the process that starts the others.
     pub(crate) fn supervisor(&self) -> u32 {
-        self.child.id()
+        self.process.id()
     }
 
     /// Starts a machine that holds some of three ranges, such as `0,2` or `1-2`.
@@ -58,20 +63,20 @@ impl Machine {
 
     /// Sends SIGTERM, and checks that the machine exits with 0.
     fn stop(&mut self) {
-        terminate(self.child.id());
-        assert_eq!(self.child.wait().unwrap().code(), Some(0));
+        assert_eq!(self.process.stop(), Some(0));
     }
 
     fn restart(&mut self) {
-        self.child = launch(&self.dir, self.port, &self.options);
+        self.process = launch(&self.dir, self.port, &self.options);
     }
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            terminate(self.child.id());
-            let _ = self.child.wait();
+        // A kill would reach only the supervisor. The other processes must end before their directory is removed.
+        if self.options.contains("--cores") && self.process.status().is_none() {
+            self.process.signal(Signal::TERM);
+            let _ = self.process.try_until("its exit", || self.process.status());
         }
     }
 }
@@ -122,34 +127,12 @@ fn cluster_help_lists_only_supported_subcommands() {
     );
 }
 
-fn terminate(process: u32) {
-    assert!(
-        Command::new("kill")
-            .arg(process.to_string())
-            .status()
-            .unwrap()
-            .success()
-    );
-}
-
-/// Starts `quipu serve`, and waits for its startup banner. Its log is discarded.
-fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
-    let mut command = Command::new(program());
-    command
-        .args(["serve", "--port", &port.to_string(), "--data", "data"])
-        .args(options.split_whitespace());
-    let mut child = command
-        .current_dir(&dir.0)
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-
-    let mut lines = BufReader::new(child.stderr.take().unwrap())
-        .lines()
-        .map_while(Result::ok);
-    assert!(lines.any(|line| line.contains("try    redis-cli")));
-    std::thread::spawn(move || lines.for_each(drop));
-    child
+/// Starts `quipu serve`, and waits for its startup banner.
+fn launch(dir: &TempDir, port: u16, options: &str) -> Process {
+    let mut command = quipu_command(&format!("serve --port {port} --data data {options}"));
+    let process = Process::spawn(options, command.envs([SPEEDUP]).current_dir(dir));
+    process.until_logged("try    redis-cli");
+    process
 }
 
 /// Sends a command as a Redis Cluster client does: to the given port, and then wherever `MOVED` redirects it. Retries
@@ -380,13 +363,7 @@ fn a_killed_process_starts_again() {
         .0
         .to_owned();
 
-    assert!(
-        Command::new("kill")
-            .args(["-9", &process])
-            .status()
-            .unwrap()
-            .success()
-    );
+    signal(process.parse().unwrap(), Signal::KILL);
 
     let value = wait_for("the new process", || {
         Client::try_connect(machine.port + 1)
@@ -424,16 +401,8 @@ fn count_while(seed_port: u16, moves: impl FnOnce()) {
 
 /// Runs `quipu move` between the servers at two ports. The error is its stderr.
 pub(crate) fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
-    let moved = Command::new(program())
-        .args([
-            "move",
-            &range.to_string(),
-            "--server",
-            &format!("127.0.0.1:{from}"),
-        ])
-        .args(["--to", &format!("127.0.0.1:{to}")])
-        .output()
-        .unwrap();
+    let line = format!("move {range} --server 127.0.0.1:{from} --to 127.0.0.1:{to}");
+    let moved = quipu_command(&line).run();
     if moved.status.success() {
         Ok(())
     } else {
@@ -456,7 +425,7 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
 
     move_range(2, ann, bob).unwrap();
     assert_eq!(waiting.reply(), format!("-MOVED 12182 127.0.0.1:{bob}"));
-    assert!(!machines[0].dir.0.join("data/range-2-of-3").exists());
+    assert!(!machines[0].dir.path().join("data/range-2-of-3").exists());
 
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
@@ -476,13 +445,7 @@ fn a_server_with_another_number_of_ranges_serves_nothing() {
     assert_eq!(cluster_call(ann.port, "INCR foo"), ":1");
     for flags in ["", "--ranges 4", "--read-only"] {
         let site = Site::start("bob", &format!("{} {flags}", nats.option()));
-        wait_for("the reason", || {
-            site.log
-                .lock()
-                .unwrap()
-                .contains("log has 3 ranges")
-                .then_some(())
-        });
+        site.process.until_logged("log has 3 ranges");
         assert!(
             site.client().call("GET foo").starts_with("-LOADING"),
             "{flags}"
@@ -494,7 +457,7 @@ fn a_server_with_another_number_of_ranges_serves_nothing() {
 #[ignore = "needs nats-server"]
 fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
     let nats = Nats::start();
-    let mut ann = Machine::holding(&nats, "ann", "1-2");
+    let ann = Machine::holding(&nats, "ann", "1-2");
     for key in &KEYS[1..] {
         assert_eq!(cluster_call(ann.port, &format!("SET {key} ann NX")), "+OK");
     }
@@ -505,7 +468,7 @@ fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
         client.until(&format!("GET {key}"), |reply| reply == "\"ann\"");
     }
 
-    ann.child.kill().unwrap();
+    ann.process.kill();
     client.until("QUIPU.HOME * bob FORCE", |reply| reply == "+OK");
     for key in &KEYS[1..] {
         client.until(&format!("SET {{{key}}}lock bob NX"), |reply| reply == "+OK");
@@ -519,17 +482,18 @@ fn a_backup_has_all_ranges() {
         assert_eq!(cluster_call(machine.port, &format!("INCR {key}")), ":1");
     }
 
-    let mut backup = Command::new(program());
-    let backup = backup
-        .args(["backup", "saved", "--data", "data"])
-        .current_dir(&machine.dir.0)
-        .output()
-        .unwrap();
+    let backup = quipu_command("backup saved --data data")
+        .current_dir(&machine.dir)
+        .run();
     assert!(backup.status.success(), "{backup:?}");
 
     machine.stop();
-    std::fs::remove_dir_all(machine.dir.0.join("data")).unwrap();
-    std::fs::rename(machine.dir.0.join("saved"), machine.dir.0.join("data")).unwrap();
+    std::fs::remove_dir_all(machine.dir.path().join("data")).unwrap();
+    std::fs::rename(
+        machine.dir.path().join("saved"),
+        machine.dir.path().join("data"),
+    )
+    .unwrap();
     machine.restart();
     assert_eq!(machine.client(0).call("DBSIZE"), ":3");
 }

@@ -1,9 +1,8 @@
 //! `/ready` shows load balancers which sites should get clients.
 
-use crate::client::Client;
+use quipu_testkit::{Client, Proxy, Site, free_port, free_ports, wait_for};
+
 use crate::nats::Nats;
-use crate::proxy::Proxy;
-use crate::{Site, free_ports, wait_for};
 
 /// Sends a `GET` to a metrics port, and returns the whole response, escaped.
 fn probe(port: u16, path: &str) -> String {
@@ -22,7 +21,7 @@ fn until_probe(port: u16, path: &str, expected: &str) {
 /// and tokyo's metrics port.
 fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
     let proxy = Proxy::start();
-    let port = free_ports();
+    let port = free_ports(2);
     let paris = Site::start(
         "paris",
         &format!("--announce 127.0.0.1:{} {options}", proxy.port),
@@ -102,7 +101,7 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_server_is_not_ready_while_the_wal_of_any_range_fails() {
-    let port = free_ports();
+    let port = free_port();
     let site = Site::start("paris", &format!("--ranges 3 --metrics 127.0.0.1:{port}"));
     until_probe(port, "/ready", " 200 ");
 
@@ -126,7 +125,7 @@ fn a_server_is_not_ready_while_the_wal_of_any_range_fails() {
 #[ignore = "needs nats-server"]
 fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
     let nats = Nats::start();
-    let port = free_ports();
+    let port = free_port();
     let mut paris = Site::start("paris", &nats.option());
     paris
         .client()
@@ -157,7 +156,7 @@ fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
 fn a_site_is_not_ready_while_it_is_far_behind_the_shared_log() {
     let nats = Nats::start();
     let proxy = Proxy::start();
-    let port = free_ports();
+    let port = free_port();
     proxy.set_target(nats.port);
     let paris = Site::start("paris", &nats.option());
     paris

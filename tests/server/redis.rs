@@ -6,10 +6,8 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
 
-use crate::tools::root;
-use crate::{Client, Site, TempDir, free_ports, tool_command, wait_for};
+use quipu_testkit::{Client, Server, Site, TempDir, root, temp_dir, tool_command};
 
 /// Number of random command sequences, and of commands in each.
 const SEEDS: u64 = 100;
@@ -17,7 +15,7 @@ const COMMANDS: usize = 100;
 
 /// A running `redis-server`.
 pub(crate) struct Redis {
-    child: Child,
+    _server: Server,
     pub(crate) port: u16,
     pub(crate) dir: TempDir,
 }
@@ -30,7 +28,7 @@ impl Redis {
 
     /// Like [`Self::start`], with more settings.
     pub(crate) fn start_with(settings: &[&str]) -> Self {
-        Self::start_in(TempDir::new(), settings)
+        Self::start_in(temp_dir(), settings)
     }
 
     /// Like [`Self::start_with`], but in `dir`, whose file `dump.rdb` Redis loads.
@@ -40,30 +38,20 @@ impl Redis {
 
     /// Like [`Self::start_in`], but runs the program of this name.
     pub(crate) fn launch(program: &str, dir: TempDir, settings: &[&str]) -> Self {
-        let port = free_ports();
-
         let mut command = tool_command(program);
         // The locale decides how scripts compare strings.
-        command.env("LC_ALL", "C").args(["--bind", "127.0.0.1"]);
+        command.env("LC_ALL", "C").current_dir(&dir);
+        // Redis checks the timeouts of blocked clients `hz` times a second.
         command
-            .args(["--port", &port.to_string(), "--save", ""])
-            .args(settings)
-            .current_dir(&dir.0);
-        let child = command.stdout(Stdio::null()).spawn().unwrap();
+            .args(["--bind", "127.0.0.1", "--save", "", "--hz", "100"])
+            .args(settings);
 
-        let redis = Self { child, port, dir };
-        wait_for("redis-server", || {
-            std::net::TcpStream::connect(("127.0.0.1", port)).ok()
-        });
-        redis
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let server = Server::start(program, command);
+        Self {
+            port: server.port(),
+            _server: server,
+            dir,
+        }
     }
 }
 

@@ -6,12 +6,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::Path;
 
-use crate::process::Process;
+use quipu_testkit::{
+    Client, Process, Run, Signal, Site, TIMEOUT, TempDir, free_port, free_ports, quipu_command,
+    temp_dir, tool_command, wait_for,
+};
+
 use crate::settings::startup_error;
-use crate::{Client, Site, TIMEOUT, TempDir, free_ports, tool_command, wait_for};
+use crate::{spawn_server, spawn_tool};
 
 fn write(dir: &TempDir, name: &str, text: &str) {
-    let path = dir.0.join(name);
+    let path = dir.path().join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, text).unwrap();
 }
@@ -37,8 +41,8 @@ fn call_socket(path: &Path, commands: &str) -> String {
 
 #[test]
 fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     let conf = "bind 127.0.0.2 -::1\nport 1\ndaemonize yes\ndir var\npidfile quipu.pid\nlogfile quipu.log\n\
         appendonly no\nappendfsync Always\nsave 60 1\nsave 10 100\nmaxmemory 1073741824\ntimeout 7\n\
         oom-score-adj-values 0 200 800\nclient-output-buffer-limit pubsub 1mb 1kb 5\ninclude conf.d/*.conf\n";
@@ -55,7 +59,7 @@ fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
     );
     write(&dir, "var/conf.d/3.conf.off", "nonsense");
 
-    let systemd = UnixDatagram::bind(dir.0.join("notify")).unwrap();
+    let systemd = UnixDatagram::bind(dir.path().join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
 
     let flags = "serve redis.conf --supervised systemd --daemonize no --timeout 8 --save 5 5 --slowlog-log-slower-than -1";
@@ -64,8 +68,7 @@ fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
         ("QUIPU_PORT", "tcp://127.0.0.1:1"),
         ("QUIPU_TLS_PORT", "tcp://127.0.0.1:2"),
     ];
-    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let mut server = Process::spawn(&dir, "serve", &flags.split(' ').collect::<Vec<_>>(), &env);
+    let server = Process::spawn("serve", quipu_command(flags).envs(env).current_dir(&dir));
     let mut client = server.client(port);
 
     expect_settings(
@@ -92,7 +95,7 @@ fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
     systemd.recv(&mut message).unwrap();
     assert_eq!(&message, b"READY=1\n");
 
-    let read = |name: &str| fs::read_to_string(dir.0.join(name));
+    let read = |name: &str| fs::read_to_string(dir.path().join(name));
     assert_eq!(read("var/quipu.pid").unwrap(), format!("{}\n", server.id()));
     let log = read("var/quipu.log").unwrap();
     assert!(
@@ -101,17 +104,17 @@ fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
     );
     assert_eq!(log.matches("no effect").count(), 1);
 
-    server.stop();
+    assert_eq!(server.stop(), Some(0));
     assert!(read("var/quipu.pid").is_err());
     expect_settings(
-        &mut Process::serve(&dir, "redis.conf").client(port),
+        &mut spawn_server(&dir, "redis.conf").client(port),
         &[("maxclients", "7")],
     );
 }
 
 #[test]
 fn config_rewrite_and_acl_save_leave_other_files_alone() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     write(&dir, "redis.conf", "timeout 0\n");
     write(&dir, "users.acl", "");
     let drafts = ["redis.new", "redis.conf.new", "users.new", "users.acl.new"];
@@ -127,14 +130,14 @@ fn config_rewrite_and_acl_save_leave_other_files_alone() {
     ]);
 
     for name in drafts {
-        let text = fs::read_to_string(site.dir.0.join(name));
+        let text = fs::read_to_string(site.dir.path().join(name));
         assert_eq!(text.ok().as_deref(), Some("draft"), "{name}");
     }
 }
 
 #[test]
 fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     write(&dir, "old/dump.rdb", "REDIS");
     for (line, hint) in [
         (
@@ -174,41 +177,46 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() 
 
 #[test]
 fn the_file_overrides_the_defaults_of_an_image_but_the_data_stays_in_its_volume() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_ports(2);
     let image = [
         ("QUIPU_DEFAULT_PORT", port.to_string()),
         ("QUIPU_DEFAULT_DATA", "volume".to_owned()),
     ];
-    let image = image.map(|(name, value)| (name.to_owned(), value));
+    let in_image = |line| {
+        Process::spawn(
+            line,
+            quipu_command(line).envs(image.clone()).current_dir(&dir),
+        )
+    };
 
-    let mut server = Process::spawn(&dir, "first", &["serve"], &image);
+    let server = in_image("serve");
     server.client(port).expect(&[("SET k v", "+OK")]);
-    server.stop();
+    assert_eq!(server.stop(), Some(0));
 
     write(
         &dir,
         "redis.conf",
         &format!("port {}\ndir elsewhere\n", port + 1),
     );
-    let mut server = Process::spawn(&dir, "second", &["serve", "redis.conf"], &image);
+    let server = in_image("serve redis.conf");
     server.client(port + 1).expect(&[("GET k", "\"v\"")]);
-    server.until_reported("the data stays in `volume`");
+    server.until_logged("the data stays in `volume`");
     assert!(Client::try_connect(port).is_err());
 
-    let _backup = Process::spawn(&dir, "backup", &["backup", "copy"], &image);
+    let _backup = in_image("backup copy");
     wait_for("a backup of the volume", || {
-        dir.0.join("copy/site").exists().then_some(())
+        dir.path().join("copy/site").exists().then_some(())
     });
 }
 
 #[test]
 fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let lines = "rename-command FLUSHALL \"\"\nrename-command \"DEL\" 'erase' # rare\nrename-command config \"\"\n\
         rename-command PFDEBUG \"\"\nconsistency strong\n";
     write(&dir, "redis.conf", lines);
-    let file = dir.0.join("redis.conf").display().to_string();
+    let file = dir.path().join("redis.conf").display().to_string();
 
     let paris = Site::start("paris", &file);
     let tokyo = Site::start("tokyo", &format!("{file} --peer 127.0.0.1:{}", paris.port));
@@ -236,9 +244,8 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
         client.expect(&[("MULTI", "+OK"), ("ERASE k", "+QUEUED"), ("EXEC", "*[:1]")]);
     }
 
-    let port = free_ports();
+    let port = free_port();
     let flags = [
-        "serve",
         "--port",
         &port.to_string(),
         "--rename-command",
@@ -247,21 +254,24 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
         "--rename-command FLUSHAL \"\"",
     ];
 
-    let mut server = Process::spawn(&dir, "flags", &flags, &[]);
+    let server = Process::spawn(
+        "serve",
+        quipu_command("serve").args(flags).current_dir(&dir),
+    );
     assert!(
         server
             .client(port)
             .call("KEYS *")
             .starts_with("-ERR unknown command")
     );
-    server.until_reported("commands that this server lacks: FLUSHAL");
+    server.until_logged("commands that this server lacks: FLUSHAL");
 }
 
 #[test]
 fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
-    let dir = TempDir::new();
-    let port = free_ports();
-    let path = dir.0.join("redis.conf");
+    let dir = temp_dir();
+    let port = free_port();
+    let path = dir.path().join("redis.conf");
     // Latin-1, and GBK with a backslash as the second byte of a character.
     let text = |clients: &[u8]| {
         [
@@ -273,7 +283,7 @@ fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
     };
 
     fs::write(&path, text(b"5")).unwrap();
-    let mut server = Process::serve(&dir, &format!("redis.conf --port {port}"));
+    let server = spawn_server(&dir, &format!("redis.conf --port {port}"));
     let mut client = server.client(port);
     expect_settings(&mut client, &[("maxclients", "5")]);
 
@@ -292,54 +302,51 @@ fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
 
 #[test]
 fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     write(
         &dir,
         "redis.conf",
         &format!("port {port}\ncores 2\nmaxmemory 1000mb\n"),
     );
 
-    let mut server = Process::serve(&dir, "redis.conf");
+    let server = spawn_server(&dir, "redis.conf");
     server.client(port).expect(&[
         ("CONFIG SET maxmemory 600000000", "+OK"),
         ("CONFIG REWRITE", "+OK"),
     ]);
-    server.stop();
+    assert_eq!(server.stop(), Some(0));
 
-    let mut server = Process::serve(&dir, "redis.conf");
+    let server = spawn_server(&dir, "redis.conf");
     expect_settings(&mut server.client(port), &[("maxmemory", "600000000")]);
-    server.stop();
+    assert_eq!(server.stop(), Some(0));
 }
 
 #[test]
 fn sighup_does_not_stop_the_server() {
     for options in ["", "--cores 2"] {
-        let dir = TempDir::new();
-        let port = free_ports();
-        let mut server = Process::serve(&dir, &format!("--port {port} {options}"));
-        server.until_reported("redis-cli");
-        let hangup = std::process::Command::new("kill")
-            .args(["-HUP", &server.id().to_string()])
-            .status();
-        assert!(hangup.unwrap().success());
+        let dir = temp_dir();
+        let port = free_ports(2);
+        let server = spawn_server(&dir, &format!("--port {port} {options}"));
+        server.until_logged("redis-cli");
+        server.signal(Signal::HUP);
         server.client(port).expect(&[("PING", "+PONG")]);
-        server.stop();
+        assert_eq!(server.stop(), Some(0));
     }
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn ambiguous_lines_keep_their_meaning_with_a_warning() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     write(
         &dir,
         "quipu.conf",
         "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n",
     );
 
-    let mut server = Process::serve(&dir, &format!("--config quipu.conf --port {port}"));
+    let server = spawn_server(&dir, &format!("--config quipu.conf --port {port}"));
     let mut client = server.client(port);
     client.expect(&[("AUTH hunter2", "+OK")]);
     expect_settings(
@@ -350,7 +357,7 @@ fn ambiguous_lines_keep_their_meaning_with_a_warning() {
         ],
     );
 
-    let output = server.output();
+    let output = server.log();
     assert!(
         output.matches(" warning ").count() == 3 && !output.contains("hunter2"),
         "{output}"
@@ -377,11 +384,11 @@ fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
 
 #[test]
 fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
-    let dir = TempDir::new();
-    let path = dir.0.join("s");
+    let dir = temp_dir();
+    let path = dir.path().join("s");
     let options = "--port 0 --unixsocket s --unixsocketperm 660";
 
-    let server = Process::serve(&dir, options);
+    let server = spawn_server(&dir, options);
     let replies = call_socket(&path, "INCR k\r\nCLIENT INFO\r\nCONFIG GET port");
     assert!(
         [":1\r\n", "addr=s:0", "flags=U", "port\r\n$1\r\n0\r\n"]
@@ -397,39 +404,33 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
     assert!(startup_error(&dir, "--unixsocket s --data other").contains("another server listens"));
 
     drop(server);
-    let mut server = Process::serve(&dir, options);
-    server.until_reported("redis-cli -s s INCR");
+    let server = spawn_server(&dir, options);
+    server.until_logged("redis-cli -s s INCR");
     assert!(call_socket(&path, "INCR k").starts_with(":2"));
 
-    server.stop();
+    assert_eq!(server.stop(), Some(0));
     assert!(!path.exists());
 }
 
 #[test]
 #[ignore = "needs redis-cli and redis-server"]
 fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
 
-    let mut redis = tool_command("redis-server");
-    redis.args([
-        "--bind",
-        "127.0.0.1",
-        "--port",
-        &port.to_string(),
-        "--logfile",
-        "redis.log",
-    ]);
-    let mut redis = redis.current_dir(&dir.0).spawn().unwrap();
-    wait_for("Redis", || Client::try_connect(port).ok());
+    let redis = spawn_tool(
+        &dir,
+        "redis-server",
+        &format!("--bind 127.0.0.1 --port {port} --logfile redis.log"),
+    );
+    redis.client(port);
 
     let settings = tool_command("redis-cli")
         .args(["-p", &port.to_string(), "CONFIG", "GET", "*"])
-        .output();
-    redis.kill().unwrap();
-    redis.wait().unwrap();
+        .run();
+    redis.kill();
 
-    let settings = String::from_utf8(settings.unwrap().stdout).unwrap();
+    let settings = String::from_utf8(settings.stdout).unwrap();
     let settings: Vec<_> = settings.lines().collect();
     assert!(settings.len() > 200);
     let lines = settings
@@ -437,21 +438,24 @@ fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
         .map(|pair| format!("{} \"{}\"\n", pair[0], pair[1]));
     write(&dir, "redis.conf", &lines.collect::<Vec<_>>().concat());
 
-    Process::serve(&dir, "redis.conf")
+    spawn_server(&dir, "redis.conf")
         .client(port)
         .expect(&[("INCR k", ":1")]);
 }
 
 #[test]
 fn flags_are_read_as_compose_files_and_charts_spell_them() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     let flags = format!(
         "serve|--port {port}|--appendonly yes|--bind|127.0.0.1|-192.0.2.1|--maxclients|5|--MAXCLIENTS|6|\
          --requirepass|-hunter2|--user|ann|on|>one|+@all|-get"
     );
 
-    let mut server = Process::spawn(&dir, "serve", &flags.split('|').collect::<Vec<_>>(), &[]);
+    let server = Process::spawn(
+        "serve",
+        quipu_command("").args(flags.split('|')).current_dir(&dir),
+    );
     let mut client = server.client(port);
     client.expect(&[("AUTH -hunter2", "+OK"), ("AUTH ann one", "+OK")]);
     expect_settings(&mut client, &[("bind", "127.0.0.1"), ("maxclients", "6")]);

@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt;
-use std::process::Command;
+
+use quipu_testkit::{Run, Site, quipu_command, temp_dir, wait_for};
 
 use crate::settings::startup_error;
-use crate::{Site, TempDir, wait_for};
 
 /// Overwrites the last byte of a key's name in the newest WAL segment.
 fn corrupt(site: &Site, key: &str) {
@@ -26,16 +26,21 @@ fn corrupt(site: &Site, key: &str) {
 fn repair(site: &Site, options: &str) -> String {
     assert!(startup_error(&site.dir, "--data data").contains("quipu repair data"));
 
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command
-        .args(["repair", "data"])
-        .args(options.split_whitespace())
-        .current_dir(&site.dir.0);
-    let output = command.output().unwrap();
+    let output = quipu_command(&format!("repair data {options}"))
+        .current_dir(&site.dir)
+        .run();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
 
-    fs::rename(site.dir.0.join("data"), site.dir.0.join("damaged")).unwrap();
-    fs::rename(site.dir.0.join("data-repaired"), site.dir.0.join("data")).unwrap();
+    fs::rename(
+        site.dir.path().join("data"),
+        site.dir.path().join("damaged"),
+    )
+    .unwrap();
+    fs::rename(
+        site.dir.path().join("data-repaired"),
+        site.dir.path().join("data"),
+    )
+    .unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -131,8 +136,8 @@ fn start_copy(original: &Site, name: &str, options: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
 
-    let from = original.dir.0.join("data");
-    let to = copy.dir.0.join("data");
+    let from = original.dir.path().join("data");
+    let to = copy.dir.path().join("data");
     fs::remove_dir_all(&to).unwrap();
     fs::create_dir(&to).unwrap();
     for file in original.files() {
@@ -248,18 +253,17 @@ fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
 
 #[test]
 fn a_directory_is_not_repaired_into_one_that_is_in_use() {
-    let dir = TempDir::new();
-    fs::write(dir.0.join("something"), "").unwrap();
+    let dir = temp_dir();
+    fs::write(dir.path().join("something"), "").unwrap();
     let mut site = Site::start("paris", "");
     site.stop();
 
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+    let mut command = quipu_command("repair");
     command
-        .arg("repair")
-        .arg(site.dir.0.join("data"))
+        .arg(site.dir.path().join("data"))
         .arg("--to")
-        .arg(&dir.0);
-    let output = command.output().unwrap();
+        .arg(dir.path());
+    let output = command.run();
     assert_eq!(output.status.code(), Some(254));
     assert!(
         String::from_utf8(output.stderr)
@@ -291,7 +295,7 @@ fn a_directory_without_its_wal_and_manifest_is_not_taken_for_a_new_one() {
         .files()
         .filter(|name| name == "folder" || name.starts_with("log-"))
     {
-        fs::remove_file(site.dir.0.join("data").join(name)).unwrap();
+        fs::remove_file(site.dir.path().join("data").join(name)).unwrap();
     }
 
     let error = startup_error(&site.dir, "--data data");
@@ -304,7 +308,7 @@ fn a_directory_without_its_site_name_requires_the_flag() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
 
-    fs::write(site.dir.0.join("data/site"), "").unwrap();
+    fs::write(site.dir.path().join("data/site"), "").unwrap();
     let error = startup_error(&site.dir, "--data data");
     assert!(
         error.contains("`site` is missing; give the name of the site with --site"),
@@ -322,7 +326,7 @@ fn a_site_name_that_is_not_utf8_is_reported_as_corrupt() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
 
-    fs::write(site.dir.0.join("data/site"), b"pa\xffis").unwrap();
+    fs::write(site.dir.path().join("data/site"), b"pa\xffis").unwrap();
     let error = startup_error(&site.dir, "--data data");
     assert!(
         error.contains(

@@ -1,6 +1,6 @@
 //! Lua scripts on a running server: time limits, flags, and the functions of `redis` that need a server.
 
-use crate::Site;
+use quipu_testkit::Site;
 
 /// Returns an inline `EVAL` of the script, without keys.
 fn eval(script: &str) -> String {

@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use crate::client::Client;
+use quipu_testkit::{Client, Run, Site, free_port, temp_dir};
+
 use crate::nats::Nats;
 use crate::ranges::Machine;
 use crate::tls::create_certificates;
-use crate::{Site, TempDir, free_ports};
 
 const GET_MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
@@ -242,7 +242,7 @@ fn clients_log_in_and_a_user_can_be_limited_to_discovery() {
 
 #[test]
 fn a_site_that_is_loading_or_sharded_names_no_master() {
-    let loading = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", free_ports()));
+    let loading = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", free_port()));
     loading
         .client()
         .expect(&[(GET_MASTER, "*-1"), ("SENTINEL MASTERS", "*[]")]);
@@ -267,7 +267,7 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
 
 #[test]
 fn a_wildcard_address_is_never_named() {
-    let port = free_ports();
+    let port = free_port();
     let paris = Site::start("paris", &format!("--announce 0.0.0.0:{port}"));
     paris.client().expect(&[(GET_MASTER, &address(port))]);
     let tokyo = Site::join("tokyo", &paris);
@@ -280,10 +280,10 @@ fn a_wildcard_address_is_never_named() {
 #[test]
 #[ignore = "needs openssl and redis-cli"]
 fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server"]);
-    let files = dir.0.display();
-    let port = free_ports();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server"]);
+    let files = dir.path().display();
+    let port = free_port();
 
     let paris = Site::start("paris", "");
     let tls = format!(
@@ -300,7 +300,7 @@ fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     let mut cli = Command::new("redis-cli");
     cli.args(["-p", &port.to_string(), "--tls", "--cacert", "ca.crt"])
         .args(GET_MASTER.split(' '));
-    let output = cli.current_dir(&dir.0).output().unwrap();
+    let output = cli.current_dir(&dir).run();
     assert_eq!(
         String::from_utf8_lossy(&output.stdout),
         format!("127.0.0.1\n{port}\n")

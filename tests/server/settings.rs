@@ -1,17 +1,9 @@
 //! Settings, and servers that refuse to start.
 
-use std::process::Command;
-
-use crate::process::Process;
-use crate::{Site, TempDir, program};
+use quipu_testkit::{Process, Run, Site, TempDir, quipu_command, temp_dir};
 
 /// Runs `quipu serve` with options that it must reject. Checks for the exit code 254, and returns its stderr.
 pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
-    let arguments: Vec<_> = ["serve", "--port", "0"]
-        .into_iter()
-        .chain(options.split_whitespace())
-        .collect();
-
     // Empty variables count as not set.
     let env = [
         "REQUIREPASS",
@@ -21,11 +13,12 @@ pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
         "MAXCLIENTS",
         "CONFIG",
     ]
-    .map(|name| (format!("QUIPU_{name}"), String::new()));
+    .map(|name| (format!("QUIPU_{name}"), ""));
 
-    let mut server = Process::spawn(dir, "refused", &arguments, &env);
+    let mut command = quipu_command(&format!("serve --port 0 {options}"));
+    let server = Process::spawn("refused", command.envs(env).current_dir(dir));
     assert_eq!(server.until_exited(), Some(254), "{options}");
-    server.output()
+    server.log()
 }
 
 #[test]
@@ -42,10 +35,7 @@ fn unsafe_settings_and_unauthenticated_clients_are_refused() {
         assert!(error.contains("--requirepass"), "{error}");
     }
 
-    let members = Command::new(program())
-        .args(["members", "--server", &format!("127.0.0.1:{}", site.port)])
-        .output()
-        .unwrap();
+    let members = quipu_command(&format!("members --server 127.0.0.1:{}", site.port)).run();
     assert!(
         String::from_utf8(members.stderr)
             .unwrap()
@@ -64,8 +54,8 @@ fn unsafe_settings_and_unauthenticated_clients_are_refused() {
 
 #[test]
 fn a_file_of_settings_is_read_like_flags() {
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     for (line, expected) in [("maxclients = nine", "nine"), ("site 'north\tsea'", "tabs")] {
         std::fs::write(&path, format!("# a comment\n{line}\n")).unwrap();
         let error = startup_error(&dir, "--config quipu.conf");
@@ -90,8 +80,8 @@ fn a_file_of_settings_is_read_like_flags() {
 
 #[test]
 fn a_password_in_quotes_is_accepted_with_them_too() {
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     site.client().expect(&[("AUTH sesame", "+OK")]);
@@ -102,8 +92,8 @@ fn a_password_in_quotes_is_accepted_with_them_too() {
 
 #[test]
 fn a_failed_config_set_keeps_the_passwords() {
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     let as_written = r#"AUTH '"sesame" # for clients'"#;
@@ -122,8 +112,8 @@ fn a_failed_config_set_keeps_the_passwords() {
 
 #[test]
 fn common_redis_admin_commands_are_answered() {
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     std::fs::write(&path, "tcp-backlog 128\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     let mut client = site.client();

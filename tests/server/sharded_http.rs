@@ -6,17 +6,17 @@
 //! The *position* of a client session is the number of its last command that has run. It has one in each hash slot.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_server::Claims;
+use quipu_testkit::{Signal, free_ports, signal, temp_dir, try_connect, wait_for};
 use serde_json::{Value, json};
 
 use crate::http::{Events, Response, request};
 use crate::nats::Nats;
 use crate::ranges::{Machine, move_range};
+use crate::run_then_stop;
 use crate::tls::create_certificates;
-use crate::{TempDir, free_ports, run_then_stop, wait_for};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const SOURCE: &str = "source-0123456789";
@@ -33,7 +33,7 @@ const HTTP_PORT_OFFSET: u16 = 5;
 
 /// Starts a `quipu serve` with several processes, and waits until all of them listen.
 fn start(processes: u16, options: &str) -> Machine {
-    let port = free_ports();
+    let port = free_ports(HTTP_PORT_OFFSET + processes);
     let options = format!(
         "--cores {processes} --http {} --token-secret {SECRET} {options}",
         port + HTTP_PORT_OFFSET
@@ -41,9 +41,7 @@ fn start(processes: u16, options: &str) -> Machine {
     let machine = Machine::start_at(port, &options);
 
     for port in port + HTTP_PORT_OFFSET..port + HTTP_PORT_OFFSET + processes {
-        wait_for("a process", || {
-            std::net::TcpStream::connect(("127.0.0.1", port)).ok()
-        });
+        wait_for("a process", || try_connect(port).ok());
     }
     machine
 }
@@ -152,29 +150,19 @@ fn run_over_http(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
 }
 
 /// The id of a process that is suspended by SIGSTOP. Dropping it resumes the process.
-struct Frozen(String);
+struct Frozen(u32);
 
 impl Frozen {
-    fn new(process: String) -> Self {
-        signal("-STOP", &process);
+    fn new(process: u32) -> Self {
+        signal(process, Signal::STOP);
         Self(process)
     }
 }
 
 impl Drop for Frozen {
     fn drop(&mut self) {
-        signal("-CONT", &self.0);
+        signal(self.0, Signal::CONT);
     }
-}
-
-fn signal(name: &str, process: &str) {
-    assert!(
-        Command::new("kill")
-            .args([name, process])
-            .status()
-            .unwrap()
-            .success()
-    );
 }
 
 fn info(machine: &Machine, process: u16, name: &str) -> String {
@@ -383,9 +371,9 @@ fn a_holder_serves_only_servers_with_its_password_or_secret() {
 #[test]
 #[ignore = "needs openssl"]
 fn servers_use_tls_for_each_other() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server"]);
-    let files = dir.0.display();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server"]);
+    let files = dir.path().display();
 
     let machine = start(
         2,
@@ -585,8 +573,8 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     cart.next();
 
     let holder = info(&machine, 1, "process_id");
-    let supervisor = Frozen::new(machine.supervisor().to_string());
-    signal("-KILL", &holder);
+    let supervisor = Frozen::new(machine.supervisor());
+    signal(holder.parse().unwrap(), Signal::KILL);
     let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
     let batch = json!({ "first": 1, "commands": commands });
     wait_for("a rejection", || {
@@ -626,7 +614,7 @@ fn requests_to_a_frozen_holder_time_out() {
     let page = Page::at(&machine, 0);
     assert_eq!(page.read_counter("foo"), 0);
 
-    let holder = Frozen::new(info(&machine, 1, "process_id"));
+    let holder = Frozen::new(info(&machine, 1, "process_id").parse().unwrap());
     let mut events = page.events("key=foo&key=%7Bbar%7D");
     until_event(&mut events, &json!({ "key": "{bar}" }));
     assert_eq!(

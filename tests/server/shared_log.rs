@@ -1,9 +1,8 @@
 //! Sites that exchange their changes through a log in NATS JetStream.
 
-use crate::client::Client;
+use quipu_testkit::{Client, Proxy, Site, temp_dir, wait_for};
+
 use crate::nats::Nats;
-use crate::proxy::Proxy;
-use crate::{Site, wait_for};
 
 /// Waits until every site replies to `command` with `value`.
 pub(crate) fn until_all(sites: &[&Site], command: &str, value: &str) {
@@ -61,11 +60,7 @@ fn a_killed_site_is_linked_again_at_once() {
     sites[1]
         .client()
         .until("WAIT 1 1000", |reply| reply == ":1");
-    assert!(
-        !sites
-            .iter()
-            .any(|site| site.log.lock().unwrap().contains("two sites"))
-    );
+    assert!(!sites.iter().any(|site| site.log().contains("two sites")));
 }
 
 #[test]
@@ -114,7 +109,7 @@ fn a_read_replica_follows_the_log_and_is_not_a_member() {
 
     // It needs no directory.
     reader.kill();
-    std::fs::remove_dir_all(reader.dir.0.join("data")).unwrap();
+    std::fs::remove_dir_all(reader.dir.path().join("data")).unwrap();
     assert_eq!(paris.client().call("INCR n"), ":1");
     reader.restart();
     until_all(&[&reader], "GET n", "\"1\"");
@@ -151,10 +146,9 @@ fn a_read_replica_applies_a_patch_to_a_concurrent_value() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_low_max_payload_of_nats_is_reported_at_once() {
-    let mut nats = Nats::start();
-    nats.stop();
-    std::fs::write(nats.dir.0.join("conf"), "max_payload: 65536").unwrap();
-    nats.restart();
+    let dir = temp_dir();
+    std::fs::write(dir.path().join("conf"), "max_payload: 65536").unwrap();
+    let nats = Nats::start_in(dir);
     let site = Site::start("paris", &nats.option());
     site.until_reported("NATS accepts only messages of 65536 bytes");
 }
@@ -242,7 +236,7 @@ fn with_fsync_log_a_site_that_loses_its_directory_loses_no_acknowledged_write() 
     }
 
     site.kill();
-    std::fs::remove_dir_all(site.dir.0.join("data")).unwrap();
+    std::fs::remove_dir_all(site.dir.path().join("data")).unwrap();
     site.restart();
     until_all(&[&site], "GET n", "\"100\"");
 

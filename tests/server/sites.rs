@@ -4,10 +4,8 @@ mod links;
 
 use std::io::Write;
 use std::net::TcpListener;
-use std::process::Command;
 
-use crate::proxy::Proxy;
-use crate::{Site, wait_for};
+use quipu_testkit::{Proxy, Run, Site, accept, quipu_command, wait_for};
 
 /// Waits until a site is linked to this many others.
 fn until_linked(site: &Site, others: usize) {
@@ -309,7 +307,8 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
 
     // Asking the server would keep it busy.
     let resident = || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", paris.child.id())).unwrap();
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", paris.process.id())).unwrap();
         let line = status
             .lines()
             .find_map(|line| line.strip_prefix("VmRSS:"))
@@ -366,14 +365,7 @@ fn a_site_reports_each_time_that_another_one_is_in_sync_again() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
 
-    let reports = || {
-        paris
-            .log
-            .lock()
-            .unwrap()
-            .matches("link to tokyo: in sync")
-            .count()
-    };
+    let reports = || paris.log().matches("link to tokyo: in sync").count();
 
     wait_for("the first report", || (reports() == 1).then_some(()));
     tokyo.kill();
@@ -391,10 +383,7 @@ fn a_site_that_cannot_join_says_why() {
         site.until_reported("two sites have the name tokyo");
     }
 
-    let members = Command::new(env!("CARGO_BIN_EXE_quipu"))
-        .args(["members", "--server", &format!("127.0.0.1:{}", second.port)])
-        .output()
-        .unwrap();
+    let members = quipu_command(&format!("members --server 127.0.0.1:{}", second.port)).run();
     assert!(
         String::from_utf8(members.stderr)
             .unwrap()
@@ -406,7 +395,7 @@ fn a_site_that_cannot_join_says_why() {
         "oslo",
         &format!("--peer 127.0.0.1:1,{}", listener.local_addr().unwrap()),
     );
-    let (mut link, _) = listener.accept().unwrap();
+    let mut link = accept(&listener);
     link.write_all(b"-ERR unknown command\r\n").unwrap();
     oslo.until_reported("this is not a Quipu server");
     oslo.until_reported("127.0.0.1:1: Connection refused");

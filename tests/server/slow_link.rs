@@ -4,14 +4,14 @@
 //! Other tests cover each of these alone. This one checks that their combination loses and repeats nothing.
 
 use std::fs;
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use crate::proxy::Proxy;
+use quipu_testkit::{Client, Proxy, Site, wait_for};
+
 use crate::redis::Redis;
-use crate::{Client, Site, program, wait_for};
+use crate::run_quipu;
 
 const DELAY_MS: u64 = 20;
 const BYTES_PER_SECOND: u32 = 2 << 20;
@@ -38,18 +38,15 @@ impl ProxiedSite {
     }
 
     fn back_up(&self) {
-        let mut command = Command::new(program());
-        command
-            .args(["backup", "backup", "--data", "data"])
-            .current_dir(&self.site.dir.0);
-        assert!(command.output().unwrap().status.success());
+        let (code, output) = run_quipu(&self.site.dir, "backup backup --data data");
+        assert_eq!(code, Some(0), "{output}");
     }
 
     /// Stops the site cleanly and starts it again, optionally from the backup that [`Self::back_up`] has made.
     fn restart(&mut self, from_backup: bool) {
         assert_eq!(self.site.stop(), Some(0));
         if from_backup {
-            let directory = &self.site.dir.0;
+            let directory = self.site.dir.path();
             fs::remove_dir_all(directory.join("data")).unwrap();
             fs::rename(directory.join("backup"), directory.join("data")).unwrap();
         }

@@ -5,13 +5,12 @@ use std::io::Read;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use quipu_server::Claims;
+use quipu_testkit::{Proxy, Site, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use crate::failover::Voters;
-use crate::http::{Events, send_request};
-use crate::process::Process;
-use crate::proxy::Proxy;
-use crate::{Site, TempDir, wait_for};
+use crate::http::{Events, HttpApi, send_request};
+use crate::run_quipu;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const OPTIONS: &str = "--http 0 --token-secret 0123456789abcdef0123456789abcdef";
@@ -224,7 +223,7 @@ fn a_saved_file_keeps_states() {
     site.client().expect(&[("SAVE", "+OK")]);
 
     let other = Site::start("tokyo", "--http 0");
-    let (code, output) = Process::run(
+    let (code, output) = run_quipu(
         &site.dir,
         &format!("import data/dump.rdb --server 127.0.0.1:{}", other.port),
     );
@@ -667,8 +666,8 @@ fn rates_sizes_and_streams_are_limited() {
 #[test]
 fn the_program_signs_tokens_that_the_server_accepts() {
     let site = Site::start("paris", OPTIONS);
-    let (code, token) = Process::run(
-        &TempDir::new(),
+    let (code, token) = run_quipu(
+        &temp_dir(),
         &format!("token --write likes --token-secret {SECRET}"),
     );
     assert_eq!(code, Some(0), "{token}");
@@ -678,7 +677,7 @@ fn the_program_signs_tokens_that_the_server_accepts() {
     }
     .call_http("POST /v1/counters/likes", &json!({}), 200);
 
-    let (code, output) = Process::run(&TempDir::new(), "serve --port 0 --token-secret hunter2");
+    let (code, output) = run_quipu(&temp_dir(), "serve --port 0 --token-secret hunter2");
     assert!(
         code != Some(0) && output.contains("32 bytes") && !output.contains("hunter2"),
         "{output}"

@@ -3,7 +3,7 @@
 #[cfg(target_os = "linux")]
 use std::process::Command;
 
-use crate::Site;
+use quipu_testkit::{Run, Site};
 
 /// Lets many clients of several sites buy one unit at a time until they are refused. Returns the number of sales.
 fn sell_out(sites: &[&Site]) -> usize {
@@ -64,7 +64,7 @@ fn each_unit_is_sold_once_and_at_every_site() {
 #[cfg(target_os = "linux")]
 fn replace_by_a_copy(site: &mut Site) {
     assert_eq!(site.stop(), Some(0));
-    let dir = site.dir.0.clone();
+    let dir = site.dir.path().to_owned();
     for args in [
         ["cp", "-a", "data", "copy"],
         ["mv", "-T", "data", "original"],
@@ -74,8 +74,8 @@ fn replace_by_a_copy(site: &mut Site) {
             Command::new(args[0])
                 .args(&args[1..])
                 .current_dir(&dir)
-                .status()
-                .unwrap()
+                .run()
+                .status
                 .success()
         );
     }

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::Site;
-use crate::client::Client;
+use quipu_testkit::{Client, Site};
 
 /// Returns the value of the field `job` of each stream entry in a reply.
 fn jobs(reply: &str) -> Vec<String> {

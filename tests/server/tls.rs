@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::tools::tools;
-use crate::{Client, Site, TempDir, free_ports, program, wait_for};
+use quipu_testkit::{Client, Run, Site, free_port, quipu_command, temp_dir, tools, wait_for};
+
+use crate::printed;
 
 /// A script for `redis-py`. Its arguments are a port and the directory of the certificates.
 const PYTHON: &str = "
@@ -48,8 +49,7 @@ pub(crate) fn create_certificates(dir: &Path, names: &[&str]) {
         let output = Command::new("openssl")
             .args(line.split(' '))
             .current_dir(dir)
-            .output()
-            .unwrap();
+            .run();
         assert!(
             output.status.success(),
             "{}",
@@ -71,7 +71,7 @@ pub(crate) fn create_certificates(dir: &Path, names: &[&str]) {
 
 /// Runs a program that must print `hello`.
 pub(crate) fn expect_hello(command: &mut Command) {
-    let output = command.output().unwrap();
+    let output = command.run();
     let has_hello = String::from_utf8_lossy(&output.stdout).contains("hello");
     assert!(
         has_hello,
@@ -84,10 +84,10 @@ pub(crate) fn expect_hello(command: &mut Command) {
 #[test]
 #[ignore = "needs ioredis, node, openssl, python3, redis-cli and redis-py"]
 fn clients_use_tls() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server", "client"]);
-    let files = dir.0.display();
-    let tls_port = free_ports();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server", "client"]);
+    let files = dir.path().display();
+    let tls_port = free_port();
 
     let site = Site::start(
         "paris",
@@ -105,12 +105,12 @@ fn clients_use_tls() {
         command
             .args(["-p", &port, "--tls", "--cacert", "ca.crt"])
             .args(options.split_whitespace());
-        command.current_dir(&dir.0);
+        command.current_dir(&dir);
         command
     };
 
     expect_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
-    let output = cli("PING").output().unwrap();
+    let output = cli("PING").run();
     assert!(
         !String::from_utf8_lossy(&output.stdout).contains("PONG"),
         "a client needs a certificate"
@@ -119,14 +119,14 @@ fn clients_use_tls() {
     expect_hello(
         Command::new(tools().join("python/bin/python"))
             .args(["-c", PYTHON, &port])
-            .arg(&dir.0),
+            .arg(dir.path()),
     );
     let modules = tools().join("javascript/node_modules");
     expect_hello(
         Command::new("node")
             .env("NODE_PATH", modules)
             .args(["-e", NODE, &port])
-            .arg(&dir.0),
+            .arg(dir.path()),
     );
 
     let mut plain = Client::connect(tls_port);
@@ -138,10 +138,10 @@ fn clients_use_tls() {
 #[test]
 #[ignore = "needs openssl"]
 fn commands_say_what_a_port_with_tls_needs() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server", "client"]);
-    let files = dir.0.display();
-    let tls_port = free_ports();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server", "client"]);
+    let files = dir.path().display();
+    let tls_port = free_port();
 
     let identity = format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let plain = Site::start("oslo", "");
@@ -152,19 +152,14 @@ fn commands_say_what_a_port_with_tls_needs() {
 
     let run = |line: &str, port: u16| {
         let server = format!("127.0.0.1:{port}");
-        let mut command = Command::new(program());
-        command
-            .args(line.split(' '))
+        let output = quipu_command(line)
             .args(["--server", &server])
-            .current_dir(&dir.0);
-        let output = command.output().unwrap();
-        (
-            output.status.code(),
-            String::from_utf8(output.stdout).unwrap() + &String::from_utf8_lossy(&output.stderr),
-        )
+            .current_dir(&dir)
+            .run();
+        (output.status.code(), printed(&output))
     };
 
-    std::fs::write(dir.0.join("dump.rdb"), b"REDIS0011\xff").unwrap();
+    std::fs::write(dir.path().join("dump.rdb"), b"REDIS0011\xff").unwrap();
     for (line, port, hint) in [
         ("members", site.port, "accepts only TLS: set --cacert"),
         ("home paris", site.port, "accepts only TLS: set --cacert"),
@@ -207,9 +202,9 @@ fn commands_say_what_a_port_with_tls_needs() {
 #[test]
 #[ignore = "needs openssl"]
 fn certificates_are_reloaded() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["server", "other"]);
-    let files = dir.0.display();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server", "other"]);
+    let files = dir.path().display();
     let site = Site::start(
         "paris",
         &format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"),
@@ -222,21 +217,14 @@ fn certificates_are_reloaded() {
         let script = format!(
             "openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | grep '^subject'"
         );
-        String::from_utf8(
-            Command::new("sh")
-                .args(["-c", &script])
-                .output()
-                .unwrap()
-                .stdout,
-        )
-        .unwrap()
+        String::from_utf8(Command::new("sh").args(["-c", &script]).run().stdout).unwrap()
     };
 
     assert_eq!(served_subject().trim(), "subject=CN = server");
     for kind in ["crt", "key"] {
         std::fs::copy(
-            dir.0.join(format!("other.{kind}")),
-            dir.0.join(format!("server.{kind}")),
+            dir.path().join(format!("other.{kind}")),
+            dir.path().join(format!("server.{kind}")),
         )
         .unwrap();
     }
@@ -244,7 +232,7 @@ fn certificates_are_reloaded() {
         served_subject().contains("other").then_some(())
     });
 
-    create_certificates(&dir.0, &["third"]);
+    create_certificates(dir.path(), &["third"]);
     let change = format!("CONFIG SET tls-cert-file {files}/third.crt");
     assert!(
         client
@@ -263,9 +251,9 @@ fn certificates_are_reloaded() {
 #[test]
 #[ignore = "needs openssl"]
 fn sites_change_to_tls_one_after_the_other() {
-    let dir = TempDir::new();
-    create_certificates(&dir.0, &["paris", "tokyo"]);
-    let files = dir.0.display();
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["paris", "tokyo"]);
+    let files = dir.path().display();
 
     let change = |site: &mut Site, rule: &str| {
         let name = &site.name;
@@ -308,11 +296,11 @@ fn sites_change_to_tls_one_after_the_other() {
     assert!(oslo.client().call("GET n").starts_with("-LOADING"));
 
     let server = format!("127.0.0.1:{}", paris.port);
-    let mut members = Command::new(program());
+    let mut members = quipu_command("members");
     members
-        .args(["members", "--server", &server, "--cacert"])
-        .arg(dir.0.join("ca.crt"));
-    let output = String::from_utf8(members.output().unwrap().stdout).unwrap();
+        .args(["--server", &server, "--cacert"])
+        .arg(dir.path().join("ca.crt"));
+    let output = String::from_utf8(members.run().stdout).unwrap();
     assert!(
         output.contains("this site") && output.contains("linked"),
         "{output}"

@@ -1,8 +1,8 @@
 //! Client-side caching (`CLIENT TRACKING`): invalidations for local, replicated and forwarded writes.
 
+use quipu_testkit::{Client, Proxy, Site, free_port, wait_for};
+
 use crate::failover::Voters;
-use crate::proxy::Proxy;
-use crate::{Client, Site, free_ports};
 
 /// Returns the messages that a client receives before the reply to `PING`.
 fn pending_messages(client: &mut Client) -> Vec<String> {
@@ -183,7 +183,7 @@ fn strong_sites() -> (Site, Site, Proxy) {
         &format!(
             "--peer 127.0.0.1:{} --announce 127.0.0.1:{}",
             proxy.port,
-            free_ports()
+            free_port()
         ),
     );
     tokyo.until_member();
@@ -334,7 +334,7 @@ fn tracked_reads_share_a_round_trip() {
     let lines: Vec<_> = (0..200).flat_map(read).collect();
 
     let replies = std::thread::spawn(move || (reader.pipeline(&lines), reader));
-    crate::wait_for("the replies", || replies.is_finished().then_some(()));
+    wait_for("the replies", || replies.is_finished().then_some(()));
     let (replies, mut reader) = replies.join().unwrap();
     assert_eq!(replies, ["+OK", "_", "_"].repeat(200));
 

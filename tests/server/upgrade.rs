@@ -4,8 +4,9 @@ use std::ffi::OsStr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use quipu_server::FORMAT;
+use quipu_testkit::{Site, program, temp_dir, tool, wait_for};
 
-use crate::{Site, TempDir, program, run_then_stop, tool, wait_for};
+use crate::run_then_stop;
 
 /// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test upgrade`.
 const OLDEST_RELEASE: &str = "quipu-a41cb8c";
@@ -132,8 +133,8 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
 #[ignore = "run by the step upgrade"]
 fn sites_of_two_releases_read_the_secret_of_one_file() {
     let previous = tool(OLDEST_RELEASE).into_os_string();
-    let dir = TempDir::new();
-    let path = dir.0.join("quipu.conf");
+    let dir = temp_dir();
+    let path = dir.path().join("quipu.conf");
     std::fs::write(&path, "secret \"one # two\"  # for all sites\n").unwrap();
     let options = format!("--config {}", path.display());
 

@@ -2,13 +2,14 @@
 
 use std::fs;
 
-use crate::process::Process;
+use quipu_testkit::{Site, free_port, free_ports, temp_dir};
+
 use crate::tls::create_certificates;
-use crate::{Site, TempDir, free_ports};
+use crate::{run_quipu, spawn_server, spawn_tool};
 
 #[test]
 fn urls_log_in_and_no_message_shows_their_passwords() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let site = Site::start("paris", "--requirepass hunter2@ --secret one");
     let port = site.port;
     for (line, code, text) in [
@@ -40,7 +41,7 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
         (
             format!(
                 "members --server redis://:hunter2@127.0.0.1:{}",
-                free_ports()
+                free_port()
             ),
             254,
             "no answer from 127.0.0.1",
@@ -71,22 +72,22 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
             "nats://HOST:PORT",
         ),
     ] {
-        let (exit_code, output) = Process::run(&dir, &line);
+        let (exit_code, output) = run_quipu(&dir, &line);
         assert!(
             exit_code == Some(code) && output.contains(text) && !output.contains("hunter2"),
             "{line}: {output}"
         );
     }
 
-    let own = free_ports();
-    let mut tokyo = Process::serve(
+    let own = free_port();
+    let tokyo = spawn_server(
         &dir,
         &format!("--port {own} --secret one --peer redis://:hunter2@127.0.0.1:{port}"),
     );
     let mut client = tokyo.client(own);
     assert!(
         !tokyo
-            .until_reported("link to paris: in sync")
+            .until_logged("link to paris: in sync")
             .contains("hunter2")
     );
 
@@ -100,15 +101,15 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
 #[test]
 #[ignore = "needs openssl and redis-server"]
 fn migrations_use_tls_and_users_at_both_ends() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_ports(4);
     let redis_tls = port + 1;
     let own_tls = port + 2;
     let second = port + 3;
-    create_certificates(&dir.0, &["server", "client"]);
+    create_certificates(dir.path(), &["server", "client"]);
     let identity = "--tls-cert-file server.crt --tls-key-file server.key --tls-ca-cert-file ca.crt";
 
-    let mut redis = Process::spawn_tool(
+    let redis = spawn_tool(
         &dir,
         "redis-server",
         &format!(
@@ -133,10 +134,10 @@ fn migrations_use_tls_and_users_at_both_ends() {
     let users = "user default off\nuser ann on >three ~* &* +@all\n";
 
     // The server has no certificate of its own, and no default user.
-    fs::write(dir.0.join("users"), users).unwrap();
+    fs::write(dir.path().join("users"), users).unwrap();
     let options = "--aclfile users --tls-replication yes --masteruser copier --masterauth one --tls-ca-cert-file ca.crt \
         --tls-client-cert-file client.crt --tls-client-key-file client.key";
-    let mut site = Process::serve(&dir, &format!("--port {second} --data follower {options}"));
+    let site = spawn_server(&dir, &format!("--port {second} --data follower {options}"));
     let mut client = site.client(second);
     client.expect(&[
         ("AUTH ann three", "+OK"),
@@ -153,13 +154,13 @@ fn migrations_use_tls_and_users_at_both_ends() {
         ("STRLEN large", ":3000001"),
     ]);
 
-    let site = Process::serve(
+    let site = spawn_server(
         &dir,
         &format!("--port 0 --tls-port {own_tls} --aclfile users --unixsocket s {identity}"),
     );
-    site.until_reported("listens on");
+    site.until_logged("listens on");
 
-    let import = |more: &str| Process::run(&dir, &format!("import dump.rdb --replace {more}"));
+    let import = |more: &str| run_quipu(&dir, &format!("import dump.rdb --replace {more}"));
     for access in [
         format!(
             "--server rediss://ann:three@localhost:{own_tls} --cert client.crt --key client.key"
@@ -188,8 +189,8 @@ fn migrations_use_tls_and_users_at_both_ends() {
 
 #[test]
 fn a_misplaced_url_does_not_show_its_password() {
-    let dir = TempDir::new();
-    let port = free_ports();
+    let dir = temp_dir();
+    let port = free_port();
     let address = format!("127.0.0.1:{port}");
     for (line, hint) in [
         (
@@ -202,7 +203,7 @@ fn a_misplaced_url_does_not_show_its_password() {
             "unexpected argument 'redis://…'",
         ),
     ] {
-        let (code, output) = Process::run(&dir, &format!("{line} redis://:hunter2@{address}"));
+        let (code, output) = run_quipu(&dir, &format!("{line} redis://:hunter2@{address}"));
         assert!(
             code == Some(254) && output.contains(hint) && !output.contains("hunter2"),
             "{output}"

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::{Site, TempDir};
+use quipu_testkit::{Site, temp_dir};
 
 const KEY_DENIED: &str =
     "-NOPERM this user has no permissions to access one of the keys used as arguments";
@@ -69,8 +69,8 @@ fn all_sites_have_the_same_users() {
 
 #[test]
 fn users_come_from_a_file() {
-    let dir = TempDir::new();
-    let file = dir.0.join("users.acl");
+    let dir = temp_dir();
+    let file = dir.path().join("users.acl");
     fs::write(&file, "user default off\nuser ana on >pw ~* &* +@all\n").unwrap();
     let mut site = Site::start("paris", &format!("--aclfile {}", file.display()));
     let mut client = site.client();
@@ -104,8 +104,8 @@ fn users_come_from_a_file() {
 
 #[test]
 fn acl_save_keeps_the_permissions_of_the_file() {
-    let dir = TempDir::new();
-    let file = dir.0.join("users.acl");
+    let dir = temp_dir();
+    let file = dir.path().join("users.acl");
     fs::write(&file, "").unwrap();
     let site = Site::start_in(dir, "paris", "--aclfile users.acl");
 

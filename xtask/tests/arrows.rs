@@ -15,6 +15,7 @@ use layers::Crate;
 
 /// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
 const ARROWS: [(&str, &[&str]); 19] = [
+    ("quipu-testkit", &[]),
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
     ("quipu-crdt", &["quipu-laws"]),
@@ -78,13 +79,14 @@ const ARROWS: [(&str, &[&str]); 19] = [
             "quipu-server",
             "quipu-sim",
             "quipu-study",
+            "quipu-testkit",
         ],
     ),
     (
         "quipu-simulation",
         &["quipu-crdt", "quipu-site", "quipu-store"],
     ),
-    ("xtask", &[]),
+    ("xtask", &["quipu-testkit"]),
 ];
 
 /// Third-party crates for I/O, randomness and JSON, which the crates listed here may use only in their tests.

@@ -128,8 +128,9 @@ fn every_published_package_is_complete() {
         {
             let other = &dependency.name;
             let has_version = !dependency.req.comparators.is_empty();
-            let needs_version = dependency.kind != DependencyKind::Development;
-            if !is_published(other) || (needs_version && !has_version) {
+            // Cargo leaves a development dependency without a version out of the package.
+            let is_packaged = has_version || dependency.kind != DependencyKind::Development;
+            if is_packaged && !(is_published(other) && has_version) {
                 found.push(format!(
                     "Cargo.toml: {other} is not published, or has no version"
                 ));

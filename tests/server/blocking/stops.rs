@@ -1,10 +1,9 @@
 //! Graceful shutdowns and moves of ranges lose no job, that is, no element that was popped for a client.
 
+use quipu_testkit::{Client, Proxy, Site};
+
 use super::until_waiting;
-use crate::Site;
-use crate::client::Client;
 use crate::nats::Nats;
-use crate::proxy::Proxy;
 
 /// Starts paris, the home, and tokyo, which reaches it through a proxy.
 fn start_proxied_sites() -> (Site, Site, Proxy) {
@@ -121,7 +120,7 @@ fn a_home_that_stops_sends_its_results_over_a_slow_link() {
 #[test]
 fn a_pending_reply_reaches_a_slow_reader_during_a_shutdown() {
     const SIZE: usize = 16 << 20;
-    let mut paris = Site::start("paris", "");
+    let paris = Site::start("paris", "");
     let mut client = paris.client();
     client.call(&format!("SETRANGE job {} x", SIZE - 1));
 
@@ -136,7 +135,7 @@ fn a_pending_reply_reaches_a_slow_reader_during_a_shutdown() {
         Default::default()
     );
     assert!(worker.reply().ends_with("x\""));
-    assert!(paris.child.wait().unwrap().success());
+    assert_eq!(paris.process.until_exited(), Some(0));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Sentinel clients, Pub/Sub, blocking commands, `WAIT` and long scripts with an elected home.
 
-use super::{Voters, quipu, replication_field, retry_while_loading, signal, until_field};
-use crate::Site;
+use quipu_testkit::{Signal, Site};
+
+use super::{Voters, quipu, replication_field, retry_while_loading, until_field};
 
 #[test]
 fn sentinel_clients_follow_the_leader() {
@@ -115,11 +116,11 @@ fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
     worker.expect(&[("BLPOP jobs 0.01", "*-1"), ("RPUSH jobs a", ":1")]);
 
     for site in [one, other] {
-        signal(site, "-STOP");
+        site.process.signal(Signal::STOP);
     }
     let reply = worker.call("BLMOVE jobs active LEFT LEFT 0.1");
     for site in [one, other] {
-        signal(site, "-CONT");
+        site.process.signal(Signal::CONT);
     }
     assert!(reply.starts_with("-TIMEOUT"), "{reply}");
 }

@@ -4,15 +4,15 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use quipu_testkit::{Signal, Site, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use super::{
-    NAMES, Voters, add_jobs, quipu, replication_field, retry_while_loading, signal, try_quipu,
-    until_field, until_logged, wait_for, with_workers,
+    NAMES, Voters, add_jobs, quipu, replication_field, retry_while_loading, until_field,
+    with_workers,
 };
-use crate::process::Process;
 use crate::settings::startup_error;
-use crate::{Site, TempDir};
+use crate::{run_quipu, run_quipu_at};
 
 #[test]
 fn the_operator_sees_the_leader_the_term_and_the_voters() {
@@ -52,11 +52,12 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
     }
     assert_eq!(leader.metric("quipu_election_is_leader"), 1);
 
-    until_logged(
-        other,
-        &format!("{} is the leader in term {term}", leader.name),
-    );
-    until_logged(other, "the voters are oslo, paris, tokyo");
+    other
+        .process
+        .until_logged(&format!("{} is the leader in term {term}", leader.name));
+    other
+        .process
+        .until_logged("the voters are oslo, paris, tokyo");
 
     // A prefix has a home of its own, fixed or elected.
     assert_eq!(
@@ -72,12 +73,12 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
     ]);
 
     assert!(
-        try_quipu(other, "home rome")
+        run_quipu_at(other, "home rome")
             .1
             .contains("there is no site `rome`")
     );
     assert!(
-        try_quipu(other, "home auto")
+        run_quipu_at(other, "home auto")
             .1
             .contains("did you mean --auto?")
     );
@@ -94,8 +95,10 @@ fn a_clean_stop_hands_the_leadership_over() {
 
     with_workers(workers, || assert_eq!(voters.sites[leader].stop(), Some(0)));
     let successor = replication_field(&voters.sites[one], "home_leader");
-    until_logged(&voters.sites[leader], &format!("{successor} is the leader"));
-    until_logged(&voters.sites[one], "has no spare voter");
+    voters.sites[leader]
+        .process
+        .until_logged(&format!("{successor} is the leader"));
+    voters.sites[one].process.until_logged("has no spare voter");
 }
 
 #[cfg(target_os = "linux")]
@@ -113,7 +116,7 @@ fn a_leader_with_a_full_disk_resigns() {
     });
 
     leader.limit_file_size("unlimited");
-    until_logged(leader, "can be written again");
+    leader.process.until_logged("can be written again");
     voters.until_healthy();
     assert_eq!(
         retry_while_loading(&mut leader.client(), "LPOP jobs"),
@@ -129,7 +132,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
 
     voters.sites[..2].iter_mut().for_each(Site::kill);
     let oslo = &voters.sites[2];
-    until_logged(oslo, "the elected home has no leader");
+    oslo.process.until_logged("the elected home has no leader");
     let mut client = oslo.client();
     wait_for("the error", || {
         client
@@ -143,7 +146,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
     assert!(quipu(oslo, "members").contains("paris, tokyo cannot be reached"));
 
     for command in ["home oslo", "home oslo --fixed", "forget paris"] {
-        let (code, output) = try_quipu(oslo, command);
+        let (code, output) = run_quipu_at(oslo, command);
         assert!(
             code == Some(254) && output.contains("--force"),
             "{command}: {output}"
@@ -155,7 +158,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
         "oslo is the fixed home, without failover\n"
     );
     assert_eq!(retry_while_loading(&mut client, "LPOP jobs"), "\"1\"");
-    assert!(!oslo.log.lock().unwrap().contains("(elected)"));
+    assert!(!oslo.log().contains("(elected)"));
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
     assert_eq!(
-        Process::run(&voters.sites[1].dir, "backup backup --data data").0,
+        run_quipu(&voters.sites[1].dir, "backup backup --data data").0,
         Some(0)
     );
 
@@ -172,9 +175,9 @@ fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
         .expect(&[("LPOP jobs", "\"0\""), ("WAIT 2 0", ":2")]);
 
     voters.sites.iter_mut().for_each(Site::kill);
-    let dir = voters.sites[1].dir.0.clone();
+    let dir = voters.sites[1].dir.path().to_owned();
     for line in ["repair data --to repaired", "backup moved --data data"] {
-        assert_eq!(Process::run(&voters.sites[1].dir, line).0, Some(0));
+        assert_eq!(run_quipu(&voters.sites[1].dir, line).0, Some(0));
     }
 
     voters.restart(0);
@@ -227,18 +230,18 @@ fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
     for loss in ["backup", "copy", "truncation"] {
         let mut voters = Voters::start();
         add_jobs(&voters.sites[1], 2);
-        let dir = voters.sites[1].dir.0.clone();
+        let dir = voters.sites[1].dir.path().to_owned();
         assert_eq!(
-            Process::run(&voters.sites[1].dir, "backup backup --data data").0,
+            run_quipu(&voters.sites[1].dir, "backup backup --data data").0,
             Some(0)
         );
 
-        signal(&voters.sites[1], "-STOP");
+        voters.sites[1].process.signal(Signal::STOP);
         copy_files(&dir.join("data"), &dir.join("copy"));
         // The file `synced-N` records the WAL's latest fsync. It reveals a rollback by its name, which changes at most
         // every 50 ms.
         std::thread::sleep(Duration::from_millis(100));
-        signal(&voters.sites[1], "-CONT");
+        voters.sites[1].process.signal(Signal::CONT);
         let length = voters.sites[1]
             .open_newest("log-")
             .metadata()
@@ -284,7 +287,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     let [leader, lost, _] = voters.roles();
 
     voters.sites[lost].kill();
-    fs::remove_dir_all(voters.sites[lost].dir.0.join("data")).unwrap();
+    fs::remove_dir_all(voters.sites[lost].dir.path().join("data")).unwrap();
     let peer = format!(" --peer 127.0.0.1:{}", voters.proxies[leader].port);
     voters.sites[lost].options += &peer;
     until_field(&voters.sites[leader], "home_spare_voters", "0");
@@ -294,7 +297,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
 
     let rome = Site::join("rome", &voters.sites[leader]);
     assert!(
-        try_quipu(&rome, "home rome")
+        run_quipu_at(&rome, "home rome")
             .1
             .contains("rome is not a voter")
     );
@@ -324,7 +327,7 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
 
     assert_eq!(other.metric("quipu_election_awaits_voters"), 1);
     assert!(
-        try_quipu(other, "doctor")
+        run_quipu_at(other, "doctor")
             .1
             .contains("failover is suspended")
     );
@@ -347,10 +350,10 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
 fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     let voters = Voters::start();
     add_jobs(&voters.sites[1], 2);
-    let dir = TempDir::new();
+    let dir = temp_dir();
     voters.sites[1].client().expect(&[("LPOP jobs", "\"0\"")]);
-    let backup = format!("backup {} --data data", dir.0.join("data").display());
-    assert_eq!(Process::run(&voters.sites[1].dir, &backup).0, Some(0));
+    let backup = format!("backup {} --data data", dir.path().join("data").display());
+    assert_eq!(run_quipu(&voters.sites[1].dir, &backup).0, Some(0));
 
     let alone = Site::start_in(dir, "tokyo", "--alone");
     assert_eq!(
@@ -360,7 +363,7 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
 
     let _others = ["lima", "rome"].map(|name| Site::join(name, &alone));
     wait_for("the election", || {
-        (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(())
+        (run_quipu_at(&alone, "home --auto").0 == Some(0)).then_some(())
     });
     assert_eq!(replication_field(&alone, "home_voters"), "lima,rome,tokyo");
     alone.client().expect(&[("LPOP jobs", "$-1")]);
@@ -375,7 +378,7 @@ fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
         info.matches("link=up").count() == 2
     });
 
-    let (code, output) = try_quipu(&voters.sites[0], "home --auto");
+    let (code, output) = run_quipu_at(&voters.sites[0], "home --auto");
     assert!(
         code == Some(254) && output.contains("needs three linked sites that vote"),
         "{output}"
@@ -390,9 +393,9 @@ fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
 
 #[test]
 fn the_settings_come_from_files_too_and_contradictions_are_refused() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     fs::write(
-        dir.0.join("quipu.conf"),
+        dir.path().join("quipu.conf"),
         "failover yes\nfailover-after 2500\nvote no\n",
     )
     .unwrap();
@@ -440,7 +443,7 @@ fn having_only_two_voters_is_reported() {
 
 #[test]
 fn the_debug_log_shows_each_step_of_a_failover() {
-    let mut voters = Voters::start();
+    let voters = Voters::start();
     let [leader, first, second] = voters.roles();
     for index in [first, second] {
         assert_eq!(
@@ -451,7 +454,7 @@ fn the_debug_log_shows_each_step_of_a_failover() {
         );
     }
 
-    voters.sites[leader].child.kill().unwrap();
+    voters.sites[leader].process.kill();
     let winner = wait_for("another leader", || {
         let name = replication_field(&voters.sites[first], "home_leader");
         [first, second]
@@ -463,40 +466,25 @@ fn the_debug_log_shows_each_step_of_a_failover() {
     let voter = &voters.sites[first + second - winner];
     let term = replication_field(new, "home_term");
 
-    until_logged(
-        new,
-        &format!("site: the link has ended site={}", NAMES[leader]),
-    );
-    until_logged(new, &format!("consensus: starting a pre-vote term={term}"));
-    until_logged(
-        new,
-        &format!("consensus: standing for election term={term}"),
-    );
-    until_logged(
-        voter,
-        &format!(
-            "consensus: granting a vote term={term} candidate={}",
-            new.name
-        ),
-    );
-    until_logged(new, &format!("consensus: leading term={term}"));
-    until_logged(
-        voter,
-        &format!(
-            "consensus: following a leader term={term} leader={}",
-            new.name
-        ),
-    );
-    until_logged(
-        voter,
-        &format!("consensus: applied the first entry of a term term={term}"),
-    );
+    new.process
+        .until_logged(&format!("site: the link has ended site={}", NAMES[leader]));
+    new.process
+        .until_logged(&format!("consensus: starting a pre-vote term={term}"));
+    new.process
+        .until_logged(&format!("consensus: standing for election term={term}"));
+    voter.process.until_logged(&format!(
+        "consensus: granting a vote term={term} candidate={}",
+        new.name
+    ));
+    new.process
+        .until_logged(&format!("consensus: leading term={term}"));
+    voter.process.until_logged(&format!(
+        "consensus: following a leader term={term} leader={}",
+        new.name
+    ));
+    voter.process.until_logged(&format!(
+        "consensus: applied the first entry of a term term={term}"
+    ));
 
-    assert!(
-        !voters.sites[leader]
-            .log
-            .lock()
-            .unwrap()
-            .contains("consensus:")
-    );
+    assert!(!voters.sites[leader].log().contains("consensus:"));
 }

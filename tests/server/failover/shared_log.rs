@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use quipu_testkit::{Client, Signal, Site, wait_for};
+
 use super::clients::check_long_script;
 use super::{
-    add_jobs, check_failover_time, quipu, replication_field, retry_while_loading, signal,
-    try_quipu, until_field, wait_for,
+    add_jobs, check_failover_time, quipu, replication_field, retry_while_loading, until_field,
 };
 use crate::nats::Nats;
-use crate::{Client, Site};
+use crate::run_quipu_at;
 
 /// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -78,7 +79,7 @@ fn each_range_elects_and_one_witness_serves_all() {
 
     // The command goes to the homes of all ranges, which are at another server.
     wait_for("the elections", || {
-        (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(())
+        (run_quipu_at(&bob, "home --auto").0 == Some(0)).then_some(())
     });
 
     let until_healthy = |site: &Site| {
@@ -192,7 +193,7 @@ fn measure_master_failover() -> Duration {
     });
 
     let begin = Instant::now();
-    signal(lost, "-STOP");
+    lost.process.signal(Signal::STOP);
     client.until("CLUSTER NODES", |nodes| {
         is_master(nodes, next) && !is_master(nodes, lost)
     });

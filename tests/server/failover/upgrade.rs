@@ -1,26 +1,24 @@
 //! Clusters of earlier releases become clusters with an elected home.
 
-use super::{
-    NAMES, add_jobs, quipu, replication_field, retry_while_loading, try_quipu, until_field,
-    wait_for,
-};
+use quipu_testkit::{Site, program, root, temp_dir, wait_for};
+
+use super::{NAMES, add_jobs, quipu, replication_field, retry_while_loading, until_field};
 use crate::formats::copy_directory;
-use crate::tools::root;
-use crate::{Site, TempDir, program};
+use crate::run_quipu_at;
 
 /// Switches the cluster to an elected home. Repeats `quipu home --auto` until it succeeds.
 fn elect(site: &Site) {
     wait_for("the election", || {
-        (try_quipu(site, "home --auto").0 == Some(0)).then_some(())
+        (run_quipu_at(site, "home --auto").0 == Some(0)).then_some(())
     });
 }
 
 #[test]
 fn a_directory_of_format_5_opens_and_elects() {
-    let dir = TempDir::new();
+    let dir = temp_dir();
     copy_directory(
         &root().join("tests/server/recorded/5/folder"),
-        &dir.0.join("data"),
+        &dir.path().join("data"),
     );
 
     let mut tokyo = Site::start_in(dir, "tokyo", "");
@@ -52,7 +50,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
 
     let is_older = replication_field(&paris, "format") == "5";
     let refuses =
-        |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
+        |site: &Site| !is_older || run_quipu_at(site, "home --auto").1.contains("older Quipu");
     assert!(refuses(&paris) && refuses(&others[0]));
     quipu(&others[0], "home tokyo");
     assert!(refuses(&others[0]));

@@ -1,9 +1,9 @@
 //! Failover with two sites and a witness, which votes but has no data.
 
-use super::{
-    Voters, add_jobs, quipu, replication_field, retry_while_loading, try_quipu, until_field,
-    wait_for,
-};
+use quipu_testkit::wait_for;
+
+use super::{Voters, add_jobs, quipu, replication_field, retry_while_loading, until_field};
+use crate::run_quipu_at;
 use crate::settings::startup_error;
 
 fn start_with_witness() -> Voters {
@@ -82,11 +82,15 @@ fn a_witness_has_no_data_and_is_never_offered_to_clients() {
     assert!(quipu(paris, "doctor").contains("oslo (witness)"));
     for command in ["home oslo", "home oslo --fixed"] {
         assert!(
-            try_quipu(paris, command).1.contains("is a witness"),
+            run_quipu_at(paris, command).1.contains("is a witness"),
             "{command}"
         );
     }
-    assert!(!try_quipu(witness, "doctor").1.contains("could not compare"));
+    assert!(
+        !run_quipu_at(witness, "doctor")
+            .1
+            .contains("could not compare")
+    );
 
     let mut client = witness.client();
     for line in [
@@ -119,7 +123,7 @@ fn a_witness_has_no_data_and_is_never_offered_to_clients() {
     );
 
     for name in witness.files() {
-        let bytes = std::fs::read(witness.dir.0.join("data").join(&name)).unwrap();
+        let bytes = std::fs::read(witness.dir.path().join("data").join(&name)).unwrap();
         assert!(
             !bytes.windows(6).any(|window| window == b"sesame"),
             "{name}"

@@ -6,12 +6,13 @@
 use std::fs;
 use std::path::Path;
 
+use quipu_testkit::{Site, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use super::record::{fill, fill_log, reads_of_both_databases, until_equal};
 use super::{ANNOUNCE_NOTHING, KEEP_IDS, copy_directory, expect_replies, run_commands};
-use crate::process::Process;
-use crate::{Site, TempDir, wait_for};
+use crate::http::HttpApi;
+use crate::run_quipu;
 
 /// The names of the sites, and their own options.
 const VOTERS: [(&str, &str); 3] = [
@@ -42,7 +43,7 @@ pub(super) fn record(set: &Path) {
     }
     let fixture = set.join("elected");
     for site in &sites {
-        copy_directory(&site.dir.0.join("data"), &fixture.join(&site.name));
+        copy_directory(&site.dir.path().join("data"), &fixture.join(&site.name));
     }
     fs::write(fixture.join("replies"), expected).unwrap();
     fs::write(fixture.join("fencing-token"), token.to_string()).unwrap();
@@ -87,9 +88,9 @@ fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
     // The sites announce no address, so each one gets the earlier ones as peers.
     let mut peers = String::new();
     VOTERS.map(|(name, role)| {
-        let dir = TempDir::new();
+        let dir = temp_dir();
         if let Some(fixture) = fixture {
-            copy_directory(&fixture.join(name), &dir.0.join("data"));
+            copy_directory(&fixture.join(name), &dir.path().join("data"));
         }
         let http = if role == "--witness" { "" } else { "--http 0" };
         let site = Site::start_in(
@@ -106,7 +107,7 @@ fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
 fn until_succeeds(site: &Site, command: &str) {
     let line = format!("{command} --server 127.0.0.1:{}", site.port);
     wait_for(command, || {
-        (Process::run(&site.dir, &line).0 == Some(0)).then_some(())
+        (run_quipu(&site.dir, &line).0 == Some(0)).then_some(())
     });
 }
 

@@ -9,8 +9,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use hmac::{Hmac, KeyInit, Mac};
-
-use crate::TIMEOUT;
+use quipu_testkit::{accept, connect};
 
 /// The first fields of a hello, the first message of a link: site, incarnation, cluster, address and challenge.
 type HelloPrefix<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
@@ -82,8 +81,7 @@ pub(super) fn replay_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream 
 
 /// Connects to the site at `port`, and replays the recorded dialling end of a link. Only the proof is replaced.
 pub(super) fn replay_dialled(port: u16, recorded: &[u8]) -> TcpStream {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut stream = connect(port);
     let (command, _, mut rest) = split_command(recorded);
     stream.write_all(command).unwrap();
 
@@ -131,11 +129,11 @@ pub(super) fn record_link(target: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let link = std::thread::spawn(move || {
-        let near = listener.accept().unwrap().0;
+        let near = accept(&listener);
         // Further attempts to connect are refused.
         drop(listener);
 
-        let far = TcpStream::connect(("127.0.0.1", target)).unwrap();
+        let far = connect(target);
         let to_target = spawn_recorder(near.try_clone().unwrap(), far.try_clone().unwrap());
         let from_target = spawn_recorder(far, near);
         [to_target.join().unwrap(), from_target.join().unwrap()]

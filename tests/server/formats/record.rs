@@ -3,12 +3,12 @@
 use std::fs;
 use std::io::Read;
 use std::path::Path;
-use std::process::Command;
+
+use quipu_testkit::{Run, Site, quipu_command};
 
 use super::link::record_link;
 use super::{ANNOUNCE_NOTHING, copy_directory, elected, run_commands, start_from_fixture};
 use crate::nats::Nats;
-use crate::{Site, program, wait_for};
 
 /// Commands that create every type, in its small and its large encoding.
 const CONTENT: &str = include_str!("../recorded/content");
@@ -154,7 +154,7 @@ fn record_linked_sites(set: &Path) -> u8 {
     let log = tokyo.open_newest("log-");
     log.set_len(log.metadata().unwrap().len() - 3).unwrap();
 
-    copy_directory(&tokyo.dir.0.join("data"), &set.join("folder"));
+    copy_directory(&tokyo.dir.path().join("data"), &set.join("folder"));
 
     let writes = QUERIES.lines().skip_while(|line| !line.is_empty()).skip(1);
     let replies = run_commands(
@@ -197,12 +197,10 @@ fn record_backup(set: &Path) {
         .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&site, 0);
 
-    let mut backup = Command::new(program());
-    let backup = backup
-        .arg("backup")
+    let output = quipu_command("backup --data data")
         .arg(set.join("backup"))
-        .current_dir(&site.dir.0);
-    let output = backup.args(["--data", "data"]).output().unwrap();
+        .current_dir(&site.dir)
+        .run();
     assert!(output.status.success(), "{output:?}");
 
     fs::write(set.join("backup-replies"), run_commands(&site, reads())).unwrap();
@@ -219,7 +217,7 @@ fn record_ranges(set: &Path) {
         .collect();
 
     assert_eq!(site.stop(), Some(0));
-    copy_directory(&site.dir.0.join("data"), &set.join("ranges"));
+    copy_directory(&site.dir.path().join("data"), &set.join("ranges"));
     fs::write(set.join("ranges-replies"), answered.concat()).unwrap();
 }
 
@@ -236,8 +234,7 @@ fn record_shared_log(set: &Path) {
     paris.stop();
     paris.options = format!("{ANNOUNCE_NOTHING} {}", nats.option());
     paris.restart();
-    let is_in_sync = || paris.log.lock().unwrap().contains("in sync").then_some(());
-    wait_for("the shared log", is_in_sync);
+    paris.process.until_logged("in sync");
 
     let tokyo = Site::start("tokyo", &format!("{ANNOUNCE_NOTHING} {}", nats.option()));
     tokyo.client().until("GET likes", |reply| reply == "\"42\"");
@@ -255,6 +252,6 @@ fn record_shared_log(set: &Path) {
             > 10_000,
         "no snapshot"
     );
-    copy_directory(&nats.dir.0.join("jetstream"), &set.join("shared-log"));
+    copy_directory(&nats.dir.path().join("jetstream"), &set.join("shared-log"));
     fs::write(set.join("shared-log-replies"), expected).unwrap();
 }

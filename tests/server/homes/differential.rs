@@ -1,7 +1,8 @@
 //! Sends random pipelines to a site that is not the home and to Redis 7.0, and compares the replies.
 
+use quipu_testkit::Client;
+
 use super::pipelines::DistantPair;
-use crate::client::Client;
 use crate::redis::{Redis, TEMPLATES, normalize_replies, random_command};
 
 /// Number of pipelines in each mode, and of commands or transactions in each pipeline.

@@ -1,23 +1,14 @@
 //! The consistency modes `local`, `decisions` and `strong`, which select the commands that run at the home.
 
-use std::process::Command;
+use quipu_testkit::{Proxy, Site};
 
 use super::pipelines::DistantPair;
 use super::{UNREACHABLE, move_home, run_concurrently};
-use crate::Site;
-use crate::proxy::Proxy;
+use crate::run_quipu_at;
 
 /// Runs `quipu home`, and returns its exit code and what it has printed.
 fn run_home_command(site: &Site, options: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command
-        .args(["home", "--server", &format!("127.0.0.1:{}", site.port)])
-        .args(options.split_whitespace());
-    let output = command.output().unwrap();
-    (
-        output.status.code(),
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
-    )
+    run_quipu_at(site, &format!("home {options}"))
 }
 
 /// Returns the mode and the home in the row for a prefix in the table of `quipu home`.

@@ -2,36 +2,27 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
-use std::process::Command;
+
+use quipu_testkit::{Proxy, Site, connect, root, temp_dir, wait_for};
 
 #[cfg(target_os = "linux")]
 use super::NULL;
 use super::{fencing_token, move_home, retry_while_loading};
+use crate::http::HttpApi;
 #[cfg(target_os = "linux")]
 use crate::nats::Nats;
-use crate::proxy::Proxy;
+use crate::run_quipu;
 use crate::settings::startup_error;
-use crate::tools::root;
-use crate::{Site, wait_for};
 
 /// Runs `quipu` in a site's directory. Returns whether it succeeded, and its stdout followed by its stderr.
 fn quipu(site: &Site, arguments: &str) -> (bool, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    let output = command
-        .args(arguments.split(' '))
-        .current_dir(&site.dir.0)
-        .output()
-        .unwrap();
-    (
-        output.status.success(),
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
-    )
+    let (code, output) = run_quipu(&site.dir, arguments);
+    (code == Some(0), output)
 }
 
 fn http_get(port: u16, path: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut stream = connect(port);
     let mut text = String::new();
     stream
         .write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())
@@ -55,8 +46,8 @@ fn sync(from: &Site, to: &Site) {
 
 /// Replaces the data directory of a stopped site by the directory `backup` next to it.
 fn restore_backup(site: &Site) {
-    fs::remove_dir_all(site.dir.0.join("data")).unwrap();
-    fs::rename(site.dir.0.join("backup"), site.dir.0.join("data")).unwrap();
+    fs::remove_dir_all(site.dir.path().join("data")).unwrap();
+    fs::rename(site.dir.path().join("backup"), site.dir.path().join("data")).unwrap();
 }
 
 /// Starts paris, the home, and tokyo with `options`. Paris dials tokyo through the proxy.
@@ -178,11 +169,11 @@ fn an_unreachable_home_is_shown_everywhere() {
 
 #[test]
 fn a_cluster_of_a_release_without_homes_warns_until_it_has_one() {
-    let dir = crate::TempDir::new();
+    let dir = temp_dir();
     let recorded = root().join("tests/server/recorded/4/folder");
-    fs::create_dir(dir.0.join("data")).unwrap();
+    fs::create_dir(dir.path().join("data")).unwrap();
     for file in fs::read_dir(recorded).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), dir.0.join("data").join(file.file_name())).unwrap();
+        fs::copy(file.path(), dir.path().join("data").join(file.file_name())).unwrap();
     }
 
     let tokyo = Site::start_in(dir, "tokyo", "");
@@ -299,7 +290,7 @@ fn a_directory_without_its_manifest_must_be_repaired() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
 
-    fs::remove_file(site.dir.0.join("data/folder")).unwrap();
+    fs::remove_file(site.dir.path().join("data/folder")).unwrap();
     assert!(
         startup_error(&site.dir, "--data data")
             .contains("`folder` is missing; recover it with `quipu repair")

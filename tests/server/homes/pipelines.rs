@@ -1,12 +1,12 @@
 //! Pipelines and transactions of a client whose site is far from the home.
 
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
+use quipu_testkit::{Proxy, Site, connect};
+
 use super::{NULL, retry_while_loading};
-use crate::Site;
-use crate::proxy::Proxy;
 
 /// The delay of the link in each direction.
 const DELAY_MS: u64 = 100;
@@ -139,7 +139,7 @@ fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
 fn the_commands_of_a_disconnected_client_still_run_but_pop_no_element() {
     let far = DistantPair::start("");
     let send_and_leave = |input: &str| {
-        let mut stream = TcpStream::connect(("127.0.0.1", far.tokyo.port)).unwrap();
+        let mut stream = connect(far.tokyo.port);
         stream.write_all(input.as_bytes()).unwrap();
         stream.shutdown(Shutdown::Write).unwrap();
         let mut replies = String::new();

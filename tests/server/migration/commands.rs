@@ -3,18 +3,18 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
+
+use quipu_testkit::{Client, Process, Proxy, Run, Signal, Site, TempDir, quipu_command, temp_dir};
 
 use super::{import, quipu, read_dataset};
 use crate::following::encode_command;
-use crate::proxy::Proxy;
 use crate::ranges::Machine;
 use crate::redis::{Redis, TEMPLATES, random_command};
-use crate::{Client, Site, TempDir, program};
 
 /// Writes commands, separated by `; `, as an append-only file, and returns its path.
 fn write_aof(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
-    let path = dir.0.join(name);
+    let path = dir.path().join(name);
     fs::write(
         &path,
         lines.split("; ").map(encode_command).collect::<String>(),
@@ -26,7 +26,7 @@ fn write_aof(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
 #[test]
 fn replace_changes_only_the_keys_that_exist_at_the_end_of_the_file() {
     let site = Site::start("paris", "");
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let mut client = site.client();
     client.expect(&[("MSET other 1 gone 1 n 100", "+OK")]);
     let lines = "SET old 1; FLUSHALL; SET gone 2; DEL gone; FLUSHDB; SELECT 1; INCR n; PEXPIREAT n 5; PERSIST n; SWAPDB 0 1";
@@ -52,7 +52,7 @@ fn replace_changes_only_the_keys_that_exist_at_the_end_of_the_file() {
 #[test]
 fn commands_of_a_file_combine_keys_of_several_shards() {
     let machine = Machine::start("--cores 2");
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let path = write_aof(
         &dir,
         "a.aof",
@@ -72,28 +72,14 @@ fn commands_of_a_file_combine_keys_of_several_shards() {
 
 #[test]
 fn keys_expire_after_an_import_that_a_signal_has_ended() {
-    for (signal, code) in [("-TERM", Some(143)), ("-KILL", None)] {
+    for (signal, code) in [(Signal::TERM, Some(143)), (Signal::KILL, None)] {
         let site = Site::start("paris", "");
-        let dir = TempDir::new();
-        let path = dir.0.join("a.aof");
-        assert!(
-            Command::new("mkfifo")
-                .arg(&path)
-                .status()
-                .unwrap()
-                .success()
-        );
+        let dir = temp_dir();
+        let path = dir.path().join("a.aof");
+        assert!(Command::new("mkfifo").arg(&path).run().status.success());
 
-        let mut command = Command::new(program());
-        command
-            .arg("import")
-            .arg(&path)
-            .args(["--server", &format!("127.0.0.1:{}", site.port)]);
-        let mut child = command
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+        let mut command = quipu_command(&format!("import --server 127.0.0.1:{}", site.port));
+        let importer = Process::spawn("import", command.arg(&path));
 
         let mut pipe = File::options().write(true).open(path).unwrap();
         pipe.write_all(
@@ -111,14 +97,8 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
         let mut client = site.client();
         client.until("EXISTS old k", |reply| reply == ":2");
 
-        assert!(
-            Command::new("kill")
-                .args([signal, &child.id().to_string()])
-                .status()
-                .unwrap()
-                .success()
-        );
-        assert_eq!(child.wait().unwrap().code(), code);
+        importer.signal(signal);
+        assert_eq!(importer.until_exited(), code);
 
         client.until("EXISTS old", |reply| reply == ":0");
         client.expect(&[("PEXPIRETIME k", ":9000000000000")]);
@@ -129,15 +109,15 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
 #[test]
 fn corruption_and_evicted_keys_are_reported() {
     let site = Site::start("paris", "");
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let cut = encode_command("MULTI") + &encode_command("SET a 1");
     for (name, bytes, code, text) in [
         ("a.aof", "*0\r\n", 255, "damaged at byte 4"),
         ("a.rdb", "", 255, "the end is missing"),
         ("a.aof", &cut, 1, "the last transaction is incomplete"),
     ] {
-        fs::write(dir.0.join(name), bytes).unwrap();
-        let result = import(&dir.0.join(name), &site, &[]);
+        fs::write(dir.path().join(name), bytes).unwrap();
+        let result = import(&dir.path().join(name), &site, &[]);
         assert!(result.0 == code && result.1.contains(text), "{result:?}");
     }
     site.client().expect(&[("DBSIZE", ":0")]);
@@ -156,7 +136,7 @@ fn corruption_and_evicted_keys_are_reported() {
 #[test]
 fn keys_that_another_site_evicts_are_reported() {
     let paris = Site::start("paris", "");
-    let dir = TempDir::new();
+    let dir = temp_dir();
     let tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[(
         "CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru",
@@ -211,7 +191,7 @@ fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     assert_eq!(read_dataset(site.port), wanted);
     for options in [&[][..], &["--replace"]] {
         assert_eq!(
-            import(&redis.dir.0.join("appendonlydir"), &other, options).0,
+            import(&redis.dir.path().join("appendonlydir"), &other, options).0,
             0
         );
         assert_eq!(read_dataset(other.port), wanted);

@@ -4,12 +4,12 @@ use std::fs;
 use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quipu_testkit::{Client, Process, Run, TempDir, free_ports, quipu_command, temp_dir, wait_for};
 
 use super::table::{Combination, Home, Topology};
 use crate::nats::Nats;
-use crate::process::Process;
+use crate::run_quipu;
 use crate::tls::create_certificates;
-use crate::{Client, TempDir, free_ports, wait_for};
 
 const USERS: &str =
     "user default off\nuser admin on >secret ~* &* +@all\nuser app on >app ~* &* +@all -flushall\n";
@@ -27,14 +27,11 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn http_port(&self) -> u16 {
-        self.port + 5
+        self.port + 1
     }
 
     pub(super) fn log(&self) -> String {
-        self.process
-            .as_ref()
-            .map(Process::output)
-            .unwrap_or_default()
+        self.process.as_ref().map(Process::log).unwrap_or_default()
     }
 
     pub(super) fn kill(&mut self) {
@@ -53,10 +50,10 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn start(features: Combination) -> Self {
-        let dir = TempDir::new();
-        fs::write(dir.0.join("users.acl"), USERS).unwrap();
+        let dir = temp_dir();
+        fs::write(dir.path().join("users.acl"), USERS).unwrap();
         if features.has_tls {
-            create_certificates(&dir.0, &["site"]);
+            create_certificates(dir.path(), &["site"]);
         }
 
         let nats = (features.topology != Topology::Links).then(Nats::start);
@@ -103,13 +100,13 @@ impl Cluster {
 
     /// Replaces the data directory of a site that is down by a copy of another directory.
     pub(super) fn restore(&self, name: &str, backup: &str) {
-        fs::remove_dir_all(self.dir.0.join(name)).unwrap();
+        fs::remove_dir_all(self.dir.path().join(name)).unwrap();
         assert!(
             Command::new("cp")
                 .args(["-r", backup, name])
-                .current_dir(&self.dir.0)
-                .status()
-                .unwrap()
+                .current_dir(&self.dir)
+                .run()
+                .status
                 .success()
         );
     }
@@ -132,7 +129,7 @@ impl Cluster {
             ..
         } = self.features;
 
-        let port = free_ports();
+        let port = free_ports(2);
         let peer = self
             .sites
             .first()
@@ -172,18 +169,15 @@ impl Cluster {
 
     /// Starts the process of a server, and waits until it listens.
     fn launch(&self, server: &Server) -> Process {
-        let arguments: Vec<_> = ["serve"]
-            .into_iter()
-            .chain(server.options.split_whitespace())
-            .collect();
-        let mut process = Process::spawn(&self.dir, server.name, &arguments, &[]);
+        let mut command = quipu_command(&format!("serve {}", server.options));
+        let process = Process::spawn(server.name, command.current_dir(&self.dir));
         process.client(server.port);
         process
     }
 
     /// Runs a command of `quipu`, which must succeed.
     pub(super) fn quipu(&self, line: &str) {
-        let (code, output) = Process::run(&self.dir, line);
+        let (code, output) = run_quipu(&self.dir, line);
         assert_eq!(code, Some(0), "quipu {line}: {output}");
     }
 

@@ -1,11 +1,11 @@
 //! A message never arrives before the writes that preceded it.
 
+use quipu_testkit::{Client, Proxy, Site, wait_for};
+
 use super::{Cluster, message, send_all};
 use crate::nats::Nats;
-use crate::proxy::Proxy;
 use crate::ranges::Machine;
 use crate::shared_log::start_with_replica;
-use crate::{Client, Site, wait_for};
 
 /// The bandwidth of slow links, and the size of a value that keeps one busy for a fifth of a second.
 const BYTES_PER_SECOND: u32 = 1 << 20;

@@ -1,9 +1,9 @@
 //! Keyspace notifications for forwarded commands and for the writes of other sites.
 
+use quipu_testkit::{Client, Proxy, Site};
+
 use super::{Cluster, send_all};
 use crate::nats::Nats;
-use crate::proxy::Proxy;
-use crate::{Client, Site};
 
 /// Applies one `CONFIG SET` at each site, and waits until all sites have a write that follows it. Returns a subscriber
 /// to all keyspace events at each site.

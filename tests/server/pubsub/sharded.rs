@@ -1,7 +1,8 @@
 //! Shard channels, and the commands of `CLUSTER` about one slot.
 
+use quipu_testkit::Site;
+
 use super::Cluster;
-use crate::Site;
 use crate::ranges::Machine;
 
 #[test]

@@ -1,8 +1,9 @@
 //! Channels in the mode `strong` behave as on one Redis, except on a sharded server. Two tests cover the counts of
 //! subscribers in the default mode.
 
+use quipu_testkit::{Client, Proxy, Site};
+
 use super::{Cluster, message, send_all};
-use crate::{Client, Site};
 
 const STRONG: &str = "--consistency lock:=strong";
 
@@ -55,7 +56,7 @@ fn replies_keep_their_order_behind_a_deferred_confirmation() {
 fn a_subscriber_is_disconnected_when_its_home_no_longer_counts_it() {
     let cluster = Cluster::<2>::start(STRONG);
     let [holder, mut other] = ["lock:1", "news"].map(|channel| cluster.subscribe(1, channel));
-    cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
+    cluster.proxies.iter().for_each(Proxy::cut);
     assert_eq!(holder.read_until_closed(), "");
     assert!(other.call("SUBSCRIBE lock:1").starts_with("-LOADING paris"));
     other.expect(&[("PSUBSCRIBE *", "*[\"psubscribe\" \"*\" :2]")]);
@@ -119,7 +120,7 @@ fn at_least_one_of_two_concurrent_subscribers_counts_both_in_the_default_mode() 
     }
 
     let _subscriber = cluster.subscribe(1, "alone");
-    cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
+    cluster.proxies.iter().for_each(Proxy::cut);
     cluster.sites[1]
         .client()
         .until("PUBSUB NUMSUB alone", |reply| reply.ends_with(":1]"));

@@ -1,8 +1,6 @@
 //! Links that are slow, silent or broken, with published messages and large values.
 
-use crate::client::Client;
-use crate::proxy::Proxy;
-use crate::{Site, TempDir, wait_for};
+use quipu_testkit::{Client, Proxy, Site, temp_dir, wait_for};
 
 /// Two sites, each behind a proxy.
 struct Pair {
@@ -182,7 +180,7 @@ fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
             "stop" => _ = pair.paris.stop(),
             "new directory" => {
                 pair.paris.kill();
-                pair.paris.dir = TempDir::new();
+                pair.paris.dir = temp_dir();
                 pair.paris.options = format!(
                     "{} --peer 127.0.0.1:{}",
                     pair.paris.options, pair.proxies[1].port

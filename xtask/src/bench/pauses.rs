@@ -223,7 +223,8 @@ fn longest_wait(
 
             let probe = Probe::start(server.port)?;
             let other = start_replica()?;
-            other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
+            // Only Redis needs this command. A site has joined already, and refuses it.
+            let _ = other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()]);
             other.wait_until("receives the content", || {
                 Ok(other
                     .number(&["DBSIZE"])

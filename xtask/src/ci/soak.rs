@@ -4,13 +4,13 @@
 //! It takes ten minutes. `QUIPU_SOAK_SECONDS` sets another duration.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use quipu_testkit::Client;
 
 use crate::ci::build_release;
 use crate::interop::clients::scripts::{Language, TARGET, install};
@@ -109,18 +109,10 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 
 /// Reads a site's memory and CPU time from `INFO`, and adds up the files in its data directory.
 fn sample(port: u16, directory: &Path) -> Option<Sample> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-    stream
-        .set_read_timeout(Some(Duration::from_secs(10)))
-        .ok()?;
-    stream.write_all(b"INFO memory cpu\r\n").ok()?;
-
-    let mut reader = BufReader::new(stream);
-    let mut header = String::new();
-    reader.read_line(&mut header).ok()?;
-    let length = header.strip_prefix('$')?.trim().parse().ok()?;
-    let mut info = String::new();
-    reader.take(length).read_to_string(&mut info).ok()?;
+    let reply = Client::try_connect(port)
+        .ok()?
+        .try_request("INFO memory cpu");
+    let info = String::from_utf8(reply.ok()?.flatten().ok()?.concat()).ok()?;
     let field = |name: &str| {
         info.lines()
             .find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok())

@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+
 use std::time::{Duration, Instant};
 
+use quipu_testkit::{Client, Process, Signal, quipu_command, try_connect, wait_for};
 use serde_json::Value as Json;
 
 /// Time limit for a reply, and for a wait until the sites reach a state.
@@ -20,7 +21,7 @@ fn lock_ports() -> File {
 
 /// A `quipu demo --sites` process. Dropping it kills the process.
 struct Demo {
-    child: Child,
+    process: Process,
     /// `127.0.0.1:PORT` of the page.
     host: String,
     _ports: File,
@@ -29,16 +30,12 @@ struct Demo {
 impl Demo {
     fn start() -> Self {
         let ports = lock_ports();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command
-            .args(["demo", "--sites", "--no-open", "--port", "0"])
-            .stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        let mut command = quipu_command("demo --sites --no-open --port 0");
+        let mut process = Process::spawn("the demo", &mut command);
+        process.set_timeout(TIMEOUT);
 
-        let mut line = String::new();
-        BufReader::new(child.stdout.as_mut().unwrap())
-            .read_line(&mut line)
-            .unwrap();
+        let log = process.until_logged("/\n");
+        let line = log.lines().next().unwrap();
         let address = line
             .split_once("http://")
             .unwrap_or_else(|| panic!("no address in {line:?}"))
@@ -46,7 +43,7 @@ impl Demo {
 
         Self {
             host: address.trim_end().trim_end_matches('/').to_owned(),
-            child,
+            process,
             _ports: ports,
         }
     }
@@ -107,59 +104,23 @@ impl Demo {
         panic!("{what}: {last:#}")
     }
 
-    fn signal(&self, name: &str) {
-        let id = self.child.id().to_string();
-        assert!(
-            Command::new("kill")
-                .args([name, &id])
-                .status()
-                .unwrap()
-                .success()
-        );
-    }
-
     /// Waits until the demo's directory is gone, and no server listens on the ports.
-    #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
     fn until_cleaned_up(&self, ports: &[u16]) {
-        let dir = std::env::temp_dir().join(format!("quipu-demo-{}", self.child.id()));
-        let begin = Instant::now();
-        while dir.exists()
-            || ports
-                .iter()
-                .any(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok())
-        {
-            assert!(
-                begin.elapsed() < TIMEOUT,
-                "a server or {} is left",
-                dir.display()
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    }
-}
-
-impl Drop for Demo {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let dir = std::env::temp_dir().join(format!("quipu-demo-{}", self.process.id()));
+        wait_for(
+            &format!("the end of the servers and of {}", dir.display()),
+            || {
+                let is_served = ports.iter().any(|port| try_connect(*port).is_ok());
+                (!is_served && !dir.exists()).then_some(())
+            },
+        );
     }
 }
 
 /// Returns the number of commands that a site has run.
 fn commands_processed(port: u16) -> u64 {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    stream.write_all(b"INFO stats\r\n").unwrap();
-    let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
-    lines
-        .find_map(|line| {
-            line.strip_prefix("total_commands_processed:")?
-                .trim()
-                .parse()
-                .ok()
-        })
-        .unwrap()
+    let count = Client::connect(port).info("stats", "total_commands_processed");
+    count.unwrap().parse().unwrap()
 }
 
 fn ports(state: &Json) -> Vec<u16> {
@@ -182,7 +143,7 @@ fn likes(state: &Json) -> Vec<&Json> {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
 fn partitioned_sites_accept_increments_and_converge_afterwards() {
-    let mut demo = Demo::start();
+    let demo = Demo::start();
     demo.post("/links/0/1/cut", "");
     demo.post("/links/2/1/cut", "");
     let first = demo.until("the first state", |_| true);
@@ -256,8 +217,8 @@ fn partitioned_sites_accept_increments_and_converge_afterwards() {
         );
     }
 
-    demo.signal("-INT");
-    assert_eq!(demo.child.wait().unwrap().code(), Some(0));
+    demo.process.signal(Signal::INT);
+    assert_eq!(demo.process.until_exited(), Some(0));
     demo.until_cleaned_up(&ports(&state));
 }
 
@@ -307,7 +268,7 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
 
 #[test]
 fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
-    let mut demo = Demo::start();
+    let demo = Demo::start();
     let host = demo.host.clone();
     let own = format!("http://{}", demo.host);
     let port = host.rsplit(':').next().unwrap();
@@ -348,7 +309,6 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     }
 
     let state = demo.until("nothing was counted", |state| likes(state) == [0, 0, 0]);
-    demo.signal("-KILL");
-    demo.child.wait().unwrap();
+    demo.process.kill();
     demo.until_cleaned_up(&ports(&state));
 }

@@ -152,7 +152,7 @@ fn reads_of_script(dir: &TempDir, shell: &Path, script: &str) -> Vec<i64> {
         ))
         .arg(env!("CARGO_BIN_EXE_maelstrom-counter"))
         .current_dir(&dir.0)
-        .env("TMPDIR", &dir.0)
+        .env("TMPDIR", dir.0.path())
         .output()
         .unwrap();
 

@@ -34,28 +34,19 @@ mod without_server;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::Value as Json;
 
 /// A temporary directory in which the commands of a test run. It is removed at the end.
-struct TempDir(PathBuf);
+struct TempDir(quipu_testkit::TempDir);
 
 impl TempDir {
     fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quipu-cli-{}-{number}", std::process::id()));
-        // A killed test with the same process id may have left its data here.
-        if path.exists() {
-            fs::remove_dir_all(&path).unwrap();
-        }
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(quipu_testkit::temp_dir())
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name)
+        self.0.path().join(name)
     }
 
     /// Runs `quipu` with these arguments, separated by spaces.
@@ -66,13 +57,6 @@ impl TempDir {
 
     fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // A directory that cannot be removed does no harm.
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -101,7 +85,7 @@ impl Outcome {
 }
 
 /// Runs a program in `directory` until it exits.
-fn run(program: &str, args: &[&str], directory: &Path) -> Outcome {
+fn run(program: &str, args: &[&str], directory: impl AsRef<Path>) -> Outcome {
     let output = Command::new(program)
         .args(args)
         .current_dir(directory)

@@ -231,7 +231,7 @@ fn sigterm_during_a_build_stops_the_compiler() {
     quipu(&dir, "new lost-update --lang rust p");
 
     let check = command(&dir, "check p")
-        .env("PATH", &dir.0)
+        .env("PATH", dir.0.path())
         .env("XDG_CACHE_HOME", dir.path("cache"))
         .output()
         .unwrap();

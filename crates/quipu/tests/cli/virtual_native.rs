@@ -144,8 +144,8 @@ fn a_missing_c_compiler_is_named() {
         .args(["test", "--virtual", "--bin", "counter"])
         .current_dir(&dir.0);
     let output = command
-        .env("PATH", &dir.0)
-        .env("XDG_CACHE_HOME", &dir.0)
+        .env("PATH", dir.0.path())
+        .env("XDG_CACHE_HOME", dir.0.path())
         .output()
         .unwrap();
 

@@ -10,12 +10,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use quipu_testkit::Proxy;
 
 use super::client::Client;
 use super::home::format_thousands;
 use super::servers::{Load, Server};
 use super::{NO_ROW, Options, Table, median};
-use crate::interop::clients::sites::Proxy;
+
 use crate::tools::ensure_programs;
 
 /// The measured decision: acquiring a lock that expires after 100 ms.
@@ -403,7 +404,7 @@ impl PlainWrites {
         let file = directory.join("instructions");
         let output = format!("--cachegrind-out-file={}", file.display());
         let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];
-        let mut sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
+        let sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
 
         let requests = options.scaled(500_000);
         // The server is about ten times slower under Valgrind, so the pause between locks is ten times longer.

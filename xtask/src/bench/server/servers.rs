@@ -1,13 +1,11 @@
 //! Starts the servers under test, queries them, and runs `redis-benchmark` against them.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 
 use super::Options;
 use super::client::Client;
@@ -15,10 +13,12 @@ use crate::bench::cpu_times;
 use crate::command::{is_installed, run_quietly};
 use crate::dirs;
 
+/// The timeout of each wait for a server.
+const TIMEOUT: Duration = Duration::from_secs(90);
+
 /// A server that is killed when this value is dropped.
 pub(crate) struct Server {
-    command: Command,
-    process: Child,
+    inner: quipu_testkit::Server,
     pub(crate) port: u16,
 }
 
@@ -49,66 +49,38 @@ impl Load {
 impl Server {
     /// Runs the command line `args` with a free `--port`, pinned to `cores`, and waits until the server answers.
     pub(super) fn start(cores: &str, args: &[&str]) -> Result<Self> {
-        let port = free_port()?;
         let mut command = Command::new("taskset");
-        command
-            .args(["--cpu-list", cores])
-            .args(args)
-            .args(["--port", &port.to_string()]);
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
+        command.args(["--cpu-list", cores]).args(args);
 
-        let process = command
-            .spawn()
-            .with_context(|| format!("cannot start {}", args[0]))?;
-        let server = Self {
-            command,
-            process,
-            port,
-        };
-        server.wait_until("answers", || Ok(server.number(&["DBSIZE"]).is_ok()))?;
+        let inner = quipu_testkit::Server::try_start(args[0], command)?;
+        let port = inner.port();
+        let mut server = Self { inner, port };
+        server.wait_until_loaded()?;
         Ok(server)
     }
 
     /// Kills the server, starts it again, and waits until it has loaded its data.
     pub(super) fn restart(&mut self) -> Result<()> {
-        self.kill();
-        self.process = self.command.spawn().context("cannot restart a server")?;
-        self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
+        self.inner.try_restart()?;
+        self.wait_until_loaded()
     }
 
-    /// Sends `SHUTDOWN NOSAVE NOW`, and waits for up to 90 seconds until the process has exited.
-    pub(super) fn shut_down(&mut self) -> Result<()> {
-        self.query(&["SHUTDOWN", "NOSAVE", "NOW"])?;
-
-        for _ in 0..900 {
-            if matches!(self.process.try_wait(), Ok(Some(_))) {
-                return Ok(());
-            }
-            thread::sleep(Duration::from_millis(100));
-        }
-        Err(anyhow!(
-            "the server on port {} does not shut down",
-            self.port
-        ))
+    fn wait_until_loaded(&mut self) -> Result<()> {
+        self.inner.process.set_timeout(TIMEOUT);
+        self.wait_until("answers", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
-    fn kill(&mut self) {
-        // It may have ended by itself.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+    /// Sends `SHUTDOWN NOSAVE NOW`, and waits until the process has exited.
+    pub(super) fn shut_down(&self) -> Result<()> {
+        // The server closes the connection instead of replying.
+        let _ = self.query(&["SHUTDOWN", "NOSAVE", "NOW"]);
+        self.wait_until("shuts down", || Ok(self.inner.process.status().is_some()))
     }
 
-    /// Returns the reply to a command, which may be an error, as `redis-cli` prints it.
+    /// Sends a command on a new connection, and returns the text of its reply. An error reply becomes an `Err`.
     pub(crate) fn query(&self, args: &[&str]) -> Result<String> {
-        let mut command = Command::new("redis-cli");
-        run_quietly(
-            command.args(["-p", &self.port.to_string()]).args(args),
-            &[0],
-        )
-        .map(|finished| finished.printed)
+        let reply = Client::new(self.port)?.call(args)?;
+        Ok(String::from_utf8_lossy(&reply.concat()).into_owned())
     }
 
     /// Sends a command, and parses its reply as a number.
@@ -130,7 +102,7 @@ impl Server {
 
     /// Returns the server's user and system CPU time so far, in seconds.
     pub(super) fn cpu_times(&self) -> Result<[f64; 2]> {
-        cpu_times(self.process.id()).context("the server has ended")
+        cpu_times(self.inner.process.id()).context("the server has ended")
     }
 
     /// Returns the sum of [`Self::cpu_times`].
@@ -140,7 +112,7 @@ impl Server {
 
     /// Returns the peak resident set size in bytes, and resets it.
     pub(super) fn take_peak(&self) -> Result<f64> {
-        let directory = PathBuf::from(format!("/proc/{}", self.process.id()));
+        let directory = PathBuf::from(format!("/proc/{}", self.inner.process.id()));
         let status = fs::read_to_string(directory.join("status")).unwrap_or_default();
         let peak = status
             .lines()
@@ -207,26 +179,18 @@ impl Server {
         })
     }
 
-    /// Polls `condition` for up to 90 seconds, until it is true. `what` completes the error "the server never ...".
+    /// Polls `condition` until it is true. `what` completes the words "a server that ...".
     pub(crate) fn wait_until(
         &self,
         what: &str,
         mut condition: impl FnMut() -> Result<bool>,
     ) -> Result<()> {
-        let started = Instant::now();
-        while !condition()? {
-            if started.elapsed() > Duration::from_secs(90) {
-                bail!("the server on port {} never {what}", self.port);
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.kill();
+        let attempt = || match condition() {
+            Ok(is_met) => is_met.then_some(Ok(())),
+            Err(error) => Some(Err(error)),
+        };
+        let what = format!("a server that {what}");
+        self.inner.process.try_until(&what, attempt)?
     }
 }
 
@@ -383,12 +347,5 @@ fn create_data_dir(directory: &Path, name: &str) -> Result<String> {
 }
 
 fn parse_number(text: &str) -> Option<f64> {
-    text.trim().trim_start_matches("(integer) ").parse().ok()
-}
-
-fn free_port() -> Result<u16> {
-    let listener = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    listener
-        .map(|address| address.port())
-        .context("no free port")
+    text.trim().parse().ok()
 }

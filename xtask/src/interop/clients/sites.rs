@@ -1,27 +1,16 @@
 //! Runs `quipu serve`: one site, or several with a delay between them.
 
 use std::fs::OpenOptions;
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
+use quipu_testkit::{Client, Proxy, Run, Server, TIMEOUT};
 
 use super::options::Options;
-use crate::bench::server::Client;
-use crate::command::run_quietly;
-
-#[expect(dead_code, clippy::unwrap_used, reason = "the file belongs to tests")]
-#[path = "../../../../tests/server/proxy.rs"]
-mod proxy;
-pub(crate) use proxy::Proxy;
-
-/// Held from the choice of a free port until its server listens, so that no other site or proxy takes the port.
-static PORTS: Mutex<()> = Mutex::new(());
 
 /// The names of the sites, in the order of their start.
 const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
@@ -49,10 +38,7 @@ impl Cluster {
         let site_count = if options.has_failover { 3 } else { 2 };
 
         for name in &NAMES[..site_count] {
-            let proxy = {
-                let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
-                Proxy::start()
-            };
+            let proxy = Proxy::start();
             proxy.shape(round_trip_ms / 2, None);
 
             let mut args = match cluster.proxies.first() {
@@ -86,120 +72,77 @@ impl Cluster {
     }
 }
 
-/// A running server.
+/// A running server. Its output is appended to `NAME.log` beside its data directory whenever it ends.
 pub(crate) struct Site {
     name: String,
-    command: Command,
-    child: Child,
+    program: PathBuf,
+    log_file: PathBuf,
+    server: Server,
     pub(crate) port: u16,
 }
 
 impl Drop for Site {
     fn drop(&mut self) {
-        self.kill();
+        self.save_log();
     }
 }
 
 impl Site {
-    /// Starts a server on a free port, and waits until it serves. Its log is `NAME.log` in `data`.
+    /// Starts a server with its files in `data`, and waits until it serves.
     pub(crate) fn start(
         program: &Path,
         data: &Path,
         name: &str,
         options: &[String],
     ) -> Result<Self> {
-        let log = std::fs::create_dir_all(data)
-            .and_then(|()| {
-                OpenOptions::new()
-                    .create(true)
-                    .append(true)
-                    .open(data.join(format!("{name}.log")))
-            })
-            .with_context(|| format!("cannot write into {}", data.display()))?;
-
-        let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let port = free.context("no free port")?.port();
-
         let mut command = Command::new(program);
         command
-            .args([
-                "serve",
-                "--site",
-                name,
-                "--port",
-                &port.to_string(),
-                "--data",
-            ])
-            .arg(data.join(name));
-        command
-            .args(options)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        let child = command
-            .spawn()
-            .with_context(|| format!("cannot start {}", program.display()))?;
+            .args(["serve", "--site", name, "--data"])
+            .arg(data.join(name))
+            .args(options);
+
+        let server = Server::try_start(name, command)?;
         let site = Self {
             name: name.to_owned(),
-            command,
-            child,
-            port,
+            program: program.to_owned(),
+            log_file: data.join(format!("{name}.log")),
+            port: server.port(),
+            server,
         };
-
-        let failed = |error| anyhow!("{error:#}; see {name}.log in {}", data.display());
-        // Any reply shows that the server has bound its port.
-        site.wait_for("PING", "").map_err(failed)?;
-
-        drop(ports);
-        site.wait_for("PING", "+PONG").map_err(failed)?;
+        site.wait_for("PING", "+PONG")?;
         Ok(site)
     }
 
     pub(crate) fn kill(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.server.process.kill();
     }
 
     /// Starts the server again after it was killed.
     pub(crate) fn restart(&mut self) -> Result<()> {
-        self.child = self.command.spawn().context("cannot restart a site")?;
+        self.save_log();
+        self.server.try_restart()?;
         self.wait_for("PING", "+PONG")
     }
 
     /// Runs `quipu home` with these arguments against this site.
     pub(crate) fn run_home_command(&self, args: &[&str]) -> Result<()> {
-        let mut home = Command::new(self.command.get_program());
+        let mut home = Command::new(&self.program);
         home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)])
-            .args(args);
-        run_quietly(&mut home, &[0]).map(drop)
+            .args(args)
+            .try_run_expecting(&[0], TIMEOUT)?;
+        Ok(())
     }
 
-    /// Fails unless this site is the elected home.
-    pub(crate) fn ensure_leader(&self) -> Result<()> {
-        let info = Client::new(self.port)?.call(&["INFO"])?.concat();
-        let info = String::from_utf8_lossy(&info);
-        let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-        match field("home_leader:") {
-            Some(leader) if leader == self.name => Ok(()),
-            leader => Err(anyhow!(
-                "the elected home is {}, not {}",
-                leader.unwrap_or("missing"),
-                self.name
-            )),
-        }
+    /// Returns true if this site is the elected home.
+    pub(crate) fn is_leader(&self) -> bool {
+        let field = format!("home_leader:{}\\r", self.name);
+        self.query("INFO").is_some_and(|info| info.contains(&field))
     }
 
-    /// Waits for at most 30 seconds until this site is the elected home.
+    /// Waits until this site is the elected home.
     pub(crate) fn wait_until_leader(&self) -> Result<()> {
-        for _ in 0..600 {
-            if self.ensure_leader().is_ok() {
-                break;
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
-        self.ensure_leader()
+        let attempt = || self.is_leader().then_some(());
+        Ok(self.server.process.try_until("its election", attempt)?)
     }
 
     /// Sets the consistency mode of the keys with this prefix.
@@ -215,31 +158,32 @@ impl Site {
         self.wait_for("EXISTS linked", ":0")
     }
 
-    /// Repeats an inline command for up to 30 seconds, until its raw RESP reply starts with `expected`.
+    /// Repeats a command until its reply starts with `expected`.
     pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<()> {
-        for _ in 0..600 {
-            if self
-                .query(command)
-                .is_some_and(|reply| reply.starts_with(expected))
-            {
-                return Ok(());
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
-        Err(anyhow!(
-            "the server at port {} answers `{command}` with {:?}",
-            self.port,
+        let attempt = || {
             self.query(command)
-        ))
+                .filter(|reply| reply.starts_with(expected))
+        };
+        let reply = self
+            .server
+            .process
+            .try_until(&format!("`{expected}`"), attempt);
+        reply
+            .map(drop)
+            .with_context(|| format!("`{command}` is answered with {:?}", self.query(command)))
     }
 
-    /// Sends an inline command on a new connection. Returns the first line of the reply, or `None` after an I/O error.
+    /// Sends a command on a new connection. Returns the text of the reply, or `None` after an I/O error.
     fn query(&self, command: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
-        stream
-            .set_read_timeout(Some(Duration::from_secs(30)))
-            .ok()?;
-        stream.write_all(format!("{command}\r\n").as_bytes()).ok()?;
-        BufReader::new(stream).lines().next()?.ok()
+        Client::try_connect(self.port).ok()?.try_call(command).ok()
+    }
+
+    fn save_log(&self) {
+        let file = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(&self.log_file);
+        // The log only helps to explain a failure, so its loss is not one.
+        let _ = file.and_then(|mut file| file.write_all(self.server.process.log().as_bytes()));
     }
 }

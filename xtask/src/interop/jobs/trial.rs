@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 
 use crate::command::run_quietly;
 use crate::interop::clients::options::Options;
@@ -128,7 +128,7 @@ impl<'a> Trial<'a> {
         }
 
         let home = &mut self.cluster.sites[0];
-        home.ensure_leader()?;
+        ensure!(home.is_leader(), "the first site is no longer the home");
         home.kill();
         let outage = self.measure_outage();
 

@@ -12,9 +12,10 @@ const CHUNK: usize = 16 << 10;
 /// The maximum number of chunks in flight in one direction. Beyond it, the sender blocks.
 const WINDOW: usize = 64;
 
-/// Forwards connections to a server, except while it is cut.
-pub(crate) struct Proxy {
-    pub(crate) port: u16,
+/// Forwards connections to a server, except while it is cut. It runs until this process ends.
+pub struct Proxy {
+    /// The port on which the proxy listens.
+    pub port: u16,
     state: Arc<Mutex<State>>,
 }
 
@@ -39,7 +40,7 @@ struct Shape {
 
 impl Proxy {
     /// Starts a proxy on a free port. It forwards nothing until [`Self::set_target`] is called.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let state = Arc::new(Mutex::new(State::default()));
@@ -55,7 +56,7 @@ impl Proxy {
     }
 
     /// Starts a proxy for a server, with a one-way delay and a limited bandwidth.
-    pub(crate) fn slow(port: u16, delay_ms: u64, bytes_per_second: u32) -> Self {
+    pub fn slow(port: u16, delay_ms: u64, bytes_per_second: u32) -> Self {
         let proxy = Self::start();
         proxy.set_target(port);
         proxy.shape(delay_ms, Some(bytes_per_second));
@@ -63,7 +64,7 @@ impl Proxy {
     }
 
     /// Sets the one-way delay and the bandwidth, also for open connections. `None` means unlimited.
-    pub(crate) fn shape(&self, delay_ms: u64, bytes_per_second: Option<u32>) {
+    pub fn shape(&self, delay_ms: u64, bytes_per_second: Option<u32>) {
         let shape = Shape {
             delay: Duration::from_millis(delay_ms),
             bytes_per_second,
@@ -72,12 +73,12 @@ impl Proxy {
     }
 
     /// Sets the port to which new connections are forwarded.
-    pub(crate) fn set_target(&self, port: u16) {
+    pub fn set_target(&self, port: u16) {
         self.state.lock().unwrap().target = port;
     }
 
     /// Discards everything that the server sends, until the next cut.
-    pub(crate) fn drop_replies(&self) {
+    pub fn drop_replies(&self) {
         self.state
             .lock()
             .unwrap()
@@ -86,7 +87,7 @@ impl Proxy {
     }
 
     /// Closes all connections, and closes new ones at once until [`Self::heal`] is called.
-    pub(crate) fn cut(&self) {
+    pub fn cut(&self) {
         let mut state = self.state.lock().unwrap();
         state.is_cut = true;
         // Open connections keep the old flag. New ones must forward replies again.
@@ -98,7 +99,7 @@ impl Proxy {
     }
 
     /// Forwards new connections again after a cut.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         self.state.lock().unwrap().is_cut = false;
     }
 }
