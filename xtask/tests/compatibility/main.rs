@@ -14,7 +14,7 @@
 //! - `compare.rs`: the rules. `aliases.rs`: renamed types.
 //! - `rust.rs`, `bounds.rs`: the public items of the crates.
 //! - `npm.rs`: the entry points and classes of the npm package.
-//! - The example `offers` of the crate `quipu`: commands, flags and settings.
+//! - The example `offers` of the crate `quipu`, in `tests/offers`: commands, flags and settings.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
