@@ -1,7 +1,7 @@
 //! `cargo xtask sentinel`: checks that the Sentinel clients of popular packages switch to another site when the home is
 //! killed.
 //!
-//! Each package has a script `sentinel_NAME` in `crates/quipu/tests/packages`. With the arguments `add PORT...`, it
+//! Each package has a script `sentinel_NAME` in `tests/interop/packages`. With the arguments `add PORT...`, it
 //! keeps adding jobs; with `work PORT...`, it runs them. Both write a line for each job into the file that the variable
 //! `DONE` names.
 

@@ -1,4 +1,4 @@
-//! Finds, installs and starts the scripts in `crates/quipu/tests/packages`.
+//! Finds, installs and starts the scripts in `tests/interop/packages`.
 //!
 //! The script of a package begins with the comment `PACKAGE: PURPOSE`. A comment `Needs: ...` can follow; see [`Need`].
 //! The scripts of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called
@@ -15,7 +15,7 @@ use crate::tools::{self, NODE, NPM, PYTHON, Tool};
 use crate::{dirs, tree};
 
 /// The directory of the scripts, from the root of the repository.
-pub(crate) const SOURCES: &str = "crates/quipu/tests/packages";
+pub(crate) const SOURCES: &str = "tests/interop/packages";
 
 /// The directory for the copies of the scripts, the installed packages, and the logs.
 pub(crate) const TARGET: &str = "target/clients";

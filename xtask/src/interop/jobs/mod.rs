@@ -2,7 +2,7 @@
 //! checks that each job runs once, apart from the few that a queue may lose or repeat in a fault (see `tolerance`).
 //! With `--failover`, three sites elect their home, which is killed and never restarted.
 //!
-//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. The arguments `work NUMBER` run a worker, and
+//! Each queue has a script `jobs_NAME` in `tests/interop/packages`. The arguments `work NUMBER` run a worker, and
 //! `add FIRST COUNT` adds jobs. A job writes its number into the file that the variable `DONE` names.
 
 mod trial;
