@@ -3,6 +3,7 @@ FROM rust:1-trixie AS build
 WORKDIR /quipu
 COPY Cargo.toml Cargo.lock ./
 COPY crates crates
+COPY tests tests
 COPY xtask xtask
 RUN cargo build --release --locked --package quipu --bin quipu
 

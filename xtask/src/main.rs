@@ -16,7 +16,7 @@
 //! | [`ci`] | the steps of `test` and `check`, and their runner |
 //! | [`style`] | formatters, linters and `tidy` |
 //! | [`verify`] | proofs, fuzzing, mutation testing, known bugs, asymptotic costs |
-//! | [`interop`] | tests with Redis client packages, Sentinel and other databases |
+//! | [`delegate`] | running the tests with other software |
 //! | [`mod@bench`] | benchmarks |
 //! | [`js`] | the npm package and the course |
 //! | [`release`] | release files, installation tests, previous releases |
@@ -32,8 +32,8 @@
 mod bench;
 mod ci;
 mod command;
+mod delegate;
 mod dirs;
-mod interop;
 mod js;
 mod release;
 mod style;
@@ -47,7 +47,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 
 use ci::{Mode, Suite, quick};
-use interop::{clients, engines, failover, jobs, sentinel};
+use delegate::{INTEROP, engines};
 use js::{example, npm, web};
 use release::{dist, record};
 use style::{lint, tidy};
@@ -147,8 +147,8 @@ fn main() -> ExitCode {
     if let ["bench", "server", rest @ ..] = args.as_slice() {
         return bench_server(rest);
     }
-    if let ["failover", rest @ ..] = args.as_slice() {
-        return failover(rest);
+    if let ["failover", ..] = args.as_slice() {
+        return run_delegated(INTEROP, &args);
     }
 
     if args == ["help"] || has_help_flag(&args) {
@@ -186,9 +186,7 @@ fn main() -> ExitCode {
         ["engines", "--report"] => exit_code(
             engines::report(&root()).map(|()| "docs/compare/engines.md was updated".to_owned()),
         ),
-        ["clients", names @ ..] => exit_code(clients::run(&root(), names)),
-        ["jobs", names @ ..] => exit_code(jobs::run(&root(), names)),
-        ["sentinel", names @ ..] => exit_code(sentinel::run(&root(), names)),
+        ["clients" | "jobs" | "sentinel", ..] => run_delegated(INTEROP, &args),
         ["dist"] => exit_code(dist::make(&root())),
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),
         ["record"] => exit_code(record::release(&root())),
@@ -258,21 +256,9 @@ fn bench_server(args: &[&str]) -> ExitCode {
     }
 }
 
-fn failover(args: &[&str]) -> ExitCode {
-    if has_help_flag(args) {
-        print!("{}", failover::HELP);
-        return ExitCode::SUCCESS;
-    }
-
-    match failover::Options::parse(&root(), args) {
-        Ok(options) => exit_code(failover::run(options)),
-        Err(error) => {
-            eprintln!(
-                "error: {error:#}; `cargo xtask failover --help` lists the systems, faults and options"
-            );
-            ExitCode::from(2)
-        }
-    }
+/// Runs a task of another program, and passes its exit code on.
+fn run_delegated(program: &str, args: &[&str]) -> ExitCode {
+    delegate::run_task(&root(), program, args).unwrap_or_else(|error| exit_code(Err(error)))
 }
 
 /// The root of the repository: the directory above this crate.

@@ -14,8 +14,9 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 use layers::Crate;
 
 /// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
-const ARROWS: [(&str, &[&str]); 19] = [
+const ARROWS: [(&str, &[&str]); 20] = [
     ("quipu-testkit", &[]),
+    ("quipu-interop", &["quipu-testkit"]),
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
     ("quipu-crdt", &["quipu-laws"]),

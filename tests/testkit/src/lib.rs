@@ -31,6 +31,7 @@
 //! | `process.rs`, `log.rs` | a child process, and its output |
 //! | `run.rs` | programs that end by themselves |
 //! | `programs.rs` | the paths of `quipu` and of other programs |
+//! | `directories.rs` | the repository, and directories for data |
 //! | `client.rs`, `reply.rs` | a RESP client |
 //! | `proxy.rs` | delays and partitions |
 //! | `ports.rs`, `socket.rs` | reserved ports, and sockets with timeouts |
@@ -39,6 +40,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod client;
+mod directories;
 mod error;
 mod log;
 mod ports;
@@ -56,10 +58,11 @@ pub use rustix::process::Signal;
 pub use tempfile::TempDir;
 
 pub use client::Client;
+pub use directories::{root, scratch_dir, temp_dir};
 pub use error::Error;
 pub use ports::{Ports, free_port, free_ports};
 pub use process::{Process, signal};
-pub use programs::{program, quipu_command, root, tool, tool_command, tools, write_script};
+pub use programs::{program, quipu_command, tool, tool_command, tools, write_script};
 pub use proxy::Proxy;
 pub use reply::Reply;
 pub use run::Run;
@@ -67,8 +70,3 @@ pub use server::Server;
 pub use site::{SPEEDUP, Site};
 pub use socket::{accept, connect, try_connect};
 pub use wait::{TIMEOUT, try_wait_for, wait_for};
-
-/// Creates a directory that is removed when the value is dropped.
-pub fn temp_dir() -> TempDir {
-    TempDir::with_prefix("quipu-test-").unwrap()
-}

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::Run;
+use crate::{Run, root};
 
 /// Returns the path of the `quipu` that cargo has built with the running test or example. `$QUIPU_PROGRAM` can name
 /// another one.
@@ -82,10 +82,4 @@ pub fn write_script(path: &Path, text: &str) {
 /// Returns the directory with the programs and libraries that `cargo xtask setup` provides.
 pub fn tools() -> PathBuf {
     root().join("target/tools")
-}
-
-/// Returns the root of the repository.
-pub fn root() -> PathBuf {
-    let kit = Path::new(env!("CARGO_MANIFEST_DIR"));
-    kit.ancestors().nth(2).unwrap().to_owned()
 }

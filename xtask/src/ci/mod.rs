@@ -11,7 +11,6 @@ pub(crate) mod readme;
 mod run;
 mod runtimes;
 pub(crate) mod rust_tests;
-mod soak;
 mod study;
 mod views;
 
@@ -22,7 +21,7 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::command::{cargo, run};
-use crate::interop::{clients, engines, failover, jobs, sentinel};
+use crate::delegate::{check_interop, engines};
 use crate::js::{npm, web};
 use crate::release::{packages, previous};
 use crate::style::{format, lint};
@@ -189,17 +188,17 @@ const LONG: &[Step] = &[
     step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
     step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git),
     step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
-        &[], |root| with_both_homes(root, clients::run)).reading(CODE),
-    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::run))
+        &[], |root| with_both_homes(root, "clients")).reading(CODE),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, "jobs"))
         .reading(CODE),
-    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::run(root, &[])))
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| check_interop(root, &["sentinel"]))
         .reading(CODE),
     step("failover", "Run `quipu test` against an elected home under faults",
-        &[], |root| print(failover::run(failover::Options::parse(root, &[])?))).reading(CODE),
+        &[], |root| check_interop(root, &["failover"])).reading(CODE),
     step("pairs", "Run every pair of the server's features through each operation",
         &[NATS, Tool::Debian("openssl", "openssl")], pairs).reading(CODE),
-    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check)
-        .reading(CODE),
+    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time",
+        &[], |root| check_interop(root, &["soak"])).reading(CODE),
     step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws)
         .reading(LIBRARY),
     step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds)
@@ -394,11 +393,11 @@ fn rates(root: &Path) -> Result<()> {
 }
 
 /// Runs a task on the program of the step `build`, with a fixed and with an elected home.
-fn with_both_homes(root: &Path, task: fn(&Path, &[&str]) -> Result<String>) -> Result<()> {
+fn with_both_homes(root: &Path, task: &str) -> Result<()> {
     let program = root.join(QUIPU);
     let program = program.to_string_lossy();
-    print(task(root, &["--program", &program]))?;
-    print(task(root, &["--program", &program, "--failover"]))
+    check_interop(root, &[task, "--program", &program])?;
+    check_interop(root, &[task, "--program", &program, "--failover"])
 }
 
 /// Prints a task's final message, or returns its error.

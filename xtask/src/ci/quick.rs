@@ -29,10 +29,11 @@ const FAULT_SEARCH: &str = "faults";
 const PROCESS_TESTS: &str = "serve";
 
 /// The beginnings of the paths whose changes run the [`PROCESS_TESTS`].
-const SERVER_PATHS: [&str; 3] = [
+const SERVER_PATHS: [&str; 4] = [
     "crates/quipu-server/",
     "crates/quipu/src/server",
     "tests/server/",
+    "tests/testkit/",
 ];
 
 /// Tests what has changed. Returns the last line to print.
@@ -84,7 +85,8 @@ impl Changes {
         });
         let package = |path: &str| match path.split('/').collect::<Vec<_>>()[..] {
             ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package.to_owned()),
-            ["tests", "server", ..] => Some("quipu".to_owned()),
+            ["tests", "server" | "offers", ..] => Some("quipu".to_owned()),
+            ["tests", name @ ("interop" | "testkit"), _, ..] => Some(format!("quipu-{name}")),
             _ => None,
         };
         let is_of_server = |path: &str| SERVER_PATHS.iter().any(|start| path.starts_with(start));

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail};
 
 pub(crate) use client::Client;
-pub(crate) use servers::{Server, ensure_valkey, start_quipu, start_redis};
+pub(crate) use servers::{Server, start_quipu, start_redis};
 
 use crate::bench::machine;
 use crate::ci::build_release;

@@ -36,8 +36,8 @@ struct Row {
     latency: String,
 }
 
-/// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
-pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
+/// Parses the command line.
+pub(crate) fn parse(root: &Path, args: &[&str]) -> Result<Options> {
     let mut options = Options::parse_with_failover(root, args)?;
 
     // One site cannot elect a home.
@@ -47,11 +47,14 @@ pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
     if options.runs.is_empty() {
         bail!("--failover needs three sites; use `--runs loopback,distant,control`");
     }
+    Ok(options)
+}
 
-    let scripts = options.select(scripts::packages(root)?)?;
-    options.prepare(root, &scripts)?;
-    let rows = options.run_each(&scripts, |script| run_script(root, &options, script));
-    let table = format_tables(&options, &scripts, &rows);
+/// Runs the scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
+pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<String> {
+    scripts::install_for(root, scripts)?;
+    let rows = options.run_each(scripts, |script| run_script(root, options, script));
+    let table = format_tables(options, scripts, &rows);
 
     let mut failures = Vec::new();
     for result in rows.iter().flat_map(|row| &row.results) {
@@ -140,7 +143,7 @@ fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
 /// Runs a script in a new cluster, and returns its output. A control run succeeds only if the script exits with
 /// [`LOST_RACE`], and any other run only if the script passes.
 fn run_once(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
-    let data = script.new_directory(root, run.name())?;
+    let data = script.new_directory(run.name());
     // A control run takes away what the script needs. Other runs with several sites provide it, unless
     // `--consistency` replaces the settings.
     let configure = |home: &Site| match (&script.need, run) {
@@ -209,8 +212,9 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_package_with_its_use_and_its_setting() {
-        let scripts = scripts::packages(&crate::root()).unwrap();
-        let page = fs::read_to_string(crate::root().join("docs/server/packages.md")).unwrap();
+        let scripts = scripts::packages(&quipu_testkit::root()).unwrap();
+        let page =
+            fs::read_to_string(quipu_testkit::root().join("docs/server/packages.md")).unwrap();
         for Script {
             package,
             purpose,

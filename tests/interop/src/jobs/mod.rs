@@ -12,8 +12,8 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use crate::interop::clients::options::Options;
-use crate::interop::clients::scripts::{self, Script};
+use crate::clients::options::Options;
+use crate::clients::scripts::{self, Script};
 use trial::{Count, Trial};
 
 /// The number of sites that are killed and restarted.
@@ -31,14 +31,12 @@ const AT_MOST_ONCE_QUEUES: [&str; 2] = ["celery", "sidekiq"];
 /// killed.
 const REDELIVERING_QUEUES: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
-/// Runs the selected queues, and returns a table. Fails, with the table, if a queue exceeds its [`tolerance`].
-pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
-    let options = Options::parse_with_failover(root, args)?;
-    let scripts = options.select(scripts::for_task(root, "jobs")?)?;
-    options.prepare(root, &scripts)?;
+/// Runs the queues, and returns a table. Fails, with the table, if a queue exceeds its [`tolerance`].
+pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<String> {
+    scripts::install_for(root, scripts)?;
 
-    let counts = options.run_each(&scripts, |script| {
-        let trial = Trial::new(root, &options, script)?;
+    let counts = options.run_each(scripts, |script| {
+        let trial = Trial::new(root, options, script)?;
         if options.has_failover {
             trial.run_with_failover(REDELIVERING_QUEUES.contains(&&*script.package))
         } else {

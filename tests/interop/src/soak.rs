@@ -10,11 +10,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quipu_testkit::Client;
+use quipu_testkit::{Client, scratch_dir};
 
-use crate::ci::build_release;
-use crate::interop::clients::scripts::{Language, TARGET, install};
-use crate::interop::clients::sites::Site;
+use crate::clients::scripts::{Language, TARGET, install};
+use crate::clients::sites::Site;
 
 const SECONDS: u32 = 600;
 
@@ -45,17 +44,14 @@ struct Phase {
     cpu_seconds: f64,
 }
 
-#[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
 pub(crate) fn check(root: &Path) -> Result<()> {
     let seconds = match std::env::var("QUIPU_SOAK_SECONDS") {
         Ok(text) => text.parse().context("QUIPU_SOAK_SECONDS")?,
         Err(_) => SECONDS,
     };
 
-    build_release(root)?;
-    let data = root.join(TARGET).join("soak");
     install(root, &[Language::JavaScript])?;
-    let _ = fs::remove_dir_all(&data);
+    let data = scratch_dir(format!("{TARGET}/soak"));
 
     let program = root.join("target/release/quipu");
     let paris = Site::start(&program, &data, "paris", &[])?;

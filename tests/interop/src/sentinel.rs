@@ -8,16 +8,16 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Child;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
+use quipu_testkit::try_wait_for;
 
-use crate::command::run_quietly;
-use crate::interop::clients::options::Options;
-use crate::interop::clients::scripts::{self, Script};
-use crate::interop::clients::sites::Site;
+use crate::clients::options::Options;
+use crate::clients::scripts::{self, Script};
+use crate::clients::sites::Site;
 
 /// The timeout of each step, in seconds. The first run of a Python script also installs its packages.
 const TIMEOUT: u32 = 120;
@@ -25,12 +25,10 @@ const TIMEOUT: u32 = 120;
 /// The wait after a kill, so that a job which was already in flight does not count as recovery.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Runs the selected scripts, and returns a table. Fails, with the table, if a client does not recover.
-pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
-    let options = Options::parse(root, args)?;
-    let scripts = options.select(scripts::for_task(root, "sentinel")?)?;
-    options.prepare(root, &scripts)?;
-    let results = options.run_each(&scripts, |script| trial(root, &options, script));
+/// Runs the scripts, and returns a table. Fails, with the table, if a client does not recover.
+pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<String> {
+    scripts::install_for(root, scripts)?;
+    let results = options.run_each(scripts, |script| trial(root, options, script));
 
     let mut table =
         "| package | adds jobs after the kill | runs jobs after `--force` |\n|---|---|---|\n"
@@ -52,7 +50,7 @@ pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
 ///
 /// Returns the time from the kill until a job is added, and the time from the move until a job is run.
 fn trial(root: &Path, options: &Options, script: &Script) -> Result<[Duration; 2]> {
-    let data = script.new_directory(root, "sites")?;
+    let data = script.new_directory("sites");
     let mut paris = Site::start(&options.program, &data, "paris", &options.first_site_args())?;
     let peer = ["--peer".to_owned(), format!("127.0.0.1:{}", paris.port)];
     let tokyo = Site::start(&options.program, &data, "tokyo", &peer)?;
@@ -89,7 +87,7 @@ struct Role {
 
 impl Role {
     fn start(root: &Path, script: &Script, role: &str, ports: [u16; 3]) -> Result<Self> {
-        let log = script.new_directory(root, role)?.join("output.log");
+        let log = script.new_directory(role).join("output.log");
         let [first, second, third] = ports.map(|port| port.to_string());
         let child = script.start(
             root,
@@ -106,25 +104,17 @@ impl Role {
         let done_bytes =
             || fs::metadata(self.log.with_file_name("done")).map_or(0, |file| file.len());
         let before = done_bytes();
-        let started = Instant::now();
 
-        while done_bytes() == before {
-            if started.elapsed().as_secs() >= TIMEOUT.into() {
-                bail!("no job for {TIMEOUT} s; see {}", self.log.display());
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
+        let what = format!("a job (see {})", self.log.display());
+        let timeout = Duration::from_secs(TIMEOUT.into());
+        Ok(try_wait_for(&what, timeout, || {
+            (done_bytes() != before).then_some(())
+        })?)
     }
 }
 
 impl Drop for Role {
     fn drop(&mut self) {
-        // The child is the program `timeout`, which passes the signal on to the script.
-        let _ = run_quietly(
-            Command::new("kill").arg(self.child.id().to_string()),
-            &[0, 1],
-        );
-        let _ = self.child.wait();
+        scripts::stop(&mut self.child);
     }
 }

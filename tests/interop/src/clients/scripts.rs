@@ -7,12 +7,10 @@
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-
-use crate::command::run;
-use crate::tools::{self, NODE, NPM, PYTHON, Tool};
-use crate::{dirs, tree};
+use quipu_testkit::{Run, Signal, scratch_dir, signal};
 
 /// The directory of the scripts, from the root of the repository.
 pub(crate) const SOURCES: &str = "tests/interop/packages";
@@ -20,10 +18,8 @@ pub(crate) const SOURCES: &str = "tests/interop/packages";
 /// The directory for the copies of the scripts, the installed packages, and the logs.
 pub(crate) const TARGET: &str = "target/clients";
 
-const RUBY_PACKAGES: &str =
-    "ruby ruby-activesupport ruby-rack-attack ruby-redis ruby-sidekiq ruby-sidekiq-cron";
-const PHP_PACKAGES: &str = "php-cli php-redis php-laravel-framework php-symfony-cache php-symfony-lock \
-                            php-symfony-messenger php-symfony-rate-limiter php-symfony-redis-messenger";
+/// The timeout of each package manager.
+const INSTALL_TIMEOUT: Duration = Duration::from_mins(20);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Language {
@@ -45,8 +41,14 @@ impl Language {
         }
     }
 
-    fn directory(self) -> String {
-        self.name().to_lowercase()
+    /// Returns the directory of the scripts. `cargo xtask` knows the interpreter by the same name.
+    pub(crate) fn directory(self) -> &'static str {
+        match self {
+            Self::Python => "python",
+            Self::JavaScript => "javascript",
+            Self::Ruby => "ruby",
+            Self::Php => "php",
+        }
     }
 
     /// Returns the command that runs a script of this language for at most `seconds`.
@@ -118,12 +120,8 @@ pub(crate) struct Script {
 
 impl Script {
     /// Creates an empty directory for the data and the logs of one run.
-    pub(crate) fn new_directory(&self, root: &Path, run: &str) -> Result<PathBuf> {
-        let directory = root.join(TARGET).join("runs").join(&self.path).join(run);
-        // It exists only after an earlier run.
-        let _ = fs::remove_dir_all(&directory);
-        dirs::create(&directory)?;
-        Ok(directory)
+    pub(crate) fn new_directory(&self, run: &str) -> PathBuf {
+        scratch_dir(format!("{TARGET}/runs/{}/{run}", self.path))
     }
 
     /// Starts the script with the ports of two sites and a timeout of `seconds`, and appends its output to `log`.
@@ -155,6 +153,15 @@ impl Script {
         command
             .spawn()
             .with_context(|| format!("cannot start {}", self.path))
+    }
+}
+
+/// Ends a script that [`Script::start`] has started.
+pub(crate) fn stop(script: &mut Child) {
+    if matches!(script.try_wait(), Ok(None)) {
+        // The child is the program `timeout`. It passes the signal on, and kills the script five seconds later.
+        signal(script.id(), Signal::TERM);
+        let _ = script.wait();
     }
 }
 
@@ -218,7 +225,9 @@ fn files(root: &Path) -> Result<Vec<(Language, String)>> {
     let mut files = Vec::new();
     for language in Language::ALL {
         let directory = language.directory();
-        for path in tree::entries(&root.join(SOURCES).join(&directory))? {
+        let entries = fs::read_dir(root.join(SOURCES).join(directory));
+        for entry in entries.with_context(|| format!("cannot list {SOURCES}/{directory}"))? {
+            let path = entry?.path();
             // Linters leave cache directories here.
             if path.is_file() {
                 let name = path.file_name().unwrap_or_default().display();
@@ -229,8 +238,14 @@ fn files(root: &Path) -> Result<Vec<(Language, String)>> {
     Ok(files)
 }
 
-/// Copies all scripts to [`TARGET`], and installs the interpreters and packages of these languages. The copy is needed
-/// because Node looks for packages beside a script.
+/// Calls [`install`] for the languages of these scripts.
+pub(crate) fn install_for(root: &Path, scripts: &[Script]) -> Result<()> {
+    let languages: Vec<_> = scripts.iter().map(|script| script.language).collect();
+    install(root, &languages)
+}
+
+/// Copies all scripts to [`TARGET`], and installs the npm and Python packages if these languages need them. The copy is
+/// needed because Node looks for packages beside a script.
 pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
     let target = root.join(TARGET);
     for (language, path) in files(root)? {
@@ -238,14 +253,6 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
             .and_then(|()| fs::copy(root.join(SOURCES).join(&path), target.join(&path)))
             .with_context(|| format!("cannot copy {path}"))?;
     }
-
-    let needed = languages.iter().flat_map(|language| match language {
-        Language::Python => vec![PYTHON, Tool::DebianLibrary("python3-venv")],
-        Language::JavaScript => vec![NODE, NPM],
-        Language::Ruby => RUBY_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
-        Language::Php => PHP_PACKAGES.split(' ').map(Tool::DebianLibrary).collect(),
-    });
-    tools::ensure(root, &needed.collect::<Vec<_>>())?;
 
     if languages.contains(&Language::JavaScript) {
         let npm = [
@@ -255,16 +262,20 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
             "--no-package-lock",
             "--loglevel=error",
         ];
-        run(Command::new("npm")
+        Command::new("npm")
             .current_dir(target.join("javascript"))
-            .args(npm))?;
+            .args(npm)
+            .try_run_expecting(&[0], INSTALL_TIMEOUT)?;
     }
 
     if languages.contains(&Language::Python) && !uv(root).exists() {
-        run(Command::new("python3")
+        Command::new("python3")
             .current_dir(&target)
-            .args(["-m", "venv", "tools"]))?;
-        run(Command::new(target.join("tools/bin/pip")).args(["install", "--quiet", "uv"]))?;
+            .args(["-m", "venv", "tools"])
+            .try_run_expecting(&[0], INSTALL_TIMEOUT)?;
+        Command::new(target.join("tools/bin/pip"))
+            .args(["install", "--quiet", "uv"])
+            .try_run_expecting(&[0], INSTALL_TIMEOUT)?;
     }
     Ok(())
 }

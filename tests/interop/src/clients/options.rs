@@ -7,8 +7,7 @@ use std::path::{self, Path, PathBuf};
 use anyhow::{Context, Result, bail};
 
 use super::scripts::{self, Script};
-use crate::ci::{QUIPU, build_quipu};
-use crate::command::{cores, in_parallel};
+use crate::parallel::{cores, in_parallel};
 
 /// The kind of cluster in which a script runs. With `--failover`, there are three sites instead of two.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -66,7 +65,7 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn parse(root: &Path, args: &[&str]) -> Result<Self> {
         let mut options = Self {
-            program: root.join(QUIPU),
+            program: root.join("target/debug/quipu"),
             round_trip_ms: 80,
             consistency: None,
             runs: Run::ALL.to_vec(),
@@ -126,15 +125,12 @@ impl Options {
         Ok(scripts)
     }
 
-    /// Installs what the scripts need, and builds the server unless the user named a program.
-    pub(crate) fn prepare(&self, root: &Path, scripts: &[Script]) -> Result<()> {
-        let languages: Vec<_> = scripts.iter().map(|script| script.language).collect();
-        scripts::install(root, &languages)?;
-
-        if self.must_build {
-            build_quipu(root)?;
-        }
-        Ok(())
+    /// Returns the interpreters of the scripts, and a build of the server unless the user named a program.
+    pub(crate) fn needs(&self, scripts: &[Script]) -> Vec<&'static str> {
+        let languages = scripts.iter().map(|script| script.language.directory());
+        languages
+            .chain(self.must_build.then_some("debug-build"))
+            .collect()
     }
 
     /// Returns the arguments of `quipu serve` for the site that bootstraps the cluster.
@@ -164,8 +160,8 @@ mod tests {
     use super::*;
 
     fn selected(args: &[&str]) -> Result<Vec<String>> {
-        let scripts =
-            Options::parse(&crate::root(), args)?.select(scripts::packages(&crate::root())?)?;
+        let scripts = Options::parse(&quipu_testkit::root(), args)?
+            .select(scripts::packages(&quipu_testkit::root())?)?;
         Ok(scripts.into_iter().map(|script| script.package).collect())
     }
 

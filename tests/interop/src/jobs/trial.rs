@@ -5,16 +5,15 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Child;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
 
-use crate::command::run_quietly;
-use crate::interop::clients::options::Options;
-use crate::interop::clients::scripts::Script;
-use crate::interop::clients::sites::Cluster;
+use crate::clients::options::Options;
+use crate::clients::scripts::{self, Script};
+use crate::clients::sites::Cluster;
 
 /// The number of jobs that each producer adds.
 const JOBS: usize = 40;
@@ -57,11 +56,7 @@ pub(super) struct Trial<'a> {
 
 impl Drop for Trial<'_> {
     fn drop(&mut self) {
-        for worker in &mut self.workers {
-            // `timeout` passes the signal on.
-            let _ = run_quietly(Command::new("kill").arg(worker.id().to_string()), &[0, 1]);
-            let _ = worker.wait();
-        }
+        self.workers.iter_mut().for_each(scripts::stop);
     }
 }
 
@@ -73,7 +68,7 @@ impl<'a> Trial<'a> {
         } else {
             "faults"
         };
-        let data = script.new_directory(root, run)?;
+        let data = script.new_directory(run);
         let cluster = Cluster::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
         Ok(Self {
             root,

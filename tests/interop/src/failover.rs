@@ -7,13 +7,12 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{self, Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
+use quipu_testkit::{Run, scratch_dir};
 
-use crate::bench::server::ensure_valkey;
-use crate::ci::build_release;
-use crate::command::{cores, in_parallel, run_quietly};
-use crate::dirs;
+use crate::parallel::{cores, in_parallel};
 
 pub(crate) const HELP: &str = "\
 Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the results for
@@ -50,6 +49,9 @@ Exit codes: 0 the elected home keeps its guarantees, 1 it does not or a test can
 
 /// The load of each test. The faults begin after three seconds.
 const LOAD: &str = "--node-count 3 --concurrency 12 --rate 200 --time-limit 12";
+
+/// The timeout of one test.
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The longest outage that an elected home may have, in milliseconds.
 const MAX_OUTAGE_MS: u64 = 3000;
@@ -156,7 +158,9 @@ impl Options {
                 "--parallel" => parallel = number(value()?, 1)?,
                 _ if SYSTEMS.iter().any(|(_, name, _)| *name == arg) => systems.push(arg),
                 _ if FAULTS.iter().any(|(name, ..)| *name == arg) => faults.push(arg),
-                _ => bail!("`{arg}` is not a system, fault or option"),
+                _ => bail!(
+                    "`{arg}` is not a system, fault or option; `cargo xtask failover --help` lists them"
+                ),
             }
         }
 
@@ -189,22 +193,22 @@ impl Options {
             parallel,
         })
     }
+
+    /// Returns the builds and tools that the command line does not name.
+    pub(crate) fn needs(&self) -> Vec<&'static str> {
+        let has_sentinel = self
+            .cases
+            .iter()
+            .any(|case| case.system == System::Sentinel);
+        let build = self.program.is_none().then_some("release-build");
+        let valkey = (has_sentinel && self.valkey.is_none()).then_some("valkey");
+        [build, valkey].into_iter().flatten().collect()
+    }
 }
 
 /// Runs the tests and returns their table. Fails if an elected home violates a guarantee.
-pub(crate) fn run(mut options: Options) -> Result<String> {
-    if options.program.is_none() {
-        build_release(&options.root)?;
-    }
-    if options
-        .cases
-        .iter()
-        .any(|case| case.system == System::Sentinel)
-    {
-        options.valkey = Some(ensure_valkey(&options.root, options.valkey.take())?);
-    }
-
-    let directory = dirs::scratch(&options.root, "failover")?;
+pub(crate) fn run(options: &Options) -> Result<String> {
+    let directory = scratch_dir("target/xtask/failover");
     let mut tests = Vec::new();
     for case in &options.cases {
         for round in 0..options.rounds {
@@ -214,7 +218,7 @@ pub(crate) fn run(mut options: Options) -> Result<String> {
 
     let results = in_parallel(&tests, options.parallel, |(case, workload, round)| {
         let out = directory.join(format!("{}-{}-{round}", case.name, workload.0));
-        run_test(&options, case, *workload, &out)
+        run_test(options, case, *workload, &out)
     });
     let results = results.into_iter().collect::<Result<Vec<_>>>()?;
 
@@ -272,9 +276,11 @@ fn run_test(
         .unwrap_or_else(|| options.root.join("target/release/quipu"));
     let mut command = Command::new(&program);
     command.env("QUIPU", program);
-    command
-        .current_dir(&options.root)
-        .envs(options.valkey.iter().map(|valkey| ("VALKEY", valkey)));
+    let valkey = options
+        .valkey
+        .as_deref()
+        .unwrap_or(Path::new("valkey-server"));
+    command.current_dir(&options.root).env("VALKEY", valkey);
     command.args(["test", "--start", start, "--faults", case.script]);
     command.args(flags.split(' ')).args(LOAD.split(' '));
     command.args([
@@ -284,7 +290,10 @@ fn run_test(
         &(options.round_trip_ms / 2).to_string(),
     ]);
 
-    run_quietly(command.arg("--out").arg(out), &[0, 1, 2])?;
+    command
+        .arg("--out")
+        .arg(out)
+        .try_run_expecting(&[0, 1, 2], TIMEOUT)?;
     eprintln!("done: {}, {workload}", case.name);
 
     let json = fs::read_to_string(out.join("results.json"));
@@ -432,7 +441,7 @@ mod tests {
         );
         assert_eq!(
             names("crash").unwrap_err().to_string(),
-            "`crash` is not a system, fault or option"
+            "`crash` is not a system, fault or option; `cargo xtask failover --help` lists them"
         );
     }
 
