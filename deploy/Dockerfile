@@ -2,6 +2,7 @@
 FROM rust:1-trixie AS build
 WORKDIR /quipu
 COPY Cargo.toml Cargo.lock ./
+COPY bench/programs bench/programs
 COPY crates crates
 COPY tests tests
 COPY xtask xtask

@@ -16,8 +16,7 @@
 //! | [`ci`] | the steps of `test` and `check`, and their runner |
 //! | [`style`] | formatters, linters and `tidy` |
 //! | [`verify`] | proofs, fuzzing, mutation testing, known bugs, asymptotic costs |
-//! | [`delegate`] | running the tests with other software |
-//! | [`mod@bench`] | benchmarks |
+//! | [`delegate`] | running the benchmarks, and the tests with other software |
 //! | [`js`] | the npm package and the course |
 //! | [`release`] | release files, installation tests, previous releases |
 //! | [`tools`] | finding and installing the programs that tasks need |
@@ -29,7 +28,6 @@
     reason = "a command-line program prints its results"
 )]
 
-mod bench;
 mod ci;
 mod command;
 mod delegate;
@@ -47,7 +45,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 
 use ci::{Mode, Suite, quick};
-use delegate::{INTEROP, engines};
+use delegate::{BENCH, INTEROP, crdt, engines};
 use js::{example, npm, web};
 use release::{dist, record};
 use style::{lint, tidy};
@@ -144,8 +142,8 @@ fn main() -> ExitCode {
     if let ["bench", "crdt", rest @ ..] = args.as_slice() {
         return bench_crdt(rest);
     }
-    if let ["bench", "server", rest @ ..] = args.as_slice() {
-        return bench_server(rest);
+    if let ["bench", "server", ..] = args.as_slice() {
+        return run_delegated(BENCH, &args[1..]);
     }
     if let ["failover", ..] = args.as_slice() {
         return run_delegated(INTEROP, &args);
@@ -161,15 +159,7 @@ fn main() -> ExitCode {
         ["test", names @ ..] => run_steps(Suite::Test, names),
         ["check", names @ ..] => run_steps(Suite::Check, names),
         ["setup"] => exit_code(setup(&root())),
-        ["bench", "harness"] => {
-            exit_code(ci::build_release(&root()).and_then(|()| bench::harness::measure(&root())))
-        }
-        ["bench", "pauses"] => exit_code(
-            ci::build_release(&root()).and_then(|()| bench::pauses::measure(&root(), None)),
-        ),
-        ["bench", "pauses", part] => exit_code(
-            ci::build_release(&root()).and_then(|()| bench::pauses::measure(&root(), Some(part))),
-        ),
+        ["bench", rest @ ..] => run_delegated(BENCH, rest),
         ["growth"] => exit_code(growth::print(&root())),
         ["fuzz"] => exit_code(fuzz::search(&root(), "60")),
         ["fuzz", "--unpack"] => exit_code(fuzz::unpack(&root())),
@@ -232,28 +222,11 @@ fn setup(root: &Path) -> Result<String> {
 
 fn bench_crdt(args: &[&str]) -> ExitCode {
     if has_help_flag(args) {
-        print!("{}", bench::crdt::HELP);
+        print!("{}", crdt::HELP);
         return ExitCode::SUCCESS;
     }
 
-    bench::crdt::measure(&root(), args).unwrap_or_else(|error| exit_code(Err(error)))
-}
-
-fn bench_server(args: &[&str]) -> ExitCode {
-    if has_help_flag(args) {
-        print!("{}", bench::server::HELP);
-        return ExitCode::SUCCESS;
-    }
-
-    match bench::server::Options::parse(&root(), args) {
-        Ok(options) => exit_code(bench::server::run(&options)),
-        Err(error) => {
-            eprintln!(
-                "error: {error:#}; `cargo xtask bench server --help` lists the parts and options"
-            );
-            ExitCode::from(2)
-        }
-    }
+    crdt::measure(&root(), args).unwrap_or_else(|error| exit_code(Err(error)))
 }
 
 /// Runs a task of another program, and passes its exit code on.

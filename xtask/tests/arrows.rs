@@ -14,8 +14,9 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 use layers::Crate;
 
 /// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
-const ARROWS: [(&str, &[&str]); 20] = [
+const ARROWS: [(&str, &[&str]); 21] = [
     ("quipu-testkit", &[]),
+    ("quipu-bench-programs", &["quipu-testkit"]),
     ("quipu-interop", &["quipu-testkit"]),
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
@@ -87,7 +88,7 @@ const ARROWS: [(&str, &[&str]); 20] = [
         "quipu-simulation",
         &["quipu-crdt", "quipu-site", "quipu-store"],
     ),
-    ("xtask", &["quipu-testkit"]),
+    ("xtask", &[]),
 ];
 
 /// Third-party crates for I/O, randomness and JSON, which the crates listed here may use only in their tests.

@@ -85,6 +85,7 @@ impl Changes {
         });
         let package = |path: &str| match path.split('/').collect::<Vec<_>>()[..] {
             ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package.to_owned()),
+            ["bench", "programs", ..] => Some("quipu-bench-programs".to_owned()),
             ["tests", "server" | "offers", ..] => Some("quipu".to_owned()),
             ["tests", name @ ("interop" | "testkit"), _, ..] => Some(format!("quipu-{name}")),
             _ => None,

@@ -3,6 +3,7 @@
 //! A program of the workspace says what a task needs when `--needs` precedes that task. xtask provides those tools and
 //! builds, and then runs the task.
 
+pub(crate) mod crdt;
 pub(crate) mod engines;
 mod needs;
 
@@ -13,6 +14,9 @@ use anyhow::{Context, Result, ensure};
 
 use crate::command::{cargo, command_line, run};
 use crate::tools;
+
+/// The program in `bench/programs`.
+pub(crate) const BENCH: &str = "quipu-bench-programs";
 
 /// The program in `tests/interop`.
 pub(crate) const INTEROP: &str = "quipu-interop";

@@ -62,7 +62,8 @@ impl Ignored {
 /// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
 pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
-    let directories = ["crates", "tests", "xtask"].map(|directory| tree::files(root, directory));
+    let directories = ["bench/programs", "crates", "tests", "xtask"]
+        .map(|directory| tree::files(root, directory));
     for path in directories
         .into_iter()
         .collect::<Result<Vec<_>>>()?

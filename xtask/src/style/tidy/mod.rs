@@ -76,10 +76,18 @@ fn is_text(path: &Path) -> bool {
 }
 
 /// Returns a violation for each crate whose crate-level documentation has no example. Checks the crates in `crates`,
-/// `xtask`, `bench` and `npm`.
+/// `xtask`, `bench`, `npm` and `tests`.
 fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
     let mut violations = Vec::new();
-    let others = ["xtask", "bench", "npm"].map(|name| root.join(name));
+    let others = [
+        "xtask",
+        "bench",
+        "bench/programs",
+        "npm",
+        "tests/interop",
+        "tests/testkit",
+    ]
+    .map(|name| root.join(name));
     for directory in entries(&root.join("crates"))?.into_iter().chain(others) {
         let library = directory.join("src/lib.rs");
         let page = if library.exists() {

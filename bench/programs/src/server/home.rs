@@ -15,7 +15,7 @@ const SCRIPT: &str = "return redis.call('incr', KEYS[1])";
 
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let program = options.program();
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let home = start_quipu(&program, &directory, "home", "0,1", &[])?;
     let other = start_quipu(
         &program,

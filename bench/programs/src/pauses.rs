@@ -10,11 +10,10 @@ use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow};
+use quipu_testkit::scratch_dir;
 
-use crate::bench::server::{Client, Server, start_quipu, start_redis};
-use crate::bench::{Row, Target, machine, table};
-use crate::dirs;
-use crate::tools::ensure_programs;
+use crate::measurement::{Row, Target, machine, table};
+use crate::server::{Client, Server, start_quipu, start_redis};
 
 /// The number of rounds. Each round measures both servers.
 const ROUNDS: usize = 3;
@@ -72,7 +71,6 @@ const OPERATIONS: [(&str, Operation); 9] = [
 ///
 /// Fails if, in the median round, a client waits longer with Quipu than with Redis and than with an idle server.
 pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
-    ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
     println!("{}\n", machine());
 
     let program = root.join("target/release/quipu");
@@ -84,7 +82,7 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
         let mut waits = [const { Vec::new() }; 3];
         let mut ratios = Vec::new();
         for _ in 0..ROUNDS {
-            let directory = dirs::scratch(root, "bench-pauses")?;
+            let directory = scratch_dir("target/xtask/bench-pauses");
             let redis = start_redis(&directory, "redis", "no")?;
 
             // The latency of an idle server is the noise floor: on a busy machine, any process can be descheduled.
@@ -223,7 +221,7 @@ fn longest_wait(
 
             let probe = Probe::start(server.port)?;
             let other = start_replica()?;
-            // Only Redis needs this command. A site has joined already, and refuses it.
+            // Only Redis needs this command, so a site may refuse it.
             let _ = other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()]);
             other.wait_until("receives the content", || {
                 Ok(other

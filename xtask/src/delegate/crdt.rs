@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 
 use crate::command::{cargo, run};
 
@@ -19,9 +19,5 @@ pub(crate) fn measure(root: &Path, args: &[&str]) -> Result<ExitCode> {
     // Run in the current directory, so that relative paths in the arguments work.
     let program = root.join("target/bench/release/quipu-bench");
     let status = Command::new(&program).args(args).status();
-    let status = status.with_context(|| format!("cannot run {}", program.display()))?;
-    match status.code().and_then(|code| u8::try_from(code).ok()) {
-        Some(code) => Ok(ExitCode::from(code)),
-        None => Err(anyhow!("the benchmark ended with {status}")),
-    }
+    super::exit_code(status.with_context(|| format!("cannot run {}", program.display()))?)
 }

@@ -6,15 +6,17 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use quipu_testkit::Run;
 
 use super::Options;
 use super::client::Client;
-use crate::bench::cpu_times;
-use crate::command::{is_installed, run_quietly};
-use crate::dirs;
+use crate::measurement::cpu_times;
 
 /// The timeout of each wait for a server.
 const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The timeout of one run of `redis-benchmark`, also against a server under Valgrind.
+const LOAD_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// A server that is killed when this value is dropped.
 pub(crate) struct Server {
@@ -149,7 +151,7 @@ impl Server {
         ] {
             command.args([flag, &value.to_string()]);
         }
-        let printed = run_quietly(command.args(args), &[0])?.printed;
+        let printed = command.args(args).try_run_expecting(&[0], LOAD_TIMEOUT)?;
 
         let commands = self.info("total_commands_processed")? - commands_before;
         let errors = self.info("total_error_replies")? - errors_before;
@@ -253,7 +255,7 @@ pub(crate) fn start_redis(directory: &Path, name: &str, append_only: &str) -> Re
     )
 }
 
-/// Starts Valkey, pinned to `cores`, with an AOF that is synced every second. Installs it if necessary.
+/// Starts Valkey, pinned to `cores`, with an AOF that is synced every second.
 pub(super) fn start_valkey(
     options: &Options,
     directory: &Path,
@@ -261,7 +263,10 @@ pub(super) fn start_valkey(
     cores: &str,
     extra_args: &[&str],
 ) -> Result<Server> {
-    let program = ensure_valkey(&options.root, options.valkey.clone())?;
+    let program = options
+        .valkey
+        .as_deref()
+        .unwrap_or(Path::new("valkey-server"));
     let data = create_data_dir(directory, name)?;
     let args = [
         &*program.to_string_lossy(),
@@ -307,42 +312,10 @@ pub(super) fn start_valkey_pair(
     Ok([valkey, replica])
 }
 
-/// Returns the path of `valkey-server`. If it is neither `given` nor on the `PATH`, installs it from conda-forge into
-/// `target/xtask/valkey`.
-pub(crate) fn ensure_valkey(root: &Path, given: Option<PathBuf>) -> Result<PathBuf> {
-    const NAME: &str = "valkey-server";
-    if let Some(program) = given {
-        return Ok(program);
-    }
-    if is_installed(NAME, &[]) {
-        return Ok(NAME.into());
-    }
-
-    let directory = root.join("target/xtask/valkey");
-    let program = directory.join("bin").join(NAME);
-    if !program.exists() {
-        let installers = ["micromamba", "mamba", "conda"];
-        let installer = installers
-            .into_iter()
-            .find(|installer| is_installed(installer, &[]));
-        let installer =
-            installer.context("install valkey-server 9, or micromamba, and try again")?;
-
-        eprintln!("{NAME}: missing; installing it from conda-forge with {installer}");
-        let mut command = Command::new(installer);
-        command
-            .args(["create", "--yes", "--channel", "conda-forge", "--prefix"])
-            .arg(&directory)
-            .arg(NAME);
-        run_quietly(&mut command, &[0])?;
-    }
-    Ok(program)
-}
-
 /// Creates a server's data directory, and returns its path as an argument.
 fn create_data_dir(directory: &Path, name: &str) -> Result<String> {
     let data = directory.join(name);
-    dirs::create(&data)?;
+    fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
     Ok(data.to_string_lossy().into_owned())
 }
 

@@ -28,7 +28,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         bail!(NO_ROW);
     }
 
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let quipu = start_quipu(&options.program(), &directory, "one", "0", &[])?;
     let redis = start_redis(&directory, "redis", "no")?;
     let duration = if options.is_quick { 0.01 } else { DURATION };

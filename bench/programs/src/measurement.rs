@@ -1,11 +1,4 @@
-//! `cargo xtask bench`: the benchmarks, and the result table and CPU timers that they share.
-
-#![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
-
-pub(crate) mod crdt;
-pub(crate) mod harness;
-pub(crate) mod pauses;
-pub(crate) mod server;
+//! The result table and the CPU timers that the benchmarks share.
 
 use std::fmt::Write as _;
 use std::fs;

@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use super::Options;
 use super::servers::{Load, Server, start_quipu_pair, start_redis};
-use crate::bench::{Row, Target, table};
+use crate::measurement::{Row, Target, table};
 
 /// The pipeline depths, with the number of requests for each: about a second of work.
 const PIPELINES: [(u32, u32); 3] = [(1, 100_000), (16, 1_000_000), (64, 1_500_000)];
@@ -33,7 +33,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
 
 /// Measures the rate of `INCR` on 100,000 random keys, relative to Redis without persistence, and its CPU time.
 fn throughput(options: &Options) -> Result<Vec<Row>> {
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let redis = start_redis(&directory, "redis", "no")?;
     let durable = start_redis(&directory, "redis-always", "yes")?;
     let everysec = start_quipu_pair(options, &directory.join("everysec"), "everysec")?;
@@ -130,7 +130,7 @@ const SMALL_KEYS: [(&str, &str, f64); 2] = [
 fn sizes(options: &Options) -> Result<Vec<Row>> {
     const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
     const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let redis = start_redis(&directory, "redis", "no")?;
     let [one, other] = start_quipu_pair(options, &directory, "everysec")?;
     let fill = Load {

@@ -13,7 +13,7 @@ use anyhow::{Result, anyhow, bail};
 use super::client::Client;
 use super::servers::{Load, Server, start_quipu_pair, start_valkey_pair};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
-use crate::bench::children_cpu_seconds;
+use crate::measurement::children_cpu_seconds;
 
 /// The target throughput of each workload at pipeline depths 1 and 16, as a multiple of Valkey's.
 const MIN_SPEEDS: [f64; 2] = [1.0, 1.1];
@@ -135,7 +135,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         bail!(NO_ROW);
     }
 
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let pairs = [
         start_quipu_pair(options, &directory, "everysec")?,
         start_valkey_pair(options, &directory, &[])?,

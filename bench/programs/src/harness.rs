@@ -14,9 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use super::{Row, Target, cpu_times, machine, table};
-use crate::command::{cargo, run};
-use crate::dirs;
+use crate::measurement::{Row, Target, cpu_times, machine, table};
 
 /// Runs every benchmark and prints the table. Fails if a target is missed.
 pub(crate) fn measure(root: &Path) -> Result<String> {
@@ -107,17 +105,8 @@ fn per_workload(quipu: &Path, workload: &str) -> Result<Row> {
     ))
 }
 
-/// Builds the example `speed` of `quipu-histories`, and measures the seconds that each history checker takes.
+/// Measures the seconds that each history checker takes, with the example `speed` of `quipu-histories`.
 fn checkers(root: &Path) -> Result<Vec<Row>> {
-    run(cargo(root).args([
-        "build",
-        "--release",
-        "--package",
-        "quipu-histories",
-        "--example",
-        "speed",
-    ]))?;
-
     let mut times: BTreeMap<String, Vec<f64>> = BTreeMap::new();
     for _ in 0..5 {
         let output =
@@ -269,8 +258,8 @@ fn write_wrapper_script(root: &Path, counter: &Path, node: &str) -> Result<PathB
     let path = root.join(format!("target/xtask/counter-{node}.sh"));
     let script = format!("#!/bin/sh\nexec '{}' {node}\n", counter.display());
 
-    dirs::create(&root.join("target/xtask"))?;
-    fs::write(&path, script)
+    fs::create_dir_all(root.join("target/xtask"))
+        .and_then(|()| fs::write(&path, script))
         .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
         .with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)

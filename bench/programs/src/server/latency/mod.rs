@@ -81,7 +81,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let is_selected = |phase: &str| options.is_selected(&phase.replace('`', ""));
     ensure!(PHASES.into_iter().any(is_selected), NO_ROW);
 
-    let directory = options.clean_directory()?;
+    let directory = options.clean_directory();
     let servers = [
         start_quipu(
             &options.program(),

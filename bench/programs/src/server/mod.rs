@@ -21,14 +21,12 @@ mod valkey;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
+use quipu_testkit::scratch_dir;
 
 pub(crate) use client::Client;
 pub(crate) use servers::{Server, start_quipu, start_redis};
 
-use crate::bench::machine;
-use crate::ci::build_release;
-use crate::dirs;
-use crate::tools::ensure_programs;
+use crate::measurement::machine;
 
 pub(crate) const HELP: &str = "\
 Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benchmarks.md. Use a quiet machine with two cores.
@@ -127,6 +125,29 @@ impl Options {
         Ok(options)
     }
 
+    /// Returns the tools and builds of the chosen parts, except those that the command line names.
+    pub(crate) fn needs(&self) -> Vec<&'static str> {
+        let mut needs = vec!["redis", "taskset"];
+        if self.program.is_none() {
+            needs.push("release-build");
+        }
+        if self.valkey.is_none()
+            && ["valkey", "latency", "large"]
+                .iter()
+                .any(|part| self.has_part(part))
+        {
+            needs.push("valkey");
+        }
+        if self.has_part("plain") {
+            needs.push("valgrind");
+        }
+        needs
+    }
+
+    fn has_part(&self, name: &str) -> bool {
+        self.parts.is_empty() || self.parts.iter().any(|part| part == name)
+    }
+
     /// Returns the path of `quipu`.
     fn program(&self) -> PathBuf {
         self.program
@@ -135,8 +156,8 @@ impl Options {
     }
 
     /// Removes the data of previous servers, which must have stopped, and returns the directory for new data.
-    fn clean_directory(&self) -> Result<PathBuf> {
-        dirs::scratch(&self.root, "bench-server")
+    fn clean_directory(&self) -> PathBuf {
+        scratch_dir(self.root.join("target/xtask/bench-server"))
     }
 
     /// Returns the number of rounds: that of `--rounds`, 1 for `--quick`, and otherwise `default`.
@@ -160,25 +181,16 @@ impl Options {
     }
 }
 
-/// Builds `quipu` unless `--program` names one, and measures the chosen parts.
+/// Measures the chosen parts.
 ///
 /// Fails if a reply is wrong or, without `--quick`, if a target is missed.
 pub(crate) fn run(options: &Options) -> Result<String> {
-    ensure_programs(&[
-        ("redis-server", "redis-server"),
-        ("redis-benchmark", "redis-tools"),
-        ("taskset", "util-linux"),
-    ])?;
-    if options.program.is_none() {
-        build_release(&options.root)?;
-    }
-
     println!("{}", machine());
     let mut missed = Vec::new();
     for (name, measure) in PARTS {
-        if options.parts.is_empty() || options.parts.iter().any(|part| part == name) {
+        if options.has_part(name) {
             missed.extend(measure(options)?);
-            options.clean_directory()?;
+            options.clean_directory();
         }
     }
 

@@ -17,8 +17,6 @@ use super::home::format_thousands;
 use super::servers::{Load, Server};
 use super::{NO_ROW, Options, Table, median};
 
-use crate::tools::ensure_programs;
-
 /// The measured decision: acquiring a lock that expires after 100 ms.
 const LOCK: [&str; 6] = ["set", "k:__rand_int__", "v", "nx", "px", "100"];
 
@@ -164,7 +162,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
 
         let sites = Sites::start(
             options,
-            &options.clean_directory()?,
+            &options.clean_directory(),
             is_elected,
             round_trip_ms,
             &[],
@@ -316,7 +314,6 @@ const PLAIN_WRITES: [PlainWrites; 3] = [
 /// Measures the CPU time and the instructions of plain writes with an elected home, relative to a fixed home.
 /// Prints them, and returns the missed targets.
 pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
-    ensure_programs(&[("valgrind", "valgrind")])?;
     let rows: Vec<_> = PLAIN_WRITES
         .iter()
         .filter(|row| options.is_selected(row.name))
@@ -378,7 +375,7 @@ impl PlainWrites {
         };
 
         let round = |_| {
-            let directory = options.clean_directory()?;
+            let directory = options.clean_directory();
             let start = |is_elected| Sites::start(options, &directory, is_elected, 0, &[]);
             let clusters = [start(false)?, start(true)?];
             thread::scope(|scope| {
@@ -400,7 +397,7 @@ impl PlainWrites {
     ///
     /// Valgrind slows the server down, so timer-driven work is overrepresented several times.
     fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64> {
-        let directory = options.clean_directory()?;
+        let directory = options.clean_directory();
         let file = directory.join("instructions");
         let output = format!("--cachegrind-out-file={}", file.display());
         let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];

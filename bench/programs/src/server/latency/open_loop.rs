@@ -16,8 +16,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-
-use crate::command::run_quietly;
+use quipu_testkit::Run;
 
 /// The latency at which a run fails. It bounds the backlog of a server that cannot sustain the rate.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -169,7 +168,10 @@ fn pin_current_thread(core: &str) -> Result<()> {
     let id = link.file_name().unwrap_or_default();
 
     let mut taskset = Command::new("taskset");
-    run_quietly(taskset.args(["--pid", "--cpu-list", core]).arg(id), &[0])?;
+    taskset
+        .args(["--pid", "--cpu-list", core])
+        .arg(id)
+        .try_run_expecting(&[0], TIMEOUT)?;
     Ok(())
 }
 

@@ -58,7 +58,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         eprintln!("large: {name}");
 
         let ours = peaks(
-            start_quipu_pair(options, &options.clean_directory()?, "everysec")?,
+            start_quipu_pair(options, &options.clean_directory(), "everysec")?,
             commands,
             megabytes << 20,
         )?;
@@ -75,7 +75,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         // The default limit would disconnect the replica.
         let valkey = start_valkey_pair(
             options,
-            &options.clean_directory()?,
+            &options.clean_directory(),
             &["--client-output-buffer-limit", "replica 0 0 0"],
         )?;
         let theirs =

@@ -1,0 +1,111 @@
+//! Benchmarks of the programs `quipu` and `maelstrom-counter`, measured from outside.
+//!
+//! ```sh
+//! cargo xtask bench server valkey --only GET
+//! ```
+//!
+//! `cargo xtask` first runs this program with `--needs` before the benchmark, and provides the tools and builds that it
+//! prints.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`harness`] | the simulator, the harness and the counter |
+//! | [`server`] | `quipu serve` beside Redis and Valkey |
+//! | [`pauses`] | the wait of a client beside long commands of others |
+//! | [`measurement`] | the result table and CPU timers |
+
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command-line program prints its results"
+)]
+
+mod harness;
+mod measurement;
+mod pauses;
+mod server;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Result, anyhow, bail};
+
+/// A benchmark with its options.
+enum Benchmark<'a> {
+    Harness,
+    /// The field is a part of the names of the selected rows.
+    Pauses(Option<&'a str>),
+    Server(server::Options),
+    ServerHelp,
+}
+
+impl<'a> Benchmark<'a> {
+    fn parse(root: &Path, args: &[&'a str]) -> Result<Self> {
+        Ok(match args {
+            ["harness"] => Self::Harness,
+            ["pauses"] => Self::Pauses(None),
+            ["pauses", part] => Self::Pauses(Some(part)),
+            ["server", rest @ ..] if rest.contains(&"--help") || rest.contains(&"-h") => {
+                Self::ServerHelp
+            }
+            ["server", rest @ ..] => {
+                let hint = "`cargo xtask bench server --help` lists the parts and options";
+                let options = server::Options::parse(root, rest);
+                Self::Server(options.map_err(|error| anyhow!("{error:#}; {hint}"))?)
+            }
+            _ => bail!(
+                "unknown benchmark `{}`; `cargo xtask --help` lists them",
+                args.join(" ")
+            ),
+        })
+    }
+
+    /// Returns the tools and builds that the benchmark needs, by their names in `xtask/src/delegate/needs.rs`.
+    fn needs(&self) -> Vec<&'static str> {
+        match self {
+            Self::Harness => vec!["release-build", "checkers-build"],
+            Self::Pauses(_) => vec!["redis", "taskset", "release-build"],
+            Self::Server(options) => options.needs(),
+            Self::ServerHelp => Vec::new(),
+        }
+    }
+
+    /// Prints the results, and returns the last line.
+    fn run(&self, root: &Path) -> Result<String> {
+        match self {
+            Self::Harness => harness::measure(root),
+            Self::Pauses(part) => pauses::measure(root, *part),
+            Self::Server(options) => server::run(options),
+            Self::ServerHelp => Ok(server::HELP.trim_end().to_owned()),
+        }
+    }
+}
+
+fn main() -> ExitCode {
+    let root = quipu_testkit::root();
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+
+    let outcome = match args.as_slice() {
+        ["--needs", rest @ ..] => {
+            Benchmark::parse(&root, rest).map(|chosen| Ok(chosen.needs().join(" ")))
+        }
+        rest => Benchmark::parse(&root, rest).map(|chosen| chosen.run(&root)),
+    };
+
+    match outcome {
+        Ok(Ok(text)) => {
+            println!("{text}");
+            ExitCode::SUCCESS
+        }
+        Ok(Err(failure)) => {
+            eprintln!("{failure:#}");
+            ExitCode::FAILURE
+        }
+        Err(mistake) => {
+            eprintln!("error: {mistake:#}");
+            ExitCode::from(2)
+        }
+    }
+}
