@@ -1,7 +1,8 @@
 //! The server's clocks.
 
+use std::num::NonZeroU32;
 use std::sync::OnceLock;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quipu_site::{MonotonicTime, Now, WallTime};
 
@@ -47,4 +48,15 @@ pub(crate) fn monotonic() -> u64 {
     // The clock starts at 1, so that 0 is earlier than any reading.
     let elapsed = millis - BEGIN.get_or_init(|| millis);
     elapsed.max(0).unsigned_abs() + 1
+}
+
+/// Returns the length of a delay: a pause before a retry, a periodic check or a piece of advice. Tests divide delays by
+/// the environment variable `QUIPU_TEST_SPEEDUP`.
+///
+/// A timeout is not a delay, because on a busy machine a shorter one would report failures that have not happened.
+pub(crate) fn delay(real: Duration) -> Duration {
+    static SPEEDUP: OnceLock<Option<NonZeroU32>> = OnceLock::new();
+
+    let speedup = SPEEDUP.get_or_init(|| std::env::var("QUIPU_TEST_SPEEDUP").ok()?.parse().ok());
+    speedup.map_or(real, |speedup| real / speedup.get())
 }

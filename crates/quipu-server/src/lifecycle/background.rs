@@ -10,7 +10,7 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use super::range_moves;
 use super::start::OpenedShard;
-use crate::clock::instant;
+use crate::clock::{delay, instant};
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
@@ -218,7 +218,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
 async fn reload_certificates(server: ServerHandle) {
     let mut seen = modification_times(&server.borrow().global.config.tls);
     loop {
-        sleep(CERTIFICATE_INTERVAL).await;
+        sleep(delay(CERTIFICATE_INTERVAL)).await;
         let mut server = server.borrow_mut();
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. If only some of the files were replaced so far, the next one causes another attempt.

@@ -21,7 +21,7 @@ use super::import::{Batch, Import, is_named};
 use super::parse_cluster_node;
 use super::source::{Source, SourceEnd, read_reply, request};
 use super::summary::Summary;
-use crate::clock::monotonic;
+use crate::clock::{delay, monotonic};
 use crate::config::Config;
 use crate::config::network::Tls;
 use crate::config::url::Location;
@@ -480,7 +480,7 @@ impl Follower {
             self.progress.state().stage = SyncStage::Connecting;
             self.apply_pending(&mut import)?;
             import.count_evicted()?;
-            park_timeout(Duration::from_millis(INTERVAL));
+            park_timeout(delay(Duration::from_millis(INTERVAL)));
         };
 
         // If this fails, the server releases the TTLs when the connection ends.

@@ -11,6 +11,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
 
 use super::{discovery, read_replicas, tunnel, witness};
+use crate::clock::delay;
 use crate::config::network::SharedLog;
 use crate::nats::NatsSession;
 use crate::nats::engine::Engine;
@@ -47,7 +48,7 @@ pub(crate) async fn serve(
                 session.finish();
                 stall_read_replicas(&shard, false)?;
                 if session.backs_off() {
-                    sleep(SILENCE_TIMEOUT).await;
+                    sleep(delay(SILENCE_TIMEOUT)).await;
                 }
             }
             session = Box::pin(begin_session(&shard, &shared_log, was_down)).await?;
@@ -70,7 +71,7 @@ async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<()
             shard.get()?.logger.log_link_state(SHARED_LOG, IN_SYNC);
             session.ended().await;
         }
-        sleep(RECONNECT_DELAY).await;
+        sleep(delay(RECONNECT_DELAY)).await;
     }
 }
 
@@ -151,7 +152,7 @@ async fn begin_session(
 async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let check = async {
         loop {
-            sleep(CHECK_INTERVAL).await;
+            sleep(delay(CHECK_INTERVAL)).await;
             let removed = session.engine.check().await?;
             notify_site(&shard, EngineReply::Removed(removed)).await?;
         }

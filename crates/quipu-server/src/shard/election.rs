@@ -2,13 +2,14 @@
 //! depended on a former leader, and describes problems for `INFO`. The election itself is in `quipu_site`.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{ElectionStatus, Presence, Site};
 use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
-use crate::clock::monotonic;
+use crate::clock::{delay, monotonic};
 use crate::logging::Logger;
 
 /// The time for which a change of the leader counts as recent, in milliseconds.
@@ -17,8 +18,8 @@ const RECENT: u64 = 15 * 60_000;
 /// The time for which subscriptions wait for a leader, in milliseconds. Coordinated commands wait equally long.
 const MAX_VACANCY: u64 = 5000;
 
-/// The time for which advice about a fixed home must apply before it is logged, in milliseconds.
-const ADVISE_AFTER: u64 = 5000;
+/// The time for which advice about a fixed home must apply before it is logged.
+const ADVISE_AFTER: Duration = Duration::from_secs(5);
 
 const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exists with a fixed home: run \
     `quipu home --auto` to elect the home, or remove the flag";
@@ -152,7 +153,7 @@ impl ElectionWatch {
 
         match self
             .advice
-            .filter(|(_, since)| monotonic() - since >= ADVISE_AFTER)
+            .filter(|(_, since)| Duration::from_millis(monotonic() - since) >= delay(ADVISE_AFTER))
         {
             Some((IGNORED_FLAG, _)) => logger.warn(IGNORED_FLAG),
             Some((text, _)) => logger.notice(text),

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use self::compactor::{Compactor, CompactorJob};
-use crate::clock::instant;
+use crate::clock::{delay, instant};
 use crate::config::Fsync;
 use crate::storage::files::Directory;
 use crate::storage::watermark::Watermark;
@@ -559,7 +559,7 @@ impl WalThread {
             lock(&self.state.status).errors += 1;
             self.state.set_error(Some(error));
             self.state.progress.send_modify(|_| {});
-            std::thread::sleep(RETRY_DELAY);
+            std::thread::sleep(delay(RETRY_DELAY));
         }
 
         if self.state.has_error.load(Ordering::Relaxed) {
