@@ -9,7 +9,7 @@ use quipu_testkit::{
     Client, Process, Run, TempDir, free_port, free_ports, quipu_command, root, temp_dir, wait_for,
 };
 
-use crate::spawn_server;
+use crate::{check_concurrently, spawn_server};
 
 /// Environment variables, as pairs of name and value.
 type Variables = Vec<(String, String)>;
@@ -251,17 +251,16 @@ impl Template {
 
 #[test]
 fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
-    std::thread::scope(|scope| {
-        for order in [
-            [0, 1, 2],
-            [0, 2, 1],
-            [1, 0, 2],
-            [1, 2, 0],
-            [2, 0, 1],
-            [2, 1, 0],
-        ] {
-            scope.spawn(move || drop(Template::compose().form_cluster(order)));
-        }
+    let orders = [
+        [0, 1, 2],
+        [0, 2, 1],
+        [1, 0, 2],
+        [1, 2, 0],
+        [2, 0, 1],
+        [2, 1, 0],
+    ];
+    check_concurrently(orders, |order| {
+        drop(Template::compose().form_cluster(order))
     });
 }
 
@@ -314,7 +313,8 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
 #[test]
 fn a_site_without_a_majority_rejects_pushes_to_queues_and_accepts_plain_writes() {
     // The probe of Kubernetes takes the site out of the service.
-    for (template, stays_ready) in [(Template::compose(), true), (Template::kubernetes(), false)] {
+    let cases = [(Template::compose(), true), (Template::kubernetes(), false)];
+    check_concurrently(cases, |(template, stays_ready)| {
         let mut sites = template.form_cluster([0, 1, 2]);
 
         sites.truncate(1);
@@ -324,7 +324,7 @@ fn a_site_without_a_majority_rejects_pushes_to_queues_and_accepts_plain_writes()
         wait_for("the probe", || {
             (template.is_ready(0) == stays_ready).then_some(())
         });
-    }
+    });
 }
 
 #[test]

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 use quipu_testkit::{Site, accept, root, temp_dir, wait_for};
 
+use crate::check_concurrently;
 use crate::nats::Nats;
 use link::{replay_accepted, replay_dialled};
 
@@ -68,16 +69,15 @@ fn shared_logs_of_earlier_releases_are_read_completely() {
 fn a_set_that_this_release_records_is_read_completely() {
     let set = temp_dir();
     let format = record::record_set(set.path());
-    for check in [
+    let checks = [
         check_directory,
         check_link,
         check_backup,
         check_ranges,
         check_shared_log,
         elected::check,
-    ] {
-        check(set.path());
-    }
+    ];
+    check_concurrently(checks, |check| check(set.path()));
 
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         let recorded = formats_dir().join(format.to_string());
@@ -99,9 +99,7 @@ fn check_sets_with(fixture: &str, check: fn(&Path)) {
         .map(|set| set.unwrap().path());
     let sets: Vec<PathBuf> = sets.filter(|set| set.join(fixture).exists()).collect();
     assert!(!sets.is_empty(), "no set has the fixture `{fixture}`");
-    for set in sets {
-        check(&set);
-    }
+    check_concurrently(sets, |set| check(&set));
 }
 
 fn check_directory(set: &Path) {

@@ -113,6 +113,15 @@ fn spawn_tool(dir: &TempDir, name: &str, arguments: &str) -> Process {
     )
 }
 
+/// Checks independent cases at the same time, each on a thread. This suits cases that mostly wait.
+fn check_concurrently<T: Send>(cases: impl IntoIterator<Item = T>, check: impl Fn(T) + Sync) {
+    std::thread::scope(|scope| {
+        for case in cases {
+            scope.spawn(|| check(case));
+        }
+    });
+}
+
 /// Runs `action`, and then sets `is_over`, even after a panic. A scope waits for its threads before it reports a panic,
 /// so it would hang if they kept running.
 fn run_then_stop(is_over: &AtomicBool, action: impl FnOnce()) {

@@ -3,6 +3,7 @@
 use quipu_testkit::{Signal, Site};
 
 use super::{Voters, quipu, replication_field, retry_while_loading, until_field};
+use crate::check_concurrently;
 
 #[test]
 fn sentinel_clients_follow_the_leader() {
@@ -44,7 +45,7 @@ fn sentinel_clients_follow_the_leader() {
 
 #[test]
 fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
-    for survivor in [0, 1] {
+    check_concurrently([0, 1], |survivor| {
         let mut voters = Voters::start();
         let mut roles = voters.roles();
         roles.swap(0, survivor);
@@ -59,7 +60,7 @@ fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
             reply == "*-1"
         });
         client.expect(&[("SENTINEL MASTERS", "*[]"), ("INCR likes", ":1")]);
-    }
+    });
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::{
     with_workers,
 };
 use crate::settings::startup_error;
-use crate::{run_quipu, run_quipu_at};
+use crate::{check_concurrently, run_quipu, run_quipu_at};
 
 #[test]
 fn the_operator_sees_the_leader_the_term_and_the_voters() {
@@ -227,7 +227,7 @@ fn copy_files(from: &Path, to: &Path) {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
-    for loss in ["backup", "copy", "truncation"] {
+    check_concurrently(["backup", "copy", "truncation"], |loss| {
         let mut voters = Voters::start();
         add_jobs(&voters.sites[1], 2);
         let dir = voters.sites[1].dir.path().to_owned();
@@ -278,7 +278,7 @@ fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
             retry_while_loading(&mut voters.sites[2].client(), "LPOP jobs"),
             "\"1\""
         );
-    }
+    });
 }
 
 #[test]

@@ -62,8 +62,8 @@ const SIZES: [usize; 9] = [OPERATIONS.len(), 3, 3, 3, 3, 2, 2, 2, 2];
 /// The index of a value in each dimension.
 type Row = [usize; SIZES.len()];
 
-/// Two dimensions, each with the index of a value.
-type Pair = [(usize, usize); 2];
+/// A set of values of any dimensions. Each value has a bit, in the order of [`SIZES`].
+type Values = u32;
 
 impl Combination {
     fn from_row(row: Row) -> Self {
@@ -99,15 +99,29 @@ pub(super) fn combinations() -> impl Iterator<Item = Combination> {
 
 /// Covers all pairs greedily: repeatedly takes the row that has the most uncovered pairs.
 fn covering_rows() -> Vec<Row> {
-    let all = all_rows();
-    let mut uncovered: BTreeSet<Pair> = all.iter().flat_map(pairs).collect();
+    let all: Vec<_> = all_rows()
+        .into_iter()
+        .map(|row| (row, bits(row), values(row)))
+        .collect();
+
+    // The values that each value has yet to meet.
+    let mut unmet: [Values; Values::BITS as usize] = Default::default();
+    for (_, bits, values) in &all {
+        for &bit in bits {
+            unmet[bit] |= values & !(1 << bit);
+        }
+    }
 
     let mut rows = Vec::new();
-    while !uncovered.is_empty() {
-        let gain = |row: &&Row| pairs(row).filter(|pair| uncovered.contains(pair)).count();
-        let best = *all.iter().max_by_key(gain).unwrap();
-        for pair in pairs(&best) {
-            uncovered.remove(&pair);
+    while unmet.iter().any(|others| *others != 0) {
+        let gain = |(_, bits, values): &&(Row, Row, Values)| -> u32 {
+            bits.iter()
+                .map(|&bit| (unmet[bit] & values).count_ones())
+                .sum()
+        };
+        let (best, bits, values) = *all.iter().max_by_key(gain).unwrap();
+        for bit in bits {
+            unmet[bit] &= !values;
         }
         rows.push(best);
     }
@@ -125,7 +139,22 @@ fn all_rows() -> Vec<Row> {
     (0..SIZES.iter().product()).map(row).collect()
 }
 
-fn pairs(row: &Row) -> impl Iterator<Item = Pair> {
-    (0..row.len())
-        .flat_map(move |other| (0..other).map(move |one| [(one, row[one]), (other, row[other])]))
+/// Returns the number of the bit of each value in a row.
+fn bits(row: Row) -> [usize; SIZES.len()] {
+    std::array::from_fn(|dimension| SIZES[..dimension].iter().sum::<usize>() + row[dimension])
+}
+
+fn values(row: Row) -> Values {
+    bits(row).iter().map(|bit| 1 << bit).sum()
+}
+
+#[test]
+fn each_value_meets_each_value_of_every_other_dimension() {
+    let rows = covering_rows();
+    for (one, one_size) in SIZES.into_iter().enumerate() {
+        for (other, other_size) in SIZES.into_iter().enumerate().skip(one + 1) {
+            let pairs: BTreeSet<_> = rows.iter().map(|row| (row[one], row[other])).collect();
+            assert_eq!(pairs.len(), one_size * other_size, "{one} and {other}");
+        }
+    }
 }
