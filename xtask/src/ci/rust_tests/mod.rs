@@ -101,7 +101,7 @@ pub(crate) fn nextest(root: &Path) -> Result<Command> {
         .env(WRAPPER.0, WRAPPER.1)
         .env("PATH", path_with_tools(root)?);
     // Many tests wait for other processes.
-    command.arg(format!("--test-threads={}", 2 * cores()));
+    command.arg(format!("--test-threads={}", 3 * cores()));
     Ok(command)
 }
 
