@@ -1,11 +1,13 @@
 """The programs of the example: found, started, and stopped by their process ids."""
 
 import os
+import random
 import shutil
 import socket
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import NoReturn, Self
@@ -13,6 +15,10 @@ from typing import NoReturn, Self
 ROOT = Path(__file__).parents[2]
 
 START_SECONDS = 30
+
+# The system may give a port of its own range to any socket, so these lie below it.
+PORTS = range(30_000, 32_768)
+PORT_LOCKS: list[socket.socket] = []
 
 
 def find(program: str, advice: str, *folders: str) -> str:
@@ -25,11 +31,14 @@ def find(program: str, advice: str, *folders: str) -> str:
 
 
 def free_port() -> int:
-    """Returns a port of this machine that no program uses."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port: int = free.getsockname()[1]
-        return port
+    """Reserves a port until this program ends. Its lock is a UDP socket with the same number."""
+    for port in random.sample(PORTS, len(PORTS)):
+        with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as lock:
+            lock.bind(("127.0.0.1", port))
+            socket.create_server(("127.0.0.1", port)).close()
+            PORT_LOCKS.append(lock.dup())
+            return port
+    sys.exit("No port is free.")
 
 
 def listens(port: int) -> bool:

@@ -15,7 +15,8 @@ mod packages;
 use std::fmt;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::os::unix::fs::chown;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -38,6 +39,7 @@ pub struct Launched {
     instance: Instance,
     dir: TempDir,
     child: Child,
+    _port_locks: [UdpSocket; 2],
 }
 
 /// The reason why an engine does not run.
@@ -133,6 +135,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum time for PostgreSQL to exit after the signal to stop. It is then killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The ports of engines. They lie below the ephemeral ones, which the system may give to any socket while an engine
+/// starts or restarts.
+const PORTS: Range<u16> = 30_000..32_768;
+
 impl Launched {
     /// Starts an engine. It may not answer yet; see [`Launched::wait_until_ready`]. With `fsync` it acknowledges
     /// only durable data, as far as the engine supports this.
@@ -153,10 +159,12 @@ impl Launched {
             })?;
         }
 
+        let (port, lock) = reserve_port()?;
+        let (second_port, second_lock) = reserve_port()?;
         let instance = Instance {
             data: dir.path().join("data"),
-            port: free_port()?,
-            second_port: free_port()?,
+            port,
+            second_port,
             user,
         };
         for mut preparation in commands::preparations(kind, &instance)? {
@@ -170,6 +178,7 @@ impl Launched {
             instance,
             dir,
             child,
+            _port_locks: [lock, second_lock],
         })
     }
 
@@ -187,7 +196,7 @@ impl Launched {
         }
     }
 
-    /// The URL of the engine, such as `redis://127.0.0.1:40001`.
+    /// The URL of the engine, such as `redis://127.0.0.1:30001`.
     pub fn url(&self) -> String {
         self.url_at(self.address())
     }
@@ -310,13 +319,17 @@ fn run(command: &mut Command) -> Result<(), LaunchError> {
     })
 }
 
-/// A free port. If another process takes it before the engine does, the engine reports this and ends.
-fn free_port() -> Result<u16, LaunchError> {
-    let bound =
-        TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
-    bound
-        .map(|address| address.port())
-        .map_err(|error| LaunchError::System("a free port".to_owned(), error))
+/// Returns a free port and its lock: a UDP socket with the same number, which only one process can have.
+fn reserve_port() -> Result<(u16, UdpSocket), LaunchError> {
+    let reserve = |port| {
+        let lock = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        Some((port, lock))
+    };
+
+    PORTS.into_iter().find_map(reserve).ok_or_else(|| {
+        LaunchError::System("a free port".to_owned(), io::ErrorKind::AddrInUse.into())
+    })
 }
 
 /// Waits up to `duration` for a process. Returns true if it has exited.
