@@ -5,29 +5,19 @@ use std::fs;
 use super::*;
 
 /// A temporary directory that is deleted with the test.
-struct Directory(PathBuf);
+struct Directory(tempfile::TempDir);
 
 impl Directory {
     fn new(test: &str) -> Self {
-        let path =
-            std::env::temp_dir().join(format!("quipu-records-{test}-{}", std::process::id()));
-        fs::create_dir_all(&path).expect("a temporary directory can be made");
-        Self(path)
+        Self(tempfile::TempDir::with_prefix(test).expect("a temporary directory can be made"))
     }
 
     fn open(&self) -> io::Result<(RecordFile, Vec<Record>)> {
-        RecordFile::open(&self.0, &NodeId::new("n1"))
+        RecordFile::open(self.0.path(), &NodeId::new("n1"))
     }
 
     fn file(&self) -> PathBuf {
-        self.0.join("n1.records")
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        // A directory that cannot be deleted is harmless.
-        let _ = fs::remove_dir_all(&self.0);
+        self.0.path().join("n1.records")
     }
 }
 

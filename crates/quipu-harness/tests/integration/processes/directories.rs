@@ -46,11 +46,11 @@ fn each_node_has_a_directory_of_its_own_which_outlives_the_process_but_not_the_r
     }
 
     assert_eq!(
-        fs::read_to_string(dir.0.join("files/n0/deltas")).unwrap(),
+        fs::read_to_string(dir.0.path().join("files/n0/deltas")).unwrap(),
         "5\n"
     );
     assert!(
-        !dir.0.join("files/n1").exists(),
+        !dir.0.path().join("files/n1").exists(),
         "a directory in which nothing was left is removed"
     );
 }

@@ -56,7 +56,7 @@ main(handle)"#,
     );
 
     assert!(
-        fs::read_to_string(dir.0.join("n0.log"))
+        fs::read_to_string(dir.0.path().join("n0.log"))
             .unwrap()
             .starts_with("line 0\nline 1\n")
     );
@@ -233,12 +233,12 @@ fn faults_reach_a_program_behind_a_shell_wrapper() {
         "print(os.getpid(), file=sys.stderr, flush=True)\nmain(serve)",
         1,
     );
-    let wrapper = format!("#!/bin/sh\n{}/node\necho never\n", dir.0.display());
+    let wrapper = format!("#!/bin/sh\n{}/node\necho never\n", dir.0.path().display());
     config.launch = Launch::new(&dir.file("wrapper", &wrapper, 0o755), Vec::new()).unwrap();
     let mut world = ProcessWorld::start(config).unwrap();
 
     let node_of_start = |start: usize| -> u32 {
-        let log = || fs::read_to_string(dir.0.join("n0.log")).unwrap();
+        let log = || fs::read_to_string(dir.0.path().join("n0.log")).unwrap();
         wait_until(|| log().matches('\n').count() == start);
         log().lines().last().unwrap().parse().unwrap()
     };

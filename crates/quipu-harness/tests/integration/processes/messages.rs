@@ -255,7 +255,7 @@ main(handle)"#,
     );
 
     world.request(10, 0, 1, &Request::Read, ReplyShape::ReadCounter);
-    while !fs::read_to_string(dir.0.join("n0.log"))
+    while !fs::read_to_string(dir.0.path().join("n0.log"))
         .unwrap()
         .contains("flooding")
     {

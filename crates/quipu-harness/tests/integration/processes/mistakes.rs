@@ -93,7 +93,7 @@ fn like_maelstrom_a_node_is_ignored_after_its_first_line_that_is_not_a_message()
         assert_eq!(world.run_until(until), None);
     };
     // The line on stderr shows that the answer has been sent.
-    while !fs::read_to_string(dir.0.join("n0.log"))
+    while !fs::read_to_string(dir.0.path().join("n0.log"))
         .unwrap()
         .contains("answered")
     {

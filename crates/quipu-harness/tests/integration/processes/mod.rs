@@ -14,7 +14,6 @@ mod start;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quipu_harness::history::Mistake;
@@ -56,20 +55,15 @@ def main(handle, on_init=lambda message: reply(message, {"type": "init_ok"})):
 "#;
 
 /// A temporary directory for one test, removed at the end.
-struct TempDir(PathBuf);
+struct TempDir(tempfile::TempDir);
 
 impl TempDir {
     fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path =
-            std::env::temp_dir().join(format!("quipu-processes-{}-{number}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(tempfile::tempdir().unwrap())
     }
 
     fn file(&self, name: &str, text: &str, mode: u32) -> PathBuf {
-        let path = self.0.join(name);
+        let path = self.0.path().join(name);
         fs::write(&path, text).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
         path
@@ -88,8 +82,8 @@ impl TempDir {
             },
             seq_kv: SeqKvModel::Maelstrom,
             seed: 1,
-            logs: self.0.clone(),
-            directories: self.0.join("files"),
+            logs: self.0.path().to_owned(),
+            directories: self.0.path().join("files"),
             init_within: Duration::from_secs(10),
             trace: false,
             like_maelstrom: false,
@@ -99,12 +93,6 @@ impl TempDir {
 
     fn start(&self, script: &str, node_count: u16) -> ProcessWorld {
         ProcessWorld::start(self.config(script, node_count)).unwrap()
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

@@ -16,12 +16,12 @@ fn a_program_that_cannot_be_started_is_reported_in_one_line_before_anything_runs
     let dir = TempDir::new();
     let plain = dir.file("plain", "hello", 0o644);
     let cases = [
-        (dir.0.join("none"), "there is no file `"),
+        (dir.0.path().join("none"), "there is no file `"),
         (
             PathBuf::from("no-such-program"),
             "program `no-such-program` was not found in this directory or on the PATH",
         ),
-        (dir.0.clone(), "is a directory, not a program"),
+        (dir.0.path().to_owned(), "is a directory, not a program"),
         (plain, "is not executable (try: chmod +x "),
     ];
     for (program, expected) in cases {
@@ -54,7 +54,7 @@ fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
         "main(lambda m: reply(m, {'type': 'echo_ok', 'echo': sys.argv[1:]}))",
         1,
     );
-    let program = dir.0.join("node").to_string_lossy().into_owned();
+    let program = dir.0.path().join("node").to_string_lossy().into_owned();
     let arguments = vec![program, "--a".into(), "b c".into()];
     config.launch = Launch::new(Path::new("python3"), arguments).unwrap();
 

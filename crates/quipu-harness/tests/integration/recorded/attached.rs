@@ -19,25 +19,22 @@ use zip::write::SimpleFileOptions;
 use crate::recorded::fixture;
 
 /// A temporary directory, which is removed at the end.
-struct TempDir(PathBuf);
+struct TempDir(tempfile::TempDir);
 
 impl TempDir {
     fn new(name: &str) -> Self {
-        let path =
-            std::env::temp_dir().join(format!("quipu-attached-{name}-{}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(tempfile::TempDir::with_prefix(name).unwrap())
     }
 
     fn write(&self, name: &str, bytes: impl AsRef<[u8]>) -> PathBuf {
-        let path = self.0.join(name);
+        let path = self.0.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, bytes).unwrap();
         path
     }
 
     fn zip(&self, name: &str, files: &[(&str, &str)]) -> PathBuf {
-        let path = self.0.join(name);
+        let path = self.0.path().join(name);
         let mut zip = ZipWriter::new(File::create(&path).unwrap());
         for (name, text) in files {
             zip.start_file(*name, SimpleFileOptions::default()).unwrap();
@@ -45,12 +42,6 @@ impl TempDir {
         }
         zip.finish().unwrap();
         path
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -449,7 +440,7 @@ fn the_path_of_a_store_selects_its_latest_run() {
         dir.write(&format!("{run}/history.edn"), text);
     }
 
-    let store = dir.0.join("store");
+    let store = dir.0.path().join("store");
     assert!(
         load_error(&store)
             .starts_with("it contains 2 histories: echo/1/history.edn, echo/2/history.edn;")
@@ -464,10 +455,10 @@ fn the_path_of_a_store_selects_its_latest_run() {
 
     assert_eq!(load_and_check(&store.join("echo/1")).1, Validity::Invalid);
 
-    fs::create_dir(dir.0.join("empty")).unwrap();
+    fs::create_dir(dir.0.path().join("empty")).unwrap();
     let expected =
         "the directory has none of history.jsonl, history.edn, history.txt, history.json";
-    assert_eq!(load_error(&dir.0.join("empty")), expected);
+    assert_eq!(load_error(&dir.0.path().join("empty")), expected);
 }
 
 #[test]

@@ -211,13 +211,10 @@ fn verdict_of(text: &str) -> Validity {
 
 /// Writes a history to a temporary file with this name, and loads it.
 fn load_text(name: &str, text: &str) -> Result<Recorded, FileError> {
-    let dir = std::env::temp_dir().join(format!("quipu-recorded-{}", std::process::id()));
-    fs::create_dir_all(&dir).unwrap();
-    let file = dir.join(name);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join(name);
     fs::write(&file, text).unwrap();
-    let recorded = Recorded::load(&file, &OptionOverrides::default());
-    fs::remove_file(&file).unwrap();
-    recorded
+    Recorded::load(&file, &OptionOverrides::default())
 }
 
 /// The error of reading a history.
@@ -229,9 +226,8 @@ fn error_of(name: &str, text: &str) -> String {
 /// Extreme numbers, times that run backwards, and values of the wrong type must not end in a panic.
 #[test]
 fn malformed_histories_do_not_panic_and_are_never_valid() {
-    let dir = std::env::temp_dir().join(format!("quipu-strange-{}", std::process::id()));
-    fs::create_dir_all(&dir).unwrap();
-    let file = dir.join("history.edn");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("history.edn");
     let max = u64::MAX;
 
     let histories = [
@@ -266,8 +262,6 @@ fn malformed_histories_do_not_panic_and_are_never_valid() {
             Err(error) => assert!(error.to_string().contains(": "), "{text}"),
         }
     }
-
-    fs::remove_dir_all(&dir).unwrap();
 }
 
 #[test]

@@ -344,8 +344,8 @@ fn printed_histories_may_have_other_text_but_no_damaged_event() {
 
 #[test]
 fn a_converted_history_keeps_its_summary() {
-    let dir = std::env::temp_dir().join(format!("quipu-converted-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
 
     for result in [":v", "7"] {
         let first = load(&edn(&format!(
@@ -356,10 +356,9 @@ fn a_converted_history_keeps_its_summary() {
         let file = std::fs::File::create(dir.join("history.jsonl")).unwrap();
         write_history(&first.run.history, &first.run.faults, file).unwrap();
 
-        let second = Recorded::load(&dir, &OptionOverrides::default()).unwrap();
+        let second = Recorded::load(dir, &OptionOverrides::default()).unwrap();
         assert_eq!(summary_of(&second), summary_of(&first));
     }
-    std::fs::remove_dir_all(&dir).unwrap();
 }
 
 #[test]

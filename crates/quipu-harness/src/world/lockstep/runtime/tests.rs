@@ -22,19 +22,16 @@ mod native;
 mod reuse;
 
 /// A temporary directory with a program and a cache.
-struct Project(PathBuf);
+struct Project(tempfile::TempDir);
 
 impl Project {
     fn new(test: &str) -> Self {
         // The space and the quote must survive every command line and variable.
-        let directory =
-            env::temp_dir().join(format!("quipu runtime\"{test}-{}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
-        Self(directory)
+        Self(tempfile::TempDir::with_prefix(format!("quipu runtime\"{test}-")).unwrap())
     }
 
     fn file(&self, name: &str, content: impl AsRef<[u8]>) -> PathBuf {
-        let path = self.0.join(name);
+        let path = self.0.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, content).unwrap();
         path
@@ -48,7 +45,7 @@ impl Project {
 
     fn prepare(&self, program: &Path, arguments: &[String]) -> Result<Runtime, RuntimeError> {
         Runtime::prepare_in(
-            &Cache(Some(self.0.join("cache"))),
+            &Cache(Some(self.0.path().join("cache"))),
             program,
             arguments,
             &mut |_| {},
@@ -66,19 +63,13 @@ impl Project {
         Host {
             child: command.spawn().unwrap(),
             answers: BufReader::new(ours),
-            directory: self.0.clone(),
+            directory: self.0.path().to_owned(),
         }
     }
 
     /// Runs a program in a new host. See [`Host::run`].
     fn run(&self, name: &str, source: &str, seed: u64) -> String {
         self.host(&self.file(name, source), seed).run(seed)
-    }
-}
-
-impl Drop for Project {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -166,9 +157,9 @@ fn the_error_for_an_unsupported_program_has_cause_and_hint() {
     project.file("two/b/main.go", "package main\nfunc main() {}\n");
     project.file("none/lib.go", "package lib\n");
     let cases = [
-        (project.0.join("missing"), "there is no file"),
-        (project.0.join("two"), "two/b/main.go"),
-        (project.0.join("none"), "no `func main`"),
+        (project.0.path().join("missing"), "there is no file"),
+        (project.0.path().join("two"), "two/b/main.go"),
+        (project.0.path().join("none"), "no `func main`"),
         (project.executable("native", b"\x7fELF\0"), "native binary"),
         (
             project.executable("moved", b"\0/gone/main.go\0\xff Go buildinf:"),
@@ -246,7 +237,7 @@ fn programs_are_recognized_however_they_are_named() {
     let python = project.executable("python3.12", b"\0");
 
     let cases = [
-        (project.0.join("go"), vec![], "cmd/counter/main.go"),
+        (project.0.path().join("go"), vec![], "cmd/counter/main.go"),
         (project.file("go/go.mod", ""), vec![], "cmd/counter/main.go"),
         (
             project.executable("node", binary),
@@ -330,8 +321,8 @@ fn an_unknown_version_of_go_loses_patches_with_a_warning() {
     );
 
     let mut notes = String::new();
-    let cache = Cache(Some(project.0.join("cache")));
-    let overlay = Overlay::for_wasi(&project.0, "1.99", &mut |report| notes += report)
+    let cache = Cache(Some(project.0.path().join("cache")));
+    let overlay = Overlay::for_wasi(project.0.path(), "1.99", &mut |report| notes += report)
         .write(&cache)
         .unwrap();
     assert!(
@@ -340,7 +331,7 @@ fn an_unknown_version_of_go_loses_patches_with_a_warning() {
     );
     assert!(!notes.contains("sockets"), "{notes}");
     assert!(fs::read_to_string(overlay).unwrap().contains("net_fake.go"));
-    assert!(Overlay::for_native(&project.0).is_none());
+    assert!(Overlay::for_native(project.0.path()).is_none());
 }
 
 #[test]
@@ -350,7 +341,7 @@ fn a_failed_build_blames_the_patches_only_for_their_own_packages() {
         "src/runtime/proc.go",
         "package runtime\nconst randomizeScheduler = raceenabled\n",
     );
-    let overlay = Overlay::for_wasi(&project.0, "1.99", &mut |_| {});
+    let overlay = Overlay::for_wasi(project.0.path(), "1.99", &mut |_| {});
 
     assert!(overlay.is_blamed_by("# runtime\npatched.go:7:2: undefined: gList"));
     assert!(!overlay.is_blamed_by("# solution\n./runtime.go:7:2: undefined: total"));

@@ -102,7 +102,7 @@ fn a_program_that_keeps_its_modules_has_their_objects_restored() {
         &project.file("node.cjs", source),
         "hook"
     ));
-    assert_eq!(std::fs::read(project.0.join("loads")).unwrap(), b"x");
+    assert_eq!(std::fs::read(project.0.path().join("loads")).unwrap(), b"x");
 }
 
 #[test]
