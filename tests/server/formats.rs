@@ -20,7 +20,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use quipu_testkit::{Site, accept, root, temp_dir, wait_for};
+use quipu_testkit::{Site, TIMEOUT, accept, root, temp_dir, wait_for};
 
 use crate::check_concurrently;
 use crate::nats::Nats;
@@ -127,8 +127,12 @@ fn check_link(set: &Path) {
     );
 
     let _paris = replay_accepted(&accept(&listener), &accepted);
-    site.client()
-        .until("EXISTS k", |reply| reply.starts_with(':'));
+
+    // A site that has started slowly takes the recorded clock readings for stale ones. It then holds its clients for
+    // 30 seconds, while it waits for a fresh one.
+    let mut client = site.client();
+    client.set_timeout(2 * TIMEOUT);
+    client.until("EXISTS k", |reply| reply.starts_with(':'));
     let _tokyo = replay_dialled(site.port, &dialled);
 
     // This is the last change of the link.
@@ -138,7 +142,6 @@ fn check_link(set: &Path) {
         .until("GET city", |reply| reply == "\"paris\"");
 
     // The site adopts the recorded clocks of its peers, by which a field with a TTL of 1 ms may not have expired.
-    let mut client = site.client();
     for database in [0, 2] {
         client.call(&format!("SELECT {database}"));
         client.until("HEXISTS session gone", |reply| reply == ":0");
