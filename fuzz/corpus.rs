@@ -2,15 +2,17 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::path::Path;
 
 use flate2::read::GzDecoder;
 
 /// Returns the inputs of a fuzz target.
 pub(crate) fn inputs(target: &str) -> Vec<Vec<u8>> {
-    let path = format!(
-        "{}/../../fuzz/corpus/{target}.tar.gz",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .find(|directory| directory.join("fuzz/corpus").is_dir())
+        .expect("the test is in the repository");
+    let path = root.join(format!("fuzz/corpus/{target}.tar.gz"));
     let mut archive = tar::Archive::new(GzDecoder::new(
         File::open(path).expect("the corpus is there"),
     ));

@@ -1,7 +1,5 @@
-//! Fuzzes the decoder of messages between sites.
+//! Runs [`quipu_fuzz::link`] under libFuzzer.
 
 #![no_main]
 
-use quipu_server::decoders::{FuzzSource, feed};
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::Link, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| quipu_fuzz::link(input));

@@ -1,7 +1,5 @@
-//! Fuzzes the decoder of WAL files, and of the frames in them.
+//! Runs [`quipu_fuzz::log`] under libFuzzer.
 
 #![no_main]
 
-use quipu_server::decoders::{FuzzSource, feed};
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::Wal, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| quipu_fuzz::log(input));

@@ -1,7 +1,5 @@
-//! Fuzzes the decoder of Redis's data files.
+//! Runs [`quipu_fuzz::rdb`] under libFuzzer.
 
 #![no_main]
 
-use quipu_server::decoders::{FuzzSource, feed};
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::File, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| quipu_fuzz::rdb(input));

@@ -1,7 +1,5 @@
-//! Fuzzes the decoder of client requests (RESP).
+//! Runs [`quipu_fuzz::resp`] under libFuzzer.
 
 #![no_main]
 
-use quipu_server::decoders::{FuzzSource, feed};
-
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::Client, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| quipu_fuzz::resp(input));

@@ -14,7 +14,7 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 use layers::Crate;
 
 /// Each crate, and the workspace crates on which it may depend. A new crate needs a line here.
-const ARROWS: [(&str, &[&str]); 21] = [
+const ARROWS: &[(&str, &[&str])] = &[
     ("quipu-testkit", &[]),
     ("quipu-bench-programs", &["quipu-testkit"]),
     ("quipu-interop", &["quipu-testkit"]),
@@ -88,6 +88,11 @@ const ARROWS: [(&str, &[&str]); 21] = [
         "quipu-simulation",
         &["quipu-crdt", "quipu-site", "quipu-store"],
     ),
+    (
+        "quipu-fuzz",
+        &["quipu-crdt", "quipu-harness", "quipu-lua", "quipu-server"],
+    ),
+    ("quipu-fuzz-pack", &[]),
     ("xtask", &[]),
 ];
 

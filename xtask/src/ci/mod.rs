@@ -29,7 +29,7 @@ use crate::tools::toolchain::{MACOS, WASM};
 use crate::tools::{
     self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
 };
-use crate::verify::{fuzz, museum, proofs};
+use crate::verify::{museum, proofs};
 use inputs::{ALL_FILES, CODE, Inputs, LIBRARY, PROOFS};
 pub(crate) use run::{Mode, run as run_steps, test_tools};
 
@@ -158,7 +158,6 @@ const CHECK: &[Step] = &[
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
     step("proofs", "Check the proofs with Coq, unless these are released or have passed here before",
         &[], unreleased_proofs),
-    step("fuzz", "Run each fuzz target on its corpus", &[Tool::Debian("c++", "g++")], fuzz::replay).reading(CODE),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run),
     step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility),

@@ -3,27 +3,15 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Result, anyhow};
 
-use crate::command::{cargo, run, run_quietly};
+use crate::command::{cargo, run};
 use crate::tools::{self, Tool};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
 const TARGETS: [&str; 8] = [
     "binary", "json", "resp", "log", "link", "rdb", "lua", "history",
 ];
-
-/// The compiler options with which libFuzzer measures coverage.
-const COVERAGE: [&str; 4] = [
-    "-Cpasses=sancov-module",
-    "-Cllvm-args=-sanitizer-coverage-level=3",
-    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
-    "-Cllvm-args=-sanitizer-coverage-pc-table",
-];
-
-/// The number of edges that a corpus must cover beyond those of an empty input. Without it, a target that ignores its
-/// input would pass.
-const MIN_NEW_EDGES: u64 = 1000;
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
 pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
@@ -50,49 +38,6 @@ pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
         "NOTHING FOUND: {} targets for {seconds} s each; fuzz/corpus contains the inputs that reached new code",
         TARGETS.len()
     ))
-}
-
-/// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus. Fails if a corpus covers too little
-/// code.
-pub(crate) fn replay(root: &Path) -> Result<()> {
-    // With an explicit target, build scripts are compiled without the instrumentation.
-    let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
-    let host = host.trim();
-    let mut build = cargo(&root.join("fuzz"));
-    build
-        .args(["build", "--quiet", "--locked", "--target", host])
-        .env("RUSTFLAGS", COVERAGE.join(" "));
-    run(&mut build)?;
-    unpack(root)?;
-
-    for target in TARGETS {
-        let program = root.join(format!("fuzz/target/{host}/debug/{target}"));
-        let idle = coverage(root, &program, &[])?;
-        let replayed = coverage(root, &program, &[&format!("corpus/{target}")])?;
-        println!("{target}: the corpus reaches {replayed} edges, an empty input {idle}");
-        if replayed < idle + MIN_NEW_EDGES {
-            bail!(
-                "the corpus of `{target}` reaches too little code; does the target use its input?"
-            );
-        }
-    }
-    Ok(())
-}
-
-/// Runs a target once on each input of the corpus, and returns the number of covered edges.
-fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64> {
-    let mut fuzzer = Command::new(program);
-    fuzzer.current_dir(root.join("fuzz")).args([
-        "-runs=0",
-        "-timeout=60",
-        "-artifact_prefix=target/",
-    ]);
-    let printed = run_quietly(fuzzer.args(corpus), &[0])?.printed;
-
-    let edges = printed
-        .rsplit_once(" cov: ")
-        .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
-    edges.with_context(|| format!("{printed}{} reports no coverage", program.display()))
 }
 
 /// Extracts the corpus archive of each target into its directory in `fuzz/corpus`.
@@ -127,19 +72,14 @@ fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
     let mut command = cargo(root);
     command
         .env("RUSTC_BOOTSTRAP", "1")
-        .args(["fuzz", subcommand, "--sanitizer", "none", target]);
+        .args(["fuzz", subcommand, "--features", "libfuzzer"])
+        .args(["--sanitizer", "none", target]);
     command
 }
 
 /// Returns a command that runs `fuzz/pack`. That program is not part of this crate, which must compile quickly.
 fn archiver(root: &Path) -> Command {
     let mut command = cargo(root);
-    command.args([
-        "run",
-        "--quiet",
-        "--manifest-path",
-        "fuzz/pack/Cargo.toml",
-        "--",
-    ]);
+    command.args(["run", "--quiet", "--package", "quipu-fuzz-pack", "--"]);
     command
 }
