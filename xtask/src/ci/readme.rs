@@ -3,13 +3,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, anyhow, bail};
 
 use crate::ci::QUIPU;
 use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
+use crate::dirs;
 
 /// The text that marks a program on a page.
 const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
@@ -18,6 +19,15 @@ const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 const PROGRAMS: [(&str, &str); 2] = [
     ("README.md", "alice sees 3, bob sees 3"),
     ("docs/library/rust.md", "ask alice@1 (10)"),
+];
+
+/// Arguments of `quipu` that a build without the server must refuse.
+const USES_OF_THE_SERVER: [&str; 5] = [
+    "serve",
+    "serve --help",
+    "members",
+    "demo --sites",
+    "test -w g-counter --node store",
 ];
 
 /// The manifest of a new user's crate. It is its own workspace, so that it does not become a member of this one.
@@ -86,22 +96,30 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Re
     Ok(())
 }
 
-/// Runs the README's first command as written and `cargo build-counter`. That build lacks the server, so the tests
-/// `without_server::` follow.
+/// Runs the README's first command as written and `cargo build-counter`. Then tests that build, which lacks the server.
 pub(crate) fn check_first_run(root: &Path) -> Result<()> {
     check_output(root, cargo(root).arg("quipu"))?;
     run(cargo(root).args(["build-counter", "--quiet"]))?;
 
-    let mut tests = cargo(root);
-    tests.args([
-        "test",
-        "--quiet",
-        "--locked",
-        "--profile=quick",
-        "--package=quipu",
-        "--no-default-features",
-    ]);
-    run(tests.args(["--test=cli", "without_server::"]))
+    // A test of the package would compile everything again, because its dependencies enable more features.
+    let directory = dirs::scratch(root, "first-run")?;
+    dirs::create(&directory)?;
+    let quipu = |arguments: &str| {
+        let mut quipu = Command::new(root.join("target/quick/quipu"));
+        quipu.current_dir(&directory).args(arguments.split(' '));
+        quipu
+    };
+
+    for arguments in ["demo", "challenge 4 --seed 7"] {
+        run_quietly(&mut quipu(arguments), &[0])?;
+    }
+    for arguments in USES_OF_THE_SERVER {
+        let errors = run_quietly(quipu(arguments).stdout(Stdio::null()), &[254])?.printed;
+        if !errors.contains("cargo install --locked") {
+            bail!("{errors}`quipu {arguments}` does not say how to install the server");
+        }
+    }
+    Ok(())
 }
 
 /// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.

@@ -28,8 +28,6 @@ mod usage;
 mod virtual_native;
 mod virtual_programs;
 mod virtual_runs;
-#[cfg(not(feature = "server"))]
-mod without_server;
 
 use std::fs;
 use std::path::{Path, PathBuf};
