@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use cargo_metadata::{MetadataCommand, Package};
 
 /// Directories that contain build output or test results, relative to the root of the repository.
 const OUTPUT_DIRS: [&str; 4] = [".git", "store", "target", "web/module"];
@@ -27,6 +28,12 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
 
     files.sort();
     Ok(files)
+}
+
+/// Returns the packages of the workspace at `root`.
+pub(crate) fn members(root: &Path) -> Result<Vec<Package>> {
+    let metadata = MetadataCommand::new().current_dir(root).no_deps().exec();
+    Ok(metadata.context("cannot list the packages")?.packages)
 }
 
 /// Returns the paths of the files and subdirectories in one directory, in no particular order.

@@ -165,7 +165,7 @@ const CHECK: &[Step] = &[
     step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
         &[GO, NODE, PYTHON], runtimes::check),
     step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
-        previous::TOOLS, previous::check_upgrades).reading(CODE),
+        &[GIT], previous::check_upgrades).reading(CODE),
     step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
 ];
 

@@ -9,9 +9,8 @@ use std::process::Command;
 use anyhow::{Context, Result, anyhow};
 
 use crate::ci::rust_tests;
-use crate::command::{cargo, run, run_quietly};
-use crate::dirs;
-use crate::tools::{self, GIT, Tool};
+use crate::command::{cargo, compiled_files, run, run_quietly};
+use crate::{dirs, tools, tree};
 
 /// The oldest release. Some tests find its program as `target/tools/bin/quipu-a41cb8c`.
 const OLDEST: &str = "a41cb8c";
@@ -19,16 +18,11 @@ const OLDEST: &str = "a41cb8c";
 /// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
 const PREVIOUS: [&str; 2] = ["1318f10", "27baa1b"];
 
-pub(crate) const TOOLS: &[Tool] = &[
-    GIT,
-    Tool::Release(OLDEST),
-    Tool::Release(PREVIOUS[0]),
-    Tool::Release(PREVIOUS[1]),
-];
-
 /// Step `upgrade`: runs the upgrade tests from each of the [`PREVIOUS`] releases.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
+    install(root, OLDEST)?;
     for commit in PREVIOUS {
+        install(root, commit)?;
         run(rust_tests::runner(root)?
             .arg("upgrade::")
             .env("QUIPU_PREVIOUS", program(root, commit)))?;
@@ -53,22 +47,16 @@ fn is_unchanged(root: &Path, commit: &str, paths: &[&str]) -> bool {
 }
 
 /// The path of a release's program in `target/tools/bin`.
-pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
+fn program(root: &Path, commit: &str) -> PathBuf {
     root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))
 }
 
-/// The path of a release's program in the cache.
-pub(crate) fn cache_path(root: &Path, commit: &str) -> PathBuf {
-    tools::cache(root).join(format!(
-        "releases/quipu-{commit}-{}",
-        std::env::consts::ARCH
-    ))
-}
-
 /// Copies the program of a release into the tools directory. Builds it first unless it is cached.
-pub(crate) fn install(root: &Path, commit: &str) -> Result<()> {
-    let cached = cache_path(root, commit);
+fn install(root: &Path, commit: &str) -> Result<()> {
+    let name = format!("releases/quipu-{commit}-{}", std::env::consts::ARCH);
+    let cached = tools::cache(root).join(name);
     if !cached.exists() {
+        println!("building the release {commit} as {}", cached.display());
         build(root, commit, &cached)?;
     }
     copy(&cached, &program(root, commit))
@@ -76,10 +64,45 @@ pub(crate) fn install(root: &Path, commit: &str) -> Result<()> {
 
 /// Builds an unoptimized `quipu` from `commit`, and copies it to `program`.
 ///
-/// Releases share most of their dependencies, so they share a target directory.
+/// The build reuses the dependencies that the step `build` has compiled, wherever versions, features and profile agree.
 fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let sources = root.join("target").join(commit);
-    dirs::create(&sources)?;
+    extract(root, commit, &sources)?;
+
+    // With the whole workspace and an example, cargo selects the same features as for the tests.
+    let mut build = cargo(&sources);
+    build
+        .args(["build", "--quiet", "--locked", "--workspace"])
+        .args(["--bin", "quipu", "--example", "phones"]);
+    // Intermediate files are shared. The program is not, because it would replace today's.
+    build
+        .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
+        .env("CARGO_TARGET_DIR", sources.join("target"));
+
+    build
+        .env("CARGO_INCREMENTAL", "0")
+        .env("CARGO_PROFILE_DEV_DEBUG", "none")
+        .env("CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "false");
+    for package in tree::members(&sources)? {
+        let setting = format!("profile.dev.package.{}.opt-level=0", package.name);
+        build.args(["--config", &setting]);
+    }
+
+    // Some tests take the newest library in the shared directory for today's.
+    for file in compiled_files(&mut build)? {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        if name.starts_with("libquipu") {
+            fs::remove_file(&file).with_context(|| format!("cannot remove {name}"))?;
+        }
+    }
+
+    copy(&sources.join("target/debug/quipu"), program)?;
+    dirs::remove(&sources)
+}
+
+/// Writes the files of `commit` into the directory `sources`.
+fn extract(root: &Path, commit: &str, sources: &Path) -> Result<()> {
+    dirs::create(sources)?;
 
     let archive = sources.join("sources.tar");
     let mut git = Command::new("git");
@@ -93,37 +116,9 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     run_quietly(&mut git, &[0]).map_err(|error| anyhow!("{error:#}\n{hint}"))?;
     // The files get the current time, so that cargo does not take them for those of another release.
     run(Command::new("tar")
-        .current_dir(&sources)
+        .current_dir(sources)
         .arg("-xmf")
-        .arg(&archive))?;
-
-    let mut build = cargo(&sources);
-    build.args([
-        "build",
-        "--quiet",
-        "--locked",
-        "--package",
-        "quipu",
-        "--bin",
-        "quipu",
-        "--target-dir",
-        "../releases",
-    ]);
-    // The tests only need the server, so no crate is optimized. If a release lacks one of these, cargo only warns.
-    for package in [
-        "crdt", "harness", "lua", "node", "sim", "site", "store", "study",
-    ] {
-        build
-            .arg("--config")
-            .arg(format!("profile.dev.package.quipu-{package}.opt-level=0"));
-    }
-    build.args(["--config", "profile.dev.package.serde_json.opt-level=0"]);
-    run(build
-        .env("CARGO_PROFILE_DEV_DEBUG", "none")
-        .env("CARGO_INCREMENTAL", "0"))?;
-
-    copy(&root.join("target/releases/debug/quipu"), program)?;
-    dirs::remove(&sources)
+        .arg(&archive))
 }
 
 /// Copies a program. An interrupted copy leaves nothing at `to`.

@@ -12,7 +12,6 @@ use anyhow::{Context, Result, anyhow, bail};
 use super::{TOOLS, Tool, cache, python_program, requirements};
 use crate::command::{cargo, is_installed, run, run_quietly};
 use crate::dirs;
-use crate::release::previous;
 use crate::tools::toolchain;
 
 const NPM_OPTIONS: [&str; 4] = [
@@ -93,12 +92,6 @@ fn describe(root: &Path, tool: Tool) -> String {
         Tool::NodeModules(project) => format!("into {project}/node_modules"),
         Tool::CargoSubcommand(_) => "from source, with `cargo install`".to_owned(),
         Tool::RustTarget(target) => toolchain::describe(root, target),
-        Tool::Release(commit) => {
-            format!(
-                "built once from the Git history, and kept as {}",
-                previous::cache_path(root, commit).display()
-            )
-        }
     };
     format!("{}: {method}", tool.name())
 }
@@ -206,7 +199,6 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
             run(cargo(root).args(["install", "--locked"]).arg(tool.name()))?;
         }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
-        Tool::Release(commit) => previous::install(root, commit)?,
     }
 
     let Some((path, versions)) = tool.stamp(root) else {

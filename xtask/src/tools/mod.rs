@@ -15,7 +15,6 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::command::{cargo, is_installed, run_quietly};
-use crate::release::previous;
 pub(crate) use install::{assume_yes, ensure};
 
 /// The directory of the tools, from the root of the repository. The tests of `quipu serve` look there, too.
@@ -49,8 +48,6 @@ pub(crate) enum Tool {
     CargoSubcommand(&'static str),
     /// A Rust compiler for this target.
     RustTarget(&'static str),
-    /// The program of an earlier release, built from this commit.
-    Release(&'static str),
 }
 
 pub(crate) const CC: Tool = Tool::Debian("cc", "gcc libc6-dev");
@@ -91,7 +88,6 @@ impl Tool {
             Self::NpmPackage(_) | Self::NodeModules(_) => self.is_stamped(root),
             Self::CargoSubcommand(name) => is_installed(cargo(root).get_program(), &[name]),
             Self::RustTarget(target) => toolchain::find(root, target).is_some(),
-            Self::Release(commit) => previous::program(root, commit).exists(),
         }
     }
 
@@ -110,7 +106,6 @@ impl Tool {
             }
             Self::CargoSubcommand(name) => format!("cargo-{name}"),
             Self::RustTarget(target) => format!("a Rust compiler for {target}"),
-            Self::Release(commit) => format!("the release {commit} of Quipu"),
         }
     }
 
