@@ -1,5 +1,6 @@
 //! Lists the source files without Git, so that the checks also work in an archive.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -34,6 +35,17 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
 pub(crate) fn members(root: &Path) -> Result<Vec<Package>> {
     let metadata = MetadataCommand::new().current_dir(root).no_deps().exec();
     Ok(metadata.context("cannot list the packages")?.packages)
+}
+
+/// Returns the Rust files of all members of the workspace.
+pub(crate) fn rust_files(root: &Path) -> Result<BTreeSet<PathBuf>> {
+    let mut paths = BTreeSet::new();
+    for package in members(root)? {
+        let directory = package.manifest_path.with_file_name("");
+        paths.extend(files(root, directory.as_str())?);
+    }
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
+    Ok(paths)
 }
 
 /// Returns the paths of the files and subdirectories in one directory, in no particular order.

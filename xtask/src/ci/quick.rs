@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
-use cargo_metadata::MetadataCommand;
+use anyhow::Result;
+use cargo_metadata::Package;
 
 use super::rust_tests;
 use crate::command::{run, run_quietly};
 use crate::tools::{self, GIT, NEXTEST};
+use crate::tree;
 
 /// The sample sizes of the longest randomized tests.
 const SAMPLES: [(&str, &str); 3] = [
@@ -39,12 +40,13 @@ const SERVER_PATHS: [&str; 4] = [
 /// Tests what has changed. Returns the last line to print.
 pub(crate) fn check(root: &Path) -> Result<String> {
     tools::ensure(root, &[GIT, NEXTEST])?;
-    let mut changes = Changes::parse(&git(root, "status --porcelain --no-renames")?);
+    let members = tree::members(root)?;
+    let changes_in =
+        |arguments| git(root, arguments).map(|lines| Changes::parse(root, &members, &lines));
+
+    let mut changes = changes_in("status --porcelain --no-renames")?;
     if changes.packages.is_empty() {
-        changes = Changes::parse(&git(
-            root,
-            "show --name-status --no-renames --format= HEAD",
-        )?);
+        changes = changes_in("show --name-status --no-renames --format= HEAD")?;
     }
     if changes.packages.is_empty() {
         return Ok("no package has changed, so nothing was tested".to_owned());
@@ -55,7 +57,7 @@ pub(crate) fn check(root: &Path) -> Result<String> {
 
     let mut tests = rust_tests::nextest(root)?;
     tests.args(["--lib", "--bins", "--filterset", &changes.filter()]);
-    for binary in changes.test_binaries(root)? {
+    for binary in changes.test_binaries(&members) {
         tests.args(["--test", &binary]);
     }
     rust_tests::set_samples(&mut tests, SAMPLES);
@@ -78,17 +80,20 @@ struct Changes {
 
 impl Changes {
     /// Reads Git's output, in which each line has a status and a path.
-    fn parse(lines: &str) -> Self {
+    fn parse(root: &Path, members: &[Package], lines: &str) -> Self {
         let paths = lines.lines().filter_map(|line| {
             let (_, path) = line.trim_start().split_once(char::is_whitespace)?;
             Some(path.trim_start().trim_matches('"'))
         });
-        let package = |path: &str| match path.split('/').collect::<Vec<_>>()[..] {
-            ["crates", package, _, ..] | [package @ "xtask", ..] => Some(package.to_owned()),
-            ["bench", "programs", ..] => Some("quipu-bench-programs".to_owned()),
-            ["tests", "server" | "offers", ..] => Some("quipu".to_owned()),
-            ["tests", name @ ("interop" | "testkit"), _, ..] => Some(format!("quipu-{name}")),
-            _ => None,
+        // A package may lie in the directory of another.
+        let package = |path: &str| {
+            root.join(path).ancestors().find_map(|directory| {
+                let manifest = directory.join("Cargo.toml");
+                let member = members
+                    .iter()
+                    .find(|member| member.manifest_path == manifest)?;
+                Some(member.name.to_string())
+            })
         };
         let is_of_server = |path: &str| SERVER_PATHS.iter().any(|start| path.starts_with(start));
 
@@ -115,21 +120,17 @@ impl Changes {
 
     /// The integration tests to compile. The whole workspace stays selected, because fewer packages would have other
     /// features, and so need another build.
-    fn test_binaries(&self, root: &Path) -> Result<BTreeSet<String>> {
-        let mut command = MetadataCommand::new();
-        let metadata = command.current_dir(root).no_deps().exec();
-        let packages = metadata.context("cannot list the packages")?.packages;
-
-        let mut binaries: BTreeSet<String> = packages
-            .into_iter()
+    fn test_binaries(&self, members: &[Package]) -> BTreeSet<String> {
+        let mut binaries: BTreeSet<String> = members
+            .iter()
             .filter(|package| self.packages.contains(package.name.as_str()))
-            .flat_map(|package| package.targets)
+            .flat_map(|package| &package.targets)
             .filter(|target| target.is_test() && target.name != PROCESS_TESTS)
-            .map(|target| target.name)
+            .map(|target| target.name.clone())
             .collect();
         binaries.insert(FAULT_SEARCH.to_owned());
         binaries.extend(self.touches_server.then(|| PROCESS_TESTS.to_owned()));
-        Ok(binaries)
+        binaries
     }
 }
 
@@ -137,25 +138,33 @@ impl Changes {
 mod tests {
     use super::*;
 
+    fn members() -> Vec<Package> {
+        tree::members(&crate::root()).unwrap()
+    }
+
+    fn parse(lines: &str) -> Changes {
+        Changes::parse(&crate::root(), &members(), lines)
+    }
+
     #[test]
     fn packages_are_found_in_what_git_prints() {
         let status = " M crates/quipu-sim/src/lib.rs\n?? crates/quipu-sim/tests/new.rs\n M README.md\nA  xtask/src/main.rs\n";
+        assert!(parse(status).packages.iter().eq(["quipu-sim", "xtask"]));
+
+        let commit = "M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\nM\tfuzz/pack/src/main.rs\n";
         assert!(
-            Changes::parse(status)
+            parse(commit)
                 .packages
                 .iter()
-                .eq(["quipu-sim", "xtask"])
+                .eq(["quipu", "quipu-fuzz-pack"])
         );
-
-        let commit = "M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\n";
-        assert!(Changes::parse(commit).packages.iter().eq(["quipu"]));
     }
 
     #[test]
     fn only_a_change_to_the_server_starts_servers() {
         let binaries = |path| {
-            let changes = Changes::parse(&format!(" M {path}"));
-            Vec::from_iter(changes.test_binaries(&crate::root()).unwrap())
+            let changes = parse(&format!(" M {path}"));
+            Vec::from_iter(changes.test_binaries(&members()))
         };
         assert_eq!(
             binaries("crates/quipu/src/commands/new.rs"),

@@ -62,18 +62,10 @@ impl Ignored {
 /// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
 pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
-    let directories = ["bench/programs", "crates", "tests", "xtask"]
-        .map(|directory| tree::files(root, directory));
-    for path in directories
-        .into_iter()
-        .collect::<Result<Vec<_>>>()?
-        .concat()
-    {
-        if path.extension().is_some_and(|extension| extension == "rs") {
-            let context = || path.display().to_string();
-            let source = fs::read_to_string(&path).with_context(context)?;
-            tests.extend(parse(&source).with_context(context)?);
-        }
+    for path in tree::rust_files(root)? {
+        let context = || path.display().to_string();
+        let source = fs::read_to_string(&path).with_context(context)?;
+        tests.extend(parse(&source).with_context(context)?);
     }
     Ok(tests)
 }
