@@ -8,4 +8,8 @@ for argument; do
         exec "$@" -C opt-level=0
     fi
 done
+# Each codegen unit has its own copies of generic code. Small units pay off only in incremental builds.
+if [ "$CARGO_INCREMENTAL" = 0 ]; then
+    exec "$@" -C lto=off -C codegen-units=1
+fi
 exec "$@" -C lto=off
