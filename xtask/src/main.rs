@@ -63,6 +63,7 @@ Tasks:
                   variable CI, that is a failure
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
   check           Run the rest of continuous integration: linters, proofs, JavaScript, macOS, earlier releases
+  setup check     Only install the tools of `check`
   test STEP...    Run only these steps, of any of the lists below
   test --all      Run `test`, `check` and the long steps (hours), except the steps whose inputs have passed before
   test quick      Test the packages that changed since the last commit, and their dependents, with few seeds
@@ -158,7 +159,8 @@ fn main() -> ExitCode {
         ["test", "quick"] => exit_code(quick::check(&root())),
         ["test", names @ ..] => run_steps(Suite::Test, names),
         ["check", names @ ..] => run_steps(Suite::Check, names),
-        ["setup"] => exit_code(setup(&root())),
+        ["setup"] => exit_code(setup(&root(), Suite::Test)),
+        ["setup", "check"] => exit_code(setup(&root(), Suite::Check)),
         ["bench", rest @ ..] => run_delegated(BENCH, rest),
         ["growth"] => exit_code(growth::print(&root())),
         ["fuzz"] => exit_code(fuzz::search(&root(), "60")),
@@ -214,10 +216,10 @@ fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     }
 }
 
-/// Installs the tools that `cargo xtask test` needs.
-fn setup(root: &Path) -> Result<String> {
-    tools::ensure(root, &ci::test_tools(root)?)?;
-    Ok("all tools of `cargo xtask test` are present".to_owned())
+/// Installs the tools that a suite needs.
+fn setup(root: &Path, suite: Suite) -> Result<String> {
+    tools::ensure(root, &ci::tools_of(root, suite)?)?;
+    Ok("all tools are present".to_owned())
 }
 
 fn bench_crdt(args: &[&str]) -> ExitCode {

@@ -31,7 +31,7 @@ use crate::tools::{
 };
 use crate::verify::{museum, proofs};
 use inputs::{ALL_FILES, CODE, Inputs, LIBRARY, PROOFS};
-pub(crate) use run::{Mode, run as run_steps, test_tools};
+pub(crate) use run::{Mode, run as run_steps, tools_of};
 
 /// The debug build of `quipu`, which the step `build` compiles.
 pub(crate) const QUIPU: &str = "target/debug/quipu";
@@ -146,6 +146,8 @@ const TEST: &[Step] = &[
 ];
 
 /// Steps run in parallel. The longest ones come early, so that all threads finish at about the same time.
+///
+/// `clippy` and `upgrade` lock the main target directory, for which `promises` and `runtimes` would wait.
 #[rustfmt::skip]
 const CHECK: &[Step] = &[
     step("format", "rustfmt, and gofmt on the course", &[GO], format::check),
@@ -154,6 +156,8 @@ const CHECK: &[Step] = &[
     step("course", "Build the course, and test it in Node, Chromium and Firefox", COURSE_TOOLS, web::check),
     step("npm", "Build the npm package, and test it in Node and Chromium",
         &[NODE, NPM, CHROMIUM, NATS, NGINX, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)], npm::check),
+    step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
+        &[GIT], previous::check_upgrades).reading(CODE),
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
     step("proofs", "Check the proofs with Coq, unless these are released or have passed here before",
@@ -164,8 +168,6 @@ const CHECK: &[Step] = &[
     step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check),
     step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
         &[GO, NODE, PYTHON], runtimes::check),
-    step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
-        &[GIT], previous::check_upgrades).reading(CODE),
     step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny),
 ];
 
@@ -265,15 +267,9 @@ fn clippy(root: &Path) -> Result<()> {
         &["--package=quipu-crdt"],
     ];
     for selection in selections {
-        // A separate target directory keeps Clippy from holding the build lock of the other steps.
-        let options = [
-            "clippy",
-            "--quiet",
-            "--locked",
-            "--target-dir=target/clippy",
-        ];
+        // The main target directory has the build scripts and macros already.
         run(cargo(root)
-            .args(options)
+            .args(["clippy", "--quiet", "--locked"])
             .args(selection)
             .args(["--", "-D", "warnings"]))?;
     }

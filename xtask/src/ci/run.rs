@@ -135,9 +135,9 @@ fn run_step(root: &Path, step: &Step, record: Option<&PassRecord>) -> Report {
     }
 }
 
-/// Returns the tools of the test suite, which `cargo xtask setup` installs.
-pub(crate) fn test_tools(root: &Path) -> Result<Vec<Tool>> {
-    Ok(required_tools(root, Suite::Test.steps())?
+/// Returns the tools of a suite, which `cargo xtask setup` installs.
+pub(crate) fn tools_of(root: &Path, suite: Suite) -> Result<Vec<Tool>> {
+    Ok(required_tools(root, suite.steps())?
         .into_iter()
         .map(|(tool, _)| tool)
         .collect())
