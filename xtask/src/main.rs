@@ -81,8 +81,8 @@ Tasks:
                   Change the lines that differ from COMMIT (default: HEAD~1), one at a time, with cargo-mutants, and run
                   the tests on each change; minutes for each line
   museum [NAME]...
-                  Repeat known bugs in a copy of the last commit, and check that a test finds each; about a minute
-                  for each bug
+                  Repeat known bugs in a copy of the last commit, and check that a test finds each; seconds for
+                  each bug, after the first build
   proofs          Check every proof with Coq, and list every theorem with its assumptions (2 minutes);
                   `proofs --bless` updates the specification that is extracted from them
   engines         Start PostgreSQL, Redis, etcd and NATS, and run the suite of quipu-engines on each; installs missing
