@@ -30,7 +30,8 @@ const FAULT_SEARCH: &str = "faults";
 const PROCESS_TESTS: &str = "serve";
 
 /// The beginnings of the paths whose changes run the [`PROCESS_TESTS`].
-const SERVER_PATHS: [&str; 4] = [
+const SERVER_PATHS: [&str; 5] = [
+    "crates/quipu-admin/",
     "crates/quipu-server/",
     "crates/quipu/src/server",
     "tests/server/",
@@ -72,6 +73,13 @@ fn git(root: &Path, arguments: &str) -> Result<String> {
     run_quietly(&mut git, &[0]).map(|finished| finished.printed)
 }
 
+/// Returns true if a directory has the manifest of a package, or the main file of one of its targets.
+fn owns(package: &Package, directory: &Path) -> bool {
+    let targets = package.targets.iter().map(|target| &target.src_path);
+    let mut files = targets.chain([&package.manifest_path]);
+    files.any(|file| file.as_std_path().parent() == Some(directory))
+}
+
 /// The parts of the workspace that have changed.
 struct Changes {
     packages: BTreeSet<String>,
@@ -85,13 +93,10 @@ impl Changes {
             let (_, path) = line.trim_start().split_once(char::is_whitespace)?;
             Some(path.trim_start().trim_matches('"'))
         });
-        // A package may lie in the directory of another.
+        // A package may lie in the directory of another, and its tests outside its own.
         let package = |path: &str| {
             root.join(path).ancestors().find_map(|directory| {
-                let manifest = directory.join("Cargo.toml");
-                let member = members
-                    .iter()
-                    .find(|member| member.manifest_path == manifest)?;
+                let member = members.iter().find(|member| owns(member, directory))?;
                 Some(member.name.to_string())
             })
         };
@@ -150,6 +155,8 @@ mod tests {
     fn packages_are_found_in_what_git_prints() {
         let status = " M crates/quipu-sim/src/lib.rs\n?? crates/quipu-sim/tests/new.rs\n M README.md\nA  xtask/src/main.rs\n";
         assert!(parse(status).packages.iter().eq(["quipu-sim", "xtask"]));
+
+        assert!(parse(" M tests/server/tls.rs").packages.iter().eq(["quipu"]));
 
         let commit = "M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\nM\tfuzz/pack/src/main.rs\n";
         assert!(
