@@ -4,6 +4,7 @@ WORKDIR /quipu
 COPY Cargo.toml Cargo.lock ./
 COPY bench/programs bench/programs
 COPY crates crates
+COPY fuzz fuzz
 COPY tests tests
 COPY xtask xtask
 RUN cargo build --release --locked --package quipu --bin quipu

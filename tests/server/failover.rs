@@ -16,7 +16,7 @@ use crate::{run_quipu_at, run_then_stop};
 
 const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 
-/// The documented time within which coordinated commands resume after the leader fails.
+/// The documented time within which decisions resume after the leader fails.
 const FAILOVER_TIME: Duration = Duration::from_secs(3);
 
 /// Three voters that reach each other only through their proxies.
@@ -123,7 +123,7 @@ fn retry_while_loading(client: &mut Client, line: &str) -> String {
     })
 }
 
-/// Fills the list `jobs` with the numbers `0..count`. A coordinated command follows, which makes them durable.
+/// Fills the list `jobs` with the numbers `0..count`. A decision follows, which makes them durable.
 fn add_jobs(site: &Site, count: usize) {
     let jobs = (0..count)
         .map(|job| job.to_string())

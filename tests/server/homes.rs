@@ -1,4 +1,4 @@
-//! Coordinated commands, which one site, the home, runs for the clients of all sites.
+//! Decisions, which one site, the home, runs for the clients of all sites.
 
 mod differential;
 mod modes;

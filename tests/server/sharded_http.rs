@@ -3,7 +3,7 @@
 //!
 //! `bar` is in the first of two or three ranges, and `foo` in the last. `c` is in the middle one of three.
 //!
-//! The *position* of a client session is the number of its last command that has run. It has one in each hash slot.
+//! The *position* of a source is the number of its last command that has run. It has one in each hash slot.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ use crate::tls::create_certificates;
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const SOURCE: &str = "source-0123456789";
 
-/// The key that stores the position of the client session `SOURCE` for the slot of `foo`.
+/// The key that stores the position of the source `SOURCE` for the slot of `foo`.
 const SOURCE_OF_FOO: &str = "quipu:source:source-0123456789:{43681}";
 
 /// Deltas of a `GSet` in base64: each adds one element.
@@ -84,7 +84,7 @@ impl Page {
         response.body
     }
 
-    /// Sends commands of the client session `SOURCE`, numbered from `first`, and returns their results.
+    /// Sends commands of the source `SOURCE`, numbered from `first`, and returns their results.
     #[track_caller]
     fn send_batch(&self, first: usize, commands: &[Value]) -> Vec<Value> {
         let batch = json!({ "first": first, "commands": commands });

@@ -33,7 +33,7 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
     sites[1].restart();
     until_all(&sites.each_ref(), "GET n", "\"6\"");
 
-    // Coordinated commands work, too.
+    // Decisions work, too.
     let [paris, tokyo, _] = &sites;
     paris
         .client()

@@ -1,5 +1,5 @@
 //! The HTTP API for browsers: CRDT states of the library, presence, access tokens, and outboxes. An *outbox* is the
-//! queue of numbered commands of a client session, which the API calls a source.
+//! queue of numbered commands of a source.
 
 use std::io::Read;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -69,7 +69,7 @@ impl<'a> Page<'a> {
         self.call_http("POST /v1/states/cart", offer, status)
     }
 
-    /// Sends commands of the client session `SOURCE`, numbered from `first`, and returns the body.
+    /// Sends commands of the source `SOURCE`, numbered from `first`, and returns the body.
     #[track_caller]
     fn send_batch(&self, first: u64, commands: &Value) -> Value {
         self.call_http(

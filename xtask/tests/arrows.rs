@@ -244,7 +244,7 @@ fn is_workspace_crate(name: &str) -> bool {
 
 #[test]
 fn every_crate_depends_only_on_what_the_arrows_allow() {
-    let arrows = BTreeMap::from(ARROWS);
+    let arrows = ARROWS.iter().copied().collect::<BTreeMap<_, _>>();
     for (package, dependencies) in manifests() {
         let allowed = arrows
             .get(package.as_str())
@@ -279,7 +279,7 @@ fn test_only_crates_are_only_dev_dependencies() {
 #[test]
 fn every_crate_named_in_the_arrows_exists() {
     let manifests = manifests();
-    for (package, _) in ARROWS {
+    for &(package, _) in ARROWS {
         assert!(
             manifests.contains_key(package),
             "{package} is in ARROWS but not in the workspace"

@@ -42,7 +42,7 @@
 //! **peer** is another site that is or was linked to this one. A **read replica** only reads a shared log, and is
 //! neither. A **flush** is a `FLUSHALL` that replicates as one change.
 //!
-//! A home **decides** when it runs a coordinated command. Other sites send it a [`Task`] as a **request**, and the
+//! A **decision** is a command that runs at a home. Other sites send it a [`Task`] as a **request**, and the
 //! home replicates the reply as the request's **result**.
 //!
 //! # Code map
@@ -88,7 +88,7 @@ mod wal;
 
 pub use clock::ClockState;
 pub use consensus::RaftLog;
-pub use election::{ElectionStatus, Presence};
+pub use election::{ElectionStatus, Reachability};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;

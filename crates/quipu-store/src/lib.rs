@@ -136,9 +136,10 @@ pub use store::races::{
 pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, has_first_voters};
 pub use store::{
     Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced,
-    HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker,
-    Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, TooManyStarts, Ttl,
-    UnknownPolicy, Watches, fold_edits, mark_string_conflicting, raise_expired, rewrite_string,
+    HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
+    ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store,
+    TooManyStarts, Ttl, UnknownPolicy, Watches, fold_edits, mark_string_conflicting, raise_expired,
+    rewrite_string,
 };
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;

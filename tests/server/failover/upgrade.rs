@@ -59,7 +59,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
         "\"1\""
     );
 
-    // Releases from format 6 on vote, so the cluster first runs coordinated commands with voters of both releases.
+    // Releases from format 6 on vote, so the cluster first runs decisions with voters of both releases.
     if !is_older {
         elect(&others[1]);
         until_field(&paris, "home_spare_voters", "1");

@@ -1,6 +1,6 @@
 //! The fixture `elected`: a cluster with an elected home, killed as a whole.
 //!
-//! Its directories hold Raft's votes and entries, the home's decisions, and the number of a client session's last
+//! Its directories hold Raft's votes and entries, the home's decisions, and the number of a source's last
 //! command.
 
 use std::fs;
@@ -123,7 +123,7 @@ fn until_elected(sites: &[Site]) {
     }
 }
 
-/// Sends command number 1 of a fixed client session, and returns its results. Every call sends the same command.
+/// Sends command number 1 of a fixed source, and returns its results. Every call sends the same command.
 fn send_outbox(site: &Site) -> Value {
     let outbox = json!({ "first": 1, "commands": [["INCR", "outbox-likes"]] });
     site.call_http(

@@ -1,4 +1,4 @@
-//! Clients of coordinated commands: pops, consumer groups, locks and `WATCH`. Each element and each one-time token must
+//! Clients of decisions: pops, consumer groups, locks and `WATCH`. Each element and each one-time token must
 //! have one receiver, and each lock one holder.
 //!
 //! The keys are the set `xq`, the lists `xr0` and `xr1`, the stream `xs`, the tokens `xt…`, the lock `xl` and the

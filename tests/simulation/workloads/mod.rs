@@ -4,7 +4,7 @@
 //! - `random/`: commands of all types, against a model of their merge rules.
 //! - `homes.rs`, `batches.rs`: pops, locks and transactions at a fixed home. `stock.rs`: bounded counters.
 //! - `strong.rs`, `pipelines.rs`: keys in strong mode. `order.rs` checks their histories.
-//! - `failover/`: coordinated commands at an elected home.
+//! - `failover/`: decisions at an elected home.
 //! - `connection.rs`: a client's connection, which forwards commands as the server's does.
 
 mod batches;

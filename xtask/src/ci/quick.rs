@@ -156,7 +156,12 @@ mod tests {
         let status = " M crates/quipu-sim/src/lib.rs\n?? crates/quipu-sim/tests/new.rs\n M README.md\nA  xtask/src/main.rs\n";
         assert!(parse(status).packages.iter().eq(["quipu-sim", "xtask"]));
 
-        assert!(parse(" M tests/server/tls.rs").packages.iter().eq(["quipu"]));
+        assert!(
+            parse(" M tests/server/tls.rs")
+                .packages
+                .iter()
+                .eq(["quipu"])
+        );
 
         let commit = "M\tcrates/quipu/Cargo.toml\nD\tproofs/Old.v\nM\tfuzz/pack/src/main.rs\n";
         assert!(

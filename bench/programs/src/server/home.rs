@@ -1,4 +1,4 @@
-//! The benchmark `home`: the throughput of pipelined coordinated commands, sent to the home and to a site that forwards
+//! The benchmark `home`: the throughput of pipelined decisions, sent to the home and to a site that forwards
 //! them.
 //!
 //! Both sites and the client share both cores.

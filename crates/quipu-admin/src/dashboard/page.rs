@@ -180,7 +180,7 @@ async fn kill(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> Statu
     if site >= SITES {
         return StatusCode::NOT_FOUND;
     }
-    // If the site was the home, this blocks until a coordinated command has ended at another site.
+    // If the site was the home, this blocks until a decision has ended at another site.
     match tokio::task::spawn_blocking(move || sites.kill(site)).await {
         Ok(()) => StatusCode::NO_CONTENT,
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR,

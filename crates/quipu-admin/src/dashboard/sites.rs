@@ -268,7 +268,7 @@ impl Sites {
         true
     }
 
-    /// Kills a site with `SIGKILL`. If it was the home, blocks until a coordinated command succeeds or fails at another
+    /// Kills a site with `SIGKILL`. If it was the home, blocks until a decision succeeds or fails at another
     /// site, and records a success as the failover time.
     pub(super) fn kill(&self, site: usize) {
         let state = self.board().0.clone();

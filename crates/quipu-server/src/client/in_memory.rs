@@ -1,5 +1,5 @@
 //! Executes commands for a client without a RESP socket, such as an HTTP client. The replies are collected in memory.
-//! As for any other client, they wait for the WAL, and coordinated commands run at their homes.
+//! As for any other client, they wait for the WAL, and decisions run at their homes.
 
 use std::cell::RefCell;
 use std::rc::Rc;

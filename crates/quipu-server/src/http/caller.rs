@@ -1,6 +1,6 @@
 //! The *caller*: the client that executes the commands of one HTTP connection.
 //!
-//! As for any other client, replies wait for the WAL, and coordinated commands run at their homes. Commands for the
+//! As for any other client, replies wait for the WAL, and decisions run at their homes. Commands for the
 //! ranges of other servers are proxied to those servers.
 
 use std::cell::Cell;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{ElectionStatus, Presence, Site};
+use quipu_site::{ElectionStatus, Reachability, Site};
 use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
@@ -15,7 +15,7 @@ use crate::logging::Logger;
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
 
-/// The time for which subscriptions wait for a leader, in milliseconds. Coordinated commands wait equally long.
+/// The time for which subscriptions wait for a leader, in milliseconds. Decisions wait equally long.
 const MAX_VACANCY: u64 = 5000;
 
 /// The time for which advice about a fixed home must apply before it is logged.
@@ -179,7 +179,7 @@ pub(crate) fn reachable_voters(site: &Site, status: &ElectionStatus) -> usize {
     status
         .voters
         .iter()
-        .filter(|voter| site.presence_of(voter) == Presence::Reachable)
+        .filter(|voter| site.reachability_of(voter) == Reachability::Reachable)
         .count()
 }
 
@@ -191,27 +191,31 @@ pub(crate) fn spare_voters(site: &Site, status: &ElectionStatus) -> isize {
 /// Returns the status of an elected home for `INFO`, and a description of its problem if it has one.
 pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, Option<String>) {
     let causes = [
-        (Presence::Unreachable, ["cannot be reached"; 2]),
+        (Reachability::Unreachable, ["cannot be reached"; 2]),
         (
-            Presence::Stalled,
+            Reachability::Stalled,
             [
                 "is loading, or has a full or hung disk",
                 "are loading, or have a full or hung disk",
             ],
         ),
         (
-            Presence::Replaced,
+            Reachability::Replaced,
             [
                 "has another data directory or --vote no",
                 "have another data directory or --vote no",
             ],
         ),
     ];
-    let causes = causes.into_iter().filter_map(|(presence, [one, several])| {
-        let names = voter_names(&status.voters, |voter| site.presence_of(voter) == presence);
-        let cause = if names.len() == 1 { one } else { several };
-        (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
-    });
+    let causes = causes
+        .into_iter()
+        .filter_map(|(reachability, [one, several])| {
+            let names = voter_names(&status.voters, |voter| {
+                site.reachability_of(voter) == reachability
+            });
+            let cause = if names.len() == 1 { one } else { several };
+            (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
+        });
     let causes = causes.collect::<Vec<_>>().join(", and ");
 
     let spare = spare_voters(site, status);
@@ -231,8 +235,8 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
 
     let is_down = |voter: &Voter| {
         matches!(
-            site.presence_of(voter),
-            Presence::Unreachable | Presence::Stalled
+            site.reachability_of(voter),
+            Reachability::Unreachable | Reachability::Stalled
         )
     };
     let force = "run `quipu home SITE --force`";

@@ -31,7 +31,7 @@ const KEYS_PER_CHECK: usize = 16;
 
 /// The minimum time between two releases of the draft that leave memory over the limit, in milliseconds. Meanwhile the
 /// size of new copies is subtracted from the used memory. A cache is always at its limit, and would otherwise release
-/// the draft after each coordinated command.
+/// the draft after each decision.
 const RELEASE_INTERVAL: u64 = 50;
 
 /// The time for which a range's report that its draft has copies stays valid, in milliseconds.

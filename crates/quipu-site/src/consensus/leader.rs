@@ -158,20 +158,20 @@ impl Raft {
                 self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
             is_ready && site.may_vote && !site.is_loading
         };
-        let mut spares: Vec<Voter> = self
+        let mut standbys: Vec<Voter> = self
             .contacts
             .reachable(now)
             .filter(is_eligible)
             .map(|site| site.sender)
             .collect();
-        spares.retain(|spare| !self.voters().contains(spare));
+        standbys.retain(|standby| !self.voters().contains(standby));
 
         let statuses: Vec<VoterStatus> = self
             .voters()
             .iter()
             .map(|voter| self.voter_status(*voter))
             .collect();
-        voters::next(self.me, &statuses, &spares)
+        voters::next(self.me, &statuses, &standbys)
     }
 
     pub(super) fn become_leader(&mut self, host: &mut dyn RaftHost) {

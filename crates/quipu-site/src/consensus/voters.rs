@@ -1,6 +1,6 @@
 //! Majorities, and the leader's choice of voters.
 //!
-//! A *full* site is one with data, unlike a witness. A *spare* is an eligible site that is not a voter.
+//! A *full* site is one with data, unlike a witness. A *standby* is an eligible site that is not a voter.
 //!
 //! A group has three voters, or five if five full sites are eligible and none of them is long absent. A witness only
 //! stands in for a missing third site. Each change adds or removes one voter. A replacement removes the old voter
@@ -30,11 +30,11 @@ pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
     missing(old, new) + missing(new, old) <= 1
 }
 
-/// Returns the voters after the next change, if one is due. `spares` are the other sites that could vote now.
+/// Returns the voters after the next change, if one is due. `standbys` are the other sites that could vote now.
 pub(super) fn next(
     leader: Voter,
     statuses: &[VoterStatus],
-    spares: &[Voter],
+    standbys: &[Voter],
 ) -> Option<Vec<Voter>> {
     let voters: Vec<Voter> = statuses.iter().map(|status| status.voter).collect();
     // With two of five voters lost, the next loss would stop all decisions, so shrink to three.
@@ -43,7 +43,7 @@ pub(super) fn next(
         .filter(|status| !status.is_long_absent)
         .map(|status| &status.voter);
     let sites = present
-        .chain(spares)
+        .chain(standbys)
         .filter(|site| !site.is_witness)
         .count();
     let wanted = if sites >= 5 { 5 } else { 3 };
@@ -73,11 +73,11 @@ pub(super) fn next(
         if voters.len() >= wanted {
             return None;
         }
-        let spare = best_spare(&voters, spares)?;
-        Some([&voters[..], &[spare]].concat())
+        let standby = best_standby(&voters, standbys)?;
+        Some([&voters[..], &[standby]].concat())
     };
 
-    let has_full_spare = spares.iter().any(|spare| !spare.is_witness);
+    let has_full_standby = standbys.iter().any(|standby| !standby.is_witness);
     let is_surplus = voters.len() > wanted;
 
     // The first change that is possible wins.
@@ -85,24 +85,24 @@ pub(super) fn next(
         .or_else(add)
         .or_else(|| {
             remove(&|status, rest| {
-                status.is_long_absent && (is_surplus || best_spare(rest, spares).is_some())
+                status.is_long_absent && (is_surplus || best_standby(rest, standbys).is_some())
             })
         })
-        .or_else(|| remove(&|status, _| status.voter.is_witness && has_full_spare))
+        .or_else(|| remove(&|status, _| status.voter.is_witness && has_full_standby))
         .or_else(|| {
             remove(&|status, _| is_surplus && (status.voter.is_witness || !status.is_connected))
         })
         .or_else(|| remove(&|_, _| is_surplus))
 }
 
-/// Returns the best spare to add to `voters`: a full site, or else a witness if there are fewer than three voters and
+/// Returns the best standby to add to `voters`: a full site, or else a witness if there are fewer than three voters and
 /// no witness among them.
-fn best_spare(voters: &[Voter], spares: &[Voter]) -> Option<Voter> {
+fn best_standby(voters: &[Voter], standbys: &[Voter]) -> Option<Voter> {
     let needs_witness = voters.len() < 3 && voters.iter().all(|voter| !voter.is_witness);
-    let is_new = |spare: &&Voter| voters.iter().all(|voter| voter.name != spare.name);
-    let best = spares
+    let is_new = |standby: &&Voter| voters.iter().all(|voter| voter.name != standby.name);
+    let best = standbys
         .iter()
         .filter(is_new)
-        .min_by_key(|spare| spare.is_witness)?;
+        .min_by_key(|standby| standby.is_witness)?;
     (!best.is_witness || needs_witness).then_some(*best)
 }

@@ -92,7 +92,7 @@ pub struct ElectionStatus {
 
 /// The state of a voter, as one site sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Presence {
+pub enum Reachability {
     /// The voter is this site, or is linked and not silent.
     Reachable,
     /// The voter has no link to this site, or is silent.

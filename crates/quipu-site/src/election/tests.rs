@@ -4,7 +4,7 @@ use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::protocol::{MonotonicTime, WalOffset, WallTime};
 use crate::testing::{TestSite, store, task};
-use crate::{Effect, Input, Now, Outcome, Placement, Presence, Role, Settings, Task, Wal};
+use crate::{Effect, Input, Now, Outcome, Placement, Reachability, Role, Settings, Task, Wal};
 
 /// Sites whose messages arrive at once, unless a site is isolated.
 struct Cluster {
@@ -464,14 +464,17 @@ fn every_site_reports_a_voter_whose_disk_hangs_as_stalled() {
         .iter()
         .find(|voter| voter.name == "oslo".into())
         .unwrap();
-    for (hangs, presence) in [(true, Presence::Stalled), (false, Presence::Reachable)] {
+    for (hangs, reachability) in [
+        (true, Reachability::Stalled),
+        (false, Reachability::Reachable),
+    ] {
         cluster.hosts[2].election.set_unwritable(hangs);
         cluster.run(200);
         assert!(
             cluster
                 .hosts
                 .iter()
-                .all(|host| host.presence_of(&oslo) == presence)
+                .all(|host| host.reachability_of(&oslo) == reachability)
         );
     }
 }

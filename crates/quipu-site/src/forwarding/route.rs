@@ -182,8 +182,8 @@ impl Context<'_> {
     /// Returns the common placement of the queued commands and the watched keys.
     fn placement_of_transaction(&self, site: &Site) -> Placement {
         let queue = self.queue.unwrap_or_default();
-        let coordinated_keys = self.watched.iter().copied().chain(popped_keys(queue));
-        let mut placement = coordinated_keys
+        let decided_keys = self.watched.iter().copied().chain(popped_keys(queue));
+        let mut placement = decided_keys
             .map(|name| site.placement_of_key(name, Mode::Decisions))
             .fold(Placement::Everywhere, Placement::and);
 

@@ -23,7 +23,7 @@ pub(crate) struct Blocked {
     /// The tickets, by the stored name of each awaited key and by what the clients wait for. The cost of a key's
     /// change therefore does not depend on the number of clients that stay blocked.
     keys: BTreeMap<Vec<u8>, BTreeMap<WaitCondition, BTreeSet<u64>>>,
-    /// The keys that have elements for their clients, who are not served until this site may run coordinated commands.
+    /// The keys that have elements for their clients, who are not served until this site may run decisions.
     stalled: BTreeSet<Vec<u8>>,
 }
 
@@ -132,7 +132,7 @@ impl Blocked {
         }
     }
 
-    /// Records that a key has elements for its clients, but that the site may not run coordinated commands yet.
+    /// Records that a key has elements for its clients, but that the site may not run decisions yet.
     pub(super) fn stall(&mut self, name: &[u8]) {
         self.stalled.insert(name.to_vec());
     }

@@ -3,7 +3,7 @@
 //! A request has two ids. The host knows it by its *number*. It gets a *serial number* when it is first sent, and homes
 //! deduplicate by that one.
 //!
-//! Here, an *outbox* is the [`RequestQueue`] of one home. A *recall* withdraws the requests of all blocked clients when
+//! Each home has a [`RequestQueue`]. A *recall* withdraws the requests of all blocked clients when
 //! the site stops. A key is *watched by version* if the home searches the frames that this site had not seen for
 //! changes of it: see `watch.rs`.
 
@@ -70,7 +70,7 @@ pub(crate) struct Requests {
     /// The requests that can time out: those that neither block nor are withdrawn.
     timed: BTreeSet<u64>,
     /// The open requests by home. The entry for this site has the requests that it must decide itself.
-    outboxes: BTreeMap<NodeName, RequestQueue>,
+    queues: BTreeMap<NodeName, RequestQueue>,
     /// The incarnation that has opened the requests.
     incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest recall.
@@ -86,7 +86,7 @@ struct Request {
     since: MonotonicTime,
     /// The latest time at which the home was reachable.
     reachable_at: MonotonicTime,
-    /// The site in whose outbox the request is.
+    /// The site in whose queue the request is.
     home: NodeName,
     /// The number by which homes know the request, once it was sent.
     serial: Option<u64>,
@@ -208,7 +208,7 @@ impl Requests {
         }
     }
 
-    /// Puts all requests into the outboxes of their present homes.
+    /// Puts all requests into the queues of their present homes.
     pub(super) fn reschedule(&mut self, store: &Store, replica: &Replica) {
         for number in self.open.keys().copied().collect::<Vec<_>>() {
             self.schedule(number, store, replica);
@@ -222,7 +222,7 @@ impl Requests {
             resends,
             scripts,
             ..
-        }) = self.outboxes.get_mut(&home)
+        }) = self.queues.get_mut(&home)
         else {
             return;
         };
@@ -238,10 +238,10 @@ impl Requests {
     /// Sends a home that reads this format one message with due requests, up to [`MAX_BATCH`].
     pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
-        let Some(outbox) = self.outboxes.get_mut(&home) else {
+        let Some(queue) = self.queues.get_mut(&home) else {
             return;
         };
-        if !outbox.prepare(incarnation, cx.now.monotonic) {
+        if !queue.prepare(incarnation, cx.now.monotonic) {
             return;
         }
 
@@ -290,18 +290,14 @@ impl Requests {
 
     /// Returns true if requests for a home wait to be sent.
     pub(crate) fn has_unsent(&self, home: NodeName) -> bool {
-        self.outboxes
+        self.queues
             .get(&home)
-            .is_some_and(|outbox| !outbox.unsent.is_empty())
+            .is_some_and(|queue| !queue.unsent.is_empty())
     }
 
     /// Takes the next request whose home is this site, with its task unless it is withdrawn.
     pub(super) fn next_own(&mut self, store: &Store) -> Option<(u64, Option<Task>)> {
-        let number = self
-            .outboxes
-            .get_mut(&store.id().node)?
-            .unsent
-            .pop_first()?;
+        let number = self.queues.get_mut(&store.id().node)?.unsent.pop_first()?;
         let task = self.open.get(&number)?.current_task(store);
         Some((number, task.map(Arc::unwrap_or_clone)))
     }
@@ -359,8 +355,8 @@ impl Requests {
             request.reachable_at = request
                 .reachable_at
                 .max(silence.map_or(MonotonicTime::ZERO, |silence| now.before(silence)));
-            if let Some(outbox) = self.outboxes.get(&request.home) {
-                let (last_number, time) = outbox.last_result;
+            if let Some(queue) = self.queues.get(&request.home) {
+                let (last_number, time) = queue.last_result;
                 // The home is working through a pipeline, so the timeout starts at its latest result.
                 if last_number < number {
                     request.since = request.since.max(time);
@@ -424,12 +420,12 @@ impl Requests {
         let Some(request) = self.open.get_mut(&number) else {
             return;
         };
-        self.outboxes
+        self.queues
             .entry(request.home)
-            .and_modify(|outbox| outbox.remove(number, request.resend_at));
+            .and_modify(|queue| queue.remove(number, request.resend_at));
         request.home =
             home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
-        self.outboxes
+        self.queues
             .entry(request.home)
             .or_default()
             .unsent
@@ -444,8 +440,8 @@ impl Requests {
         format: u8,
         cx: &mut Cx<'_>,
     ) -> Option<(u64, Arc<Task>)> {
-        let outbox = self.outboxes.get_mut(&home)?;
-        let number = outbox.unsent.pop_first()?;
+        let queue = self.queues.get_mut(&home)?;
+        let number = queue.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
 
         let cancellation = || {
@@ -455,7 +451,7 @@ impl Requests {
             })
         };
         let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
-        outbox
+        queue
             .scripts
             .prepare(&mut task, format, cx.store, |script| {
                 cx.out.push(Effect::Send(home, script.encode().into()));
@@ -476,7 +472,7 @@ impl Requests {
             self.last_serial
         });
         let is_blocking = request.is_blocking && request.withdrawal.is_none();
-        request.resend_at = outbox.record_sent(number, task.size(), is_blocking, cx.now.monotonic);
+        request.resend_at = queue.record_sent(number, task.size(), is_blocking, cx.now.monotonic);
         Some((serial, task))
     }
 
@@ -486,9 +482,9 @@ impl Requests {
             return;
         };
         if !request.is_blocking {
-            self.outboxes
+            self.queues
                 .entry(request.home)
-                .and_modify(|outbox| outbox.last_result = (number, cx.now.monotonic));
+                .and_modify(|queue| queue.last_result = (number, cx.now.monotonic));
         }
 
         match request.withdrawal {
@@ -504,9 +500,9 @@ impl Requests {
     /// Removes a request from everything that refers to it.
     fn close(&mut self, number: u64, blocked: &mut Blocked, store: &mut Store) -> Option<Request> {
         let request = self.open.remove(&number)?;
-        self.outboxes
+        self.queues
             .entry(request.home)
-            .and_modify(|outbox| outbox.remove(number, request.resend_at));
+            .and_modify(|queue| queue.remove(number, request.resend_at));
         self.bytes -= request.size;
         self.preview_bytes -= request.previews.bytes();
         self.timed.remove(&number);

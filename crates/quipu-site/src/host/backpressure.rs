@@ -29,7 +29,7 @@ impl<D: Disk, C> Host<D, C> {
     /// transaction cannot yield, so this blocks until they are synced.
     #[cold]
     pub fn spill(&mut self, now: MonotonicTime) {
-        for frame in self.site.store.outbox.take_sealed() {
+        for frame in self.site.store.pending_frames.take_sealed() {
             self.wal.append(frame, now);
         }
 

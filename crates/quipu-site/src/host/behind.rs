@@ -1,6 +1,6 @@
 //! The *behind mark* in the data directory. It says that other sites may have frames that the WAL lacks.
 //!
-//! A site that starts with the mark runs no coordinated command until it has caught up with every member. While the
+//! A site that starts with the mark runs no decision until it has caught up with every member. While the
 //! mark is set, results may therefore be sent before they are durable, and a home with a full disk can still move.
 
 use super::{Context, Disk, Host};

@@ -72,7 +72,7 @@ impl CausalBuffer {
         learned
     }
 
-    /// Like [`Self::receive`], for a frame that the WAL already has. The store's own frames go back to its outbox, so
+    /// Like [`Self::receive`], for a frame that the WAL already has. The store's own frames are pending again, so
     /// that the host still takes them.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ impl CausalBuffer {
     pub fn replay(&mut self, store: &mut Store, bytes: Rope) -> Result<(), FrameError> {
         let mut learned = self.receive(store, bytes)?;
         learned.retain(|frame| frame.incarnation == store.id());
-        store.outbox.put_back(learned);
+        store.pending_frames.put_back(learned);
         Ok(())
     }
 
@@ -117,7 +117,7 @@ impl CausalBuffer {
         match store.receive(&frame.bytes)? {
             Receipt::Known => return Ok(false),
             Receipt::Applied => {
-                learned.extend(store.outbox.take_sealed());
+                learned.extend(store.pending_frames.take_sealed());
                 learned.push(frame);
                 return Ok(false);
             }

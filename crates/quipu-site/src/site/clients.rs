@@ -1,5 +1,5 @@
-//! The methods of [`Site`] for commands that run at a *home*, the one site that serializes a key's coordinated
-//! commands, such as locks and pops. They delegate to `home/` and `election/`. The caller is the *runtime*: the
+//! The methods of [`Site`] for commands that run at a *home*, the one site that serializes a key's
+//! decisions, such as locks and pops. They delegate to `home/` and `election/`. The caller is the *runtime*: the
 //! server, or the simulator.
 //!
 //! A client's command takes these steps:
@@ -44,13 +44,13 @@ impl Site {
     }
 
     /// Returns true if some commands may need a request: another site is a home, or this site cannot run
-    /// coordinated commands yet. If it returns false, the runtime can run every command here without routing it.
+    /// decisions yet. If it returns false, the runtime can run every command here without routing it.
     #[inline]
     pub const fn may_forward(&self) -> bool {
         self.homes.readiness.may_forward(&self.store, &self.replica)
     }
 
-    /// The fast path of routing. Returns true for a single-key command that is not coordinated, and whose key is not
+    /// The fast path of routing. Returns true for a single-key command that is not a decision, and whose key is not
     /// in the mode `strong`. If it returns false, the command may still be local: ask [`Site::placement`].
     #[inline]
     pub fn is_certainly_local(
@@ -69,15 +69,15 @@ impl Site {
             return false;
         }
 
-        let is_coordinated = command.may_need_home(arguments.len())
+        let is_decision = command.may_need_home(arguments.len())
             && self
                 .store
                 .database(database)
                 .is_ok_and(|database| command.needs_home(&self.store, database, arguments));
-        !is_coordinated
+        !is_decision
     }
 
-    /// Returns true if a call is a coordinated command, such as a pop. The key's mode is not considered: see
+    /// Returns true if a call is a decision, such as a pop. The key's mode is not considered: see
     /// [`Site::placement`]. `args` do not include the command's name.
     #[inline]
     pub fn needs_home(&self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> bool {
@@ -106,7 +106,7 @@ impl Site {
 
     /// Returns the key's home if the key's mode is `from` or stronger, and otherwise [`Placement::Everywhere`].
     ///
-    /// Pass [`Mode::Decisions`] for a coordinated command, and [`Mode::Strong`] for any other command.
+    /// Pass [`Mode::Decisions`] for a decision, and [`Mode::Strong`] for any other command.
     pub fn placement_of_key(&self, key: &[u8], from: Mode) -> Placement {
         routing::placement_of_key(&self.store, key, from)
     }
@@ -446,7 +446,7 @@ impl Site {
     }
 
     /// Records that the data directory may lack changes that other sites have, as after a restore. Call it before the
-    /// first tick. As a home, the site then runs no coordinated command until it has caught up with every member.
+    /// first tick. As a home, the site then runs no decision until it has caught up with every member.
     /// Does nothing at a read replica.
     pub fn mark_behind(&mut self) {
         if !self.is_read_replica() {

@@ -10,7 +10,7 @@ use tracing::debug;
 
 use super::{Io, Site};
 use crate::clock::READINGS;
-use crate::election::Presence;
+use crate::election::Reachability;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{
     Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
@@ -93,7 +93,7 @@ impl Site {
     }
 
     /// Returns the state of a voter as seen from this site.
-    pub fn presence_of(&self, voter: &Voter) -> Presence {
+    pub fn reachability_of(&self, voter: &Voter) -> Reachability {
         let directory = if voter.name == self.name() {
             let can_vote = self.replica.settings().role != Role::NonVoter;
             can_vote.then_some(self.store.directories.own())
@@ -102,15 +102,15 @@ impl Site {
         } else if self.is_reachable(voter.name.as_str()) {
             self.peer(voter.name).and_then(Peer::voter_directory)
         } else {
-            return Presence::Unreachable;
+            return Reachability::Unreachable;
         };
 
         if directory != Some(voter.directory) {
-            Presence::Replaced
+            Reachability::Replaced
         } else if self.election.is_stalled(voter.name, self.name()) {
-            Presence::Stalled
+            Reachability::Stalled
         } else {
-            Presence::Reachable
+            Reachability::Reachable
         }
     }
 

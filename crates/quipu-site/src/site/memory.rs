@@ -103,12 +103,12 @@ impl Site {
     /// the open frame do not count.
     #[inline]
     pub(crate) fn pending_bytes(&self) -> usize {
-        self.store.outbox.uncommitted_bytes()
+        self.store.pending_frames.uncommitted_bytes()
     }
 
     /// Returns the memory of the changes that wait for the next [`Site::commit`], without the values that they share by
     /// reference counting.
     pub fn pending_memory(&self) -> usize {
-        self.store.outbox.unsent_memory()
+        self.store.pending_frames.unsent_memory()
     }
 }

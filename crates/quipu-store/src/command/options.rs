@@ -21,9 +21,9 @@ fn has_option(args: Args<'_>, from: usize, option: &str) -> bool {
 }
 
 /// Returns true if the string under the first key was written by a decision of a home, and so may be a lock.
-pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
+pub(super) fn is_decided(store: &Store, database: Database, args: Args<'_>) -> bool {
     args.first()
-        .is_some_and(|key| store.is_claim(&database.name_of(key)))
+        .is_some_and(|key| store.is_decided(&database.name_of(key)))
 }
 
 /// Returns true unless the script declares `no-writes`.

@@ -58,7 +58,7 @@ pub struct CommandSpec {
     parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
     /// Returns a narrower access to the keys, if the options of a call allow one.
     narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
-    /// Returns true if a call is coordinated, and so runs at the home.
+    /// Returns true if a call is a decision, and so runs at the home.
     home: Option<fn(&Store, Database, Args<'_>) -> bool>,
     /// The minimum number of arguments with which a call can run at the home. Shorter calls skip the `home`
     /// predicate.
@@ -148,7 +148,7 @@ pub enum Routing {
 
 /// The builders, for the tables of commands.
 impl CommandSpec {
-    /// Returns a command that has no keys and is not coordinated. The other builders add to it.
+    /// Returns a command that has no keys and is not a decision. The other builders add to it.
     pub const fn new(name: &'static str, arity: i32, flags: Flags) -> Self {
         Self {
             name,
@@ -272,7 +272,7 @@ impl CommandSpec {
         }
     }
 
-    /// Marks a coordinated command, such as a pop or a conditional write: all its calls run at the home.
+    /// Marks a decision, such as a pop or a conditional write: all its calls run at the home.
     pub const fn home(self) -> Self {
         self.home_if(|_, _, _| true)
     }
@@ -597,7 +597,7 @@ impl CommandSpec {
         self.has_home() && arguments >= self.home_from as usize
     }
 
-    /// Returns true if this call is coordinated: it runs at the home of its keys in the mode `decisions`. The actual
+    /// Returns true if this call is a decision: it runs at the home of its keys in the mode `decisions`. The actual
     /// mode of the keys is not considered.
     #[inline]
     pub fn needs_home(&self, store: &Store, database: Database, args: &[&[u8]]) -> bool {

@@ -14,7 +14,7 @@ use super::key_spec::{
     UNLINKS, UPDATES,
 };
 use super::lookup::{CommandTable, Section, count_commands, write_help};
-use super::options::{self, is_claim};
+use super::options::{self, is_decided};
 use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
 use super::spec::Routing::{All, ByCursor, CountKeys, ListKeys, Random};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
@@ -101,7 +101,7 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 #[rustfmt::skip]
 const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, READ | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
-    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).home_from(3).hands_out_if(options::has_get)
+    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_decided).home_from(3).hands_out_if(options::has_get)
         .doc("key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
     (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true)
         .doc("key value", "Replaces a string and returns the old one"), OnKeys(string::getset)),
@@ -110,7 +110,7 @@ const STRINGS: &[(Spec, Handler)] = &[
         .doc("key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]", "Deletes a key if a condition holds"), OnKeys(conditions::delex)),
     (Spec::new("delifeq", 3, WRITE | QUICK).key(1, UNLINKS).home().doc("key value", "Deletes a string if it has this value"), OnKeys(conditions::delifeq)),
     (Spec::new("digest", 2, READ | FAST).key(1, READS).doc("key", "Hashes a string, for IFDEQ and IFDNE"), OnKeys(conditions::digest)),
-    (Spec::new("getex", -2, WRITE | QUICK).key(1, MODIFIES).home_if(is_claim)
+    (Spec::new("getex", -2, WRITE | QUICK).key(1, MODIFIES).home_if(is_decided)
         .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST]", "Reads a string and sets its TTL"), OnKeys(string::getex)),
     (Spec::new("mget", -2, READ | FAST).keys(1, -1, 1, READS).doc("key...", "Reads several strings"), OnKeys(string::mget)),
     (Spec::new("mset", -3, GROW).keys(1, -1, 2, REPLACES).doc("(key value)...", "Writes several strings"), OnKeys(string::mset)),
@@ -415,15 +415,15 @@ const KEYS: &[(Spec, Handler)] = &[
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),
     (Spec::new("exists", -2, READ | FAST | NO_TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Counts existing keys"), OnKeys(keys::exists)),
     (Spec::new("type", 2, READ | QUICK | NO_TOUCH).key(1, INSPECTS).doc("key", "Names a key's type"), OnKeys(keys::type_of)),
-    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
-    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
-    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
-    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
+    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
+    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
+    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
+    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
     (Spec::new("ttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS, out))),
     (Spec::new("pttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS, out))),
     (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS_AT, out))),
     (Spec::new("pexpiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS_AT, out))),
-    (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
+    (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
     (Spec::new("scan", -2, READ).routing(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
     (Spec::new("keys", 2, READ).routing(ListKeys).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
     (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().moves(|_| "DEL")

@@ -180,7 +180,7 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     (keys, has_flush)
 }
 
-/// Returns the encoded replies to coordinated commands in a frame, each with the requesting incarnation and its
+/// Returns the encoded replies to decisions in a frame, each with the requesting incarnation and its
 /// request number. Returns none if the frame is corrupt.
 pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
     Parsed::parse(frame)

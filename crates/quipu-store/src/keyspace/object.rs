@@ -27,7 +27,7 @@ use crate::types::expiries::{Expiries, Expiry};
 use crate::types::hash::apply_to_field;
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields,
-    HllShares, Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
+    HllSketches, Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -59,7 +59,7 @@ pub(crate) struct ObjectSnapshot<'a> {
     #[serde(borrow)]
     pub(crate) members: <Members as Container>::Snapshot<'a>,
     #[serde(borrow)]
-    pub(crate) hlls: <HllShares as Container>::Snapshot<'a>,
+    pub(crate) hlls: <HllSketches as Container>::Snapshot<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
@@ -319,7 +319,7 @@ impl Object {
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Hll { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
-                let add = |hll: &mut HllShares| hll.add(author.dot, &registers, mark);
+                let add = |hll: &mut HllSketches| hll.add(author.dot, &registers, mark);
                 self.change_parts(env, |parts| add(parts.get_mut(env.seed)));
             }
             Change::Part { change, .. } => {
@@ -567,7 +567,7 @@ impl Object {
                 .map(|part| part.snapshot(cells.clone()))
                 .unwrap_or_default(),
             hlls: self
-                .part::<HllShares>()
+                .part::<HllSketches>()
                 .map(|part| part.snapshot(cells.clone()))
                 .unwrap_or_default(),
             expiries: expiries.map(|expiry| (expiry.dot, expiry.until)).collect(),

@@ -230,8 +230,8 @@ impl<'a> Context<'a> {
             return usize::try_from(allocated()).unwrap_or(0);
         }
         // Only the length of the changes includes the large values that they share with keys.
-        let outbox = &self.caller.store().outbox;
-        outbox.unsent_memory().max(outbox.uncommitted_bytes())
+        let frames = &self.caller.store().pending_frames;
+        frames.unsent_memory().max(frames.uncommitted_bytes())
     }
 
     /// Fails if this script may not call a command with these arguments.

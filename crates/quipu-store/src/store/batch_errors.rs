@@ -1,6 +1,6 @@
 //! Errors such as `WRONGTYPE` that occur while a batch from an outbox executes.
 //!
-//! An *outbox* here is an HTTP client's queue of numbered commands, not the store's [`Outbox`](super::Outbox). It
+//! An *outbox* is an HTTP client's queue of numbered commands. It
 //! sends each batch as a transaction in which `QUIPU.FROM` advances the *position* of the client's *source* key.
 //!
 //! The site that runs the transaction stores the errors at its end, so they are as durable as the position. The last

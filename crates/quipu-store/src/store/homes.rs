@@ -75,7 +75,7 @@ pub struct HomeMap {
     has_handed_to_group: bool,
     /// The site that an operator has asked for as the leader, until [`Self::take_successor`].
     successor: Option<NodeName>,
-    /// True while a coordinated command runs. The strings that it writes can be locks.
+    /// True while a decision runs. The strings that it writes can be locks.
     is_deciding: bool,
 }
 
@@ -256,13 +256,13 @@ impl HomeMap {
         self.fences.mark_restored();
     }
 
-    /// Returns true while a coordinated command runs. The strings that it writes can be locks.
+    /// Returns true while a decision runs. The strings that it writes can be locks.
     #[inline]
     pub(crate) const fn is_deciding(&self) -> bool {
         self.is_deciding
     }
 
-    /// Sets whether a coordinated command runs, and returns the previous setting.
+    /// Sets whether a decision runs, and returns the previous setting.
     pub(crate) const fn set_deciding(&mut self, is_deciding: bool) -> bool {
         std::mem::replace(&mut self.is_deciding, is_deciding)
     }
@@ -633,12 +633,12 @@ impl Store {
         let is_metadata =
             self.homes.apply(change, format, me) || self.answers.record(change, me, self.now);
         if is_metadata {
-            self.feed.on_metadata_change();
+            self.draft_sync.on_metadata_change();
         }
         is_metadata
     }
 
-    /// Returns the high bits for the time of a key's next write: the home's epoch during a coordinated command, and 0
+    /// Returns the high bits for the time of a key's next write: the home's epoch during a decision, and 0
     /// otherwise. It is also 0 for a key without a home or in the mode `local`. A write with an epoch beats concurrent
     /// plain writes, and has a fencing token.
     ///
@@ -670,7 +670,7 @@ impl Store {
 
     /// Returns the token of a key's string, if a home has decided it. Later decisions have higher tokens.
     pub(crate) fn fencing_token(&self, key: &[u8]) -> Option<u64> {
-        let (epoch, dot) = self.claim_of(key)?;
+        let (epoch, dot) = self.decision_of(key)?;
         let token = self
             .homes
             .fences
@@ -678,16 +678,16 @@ impl Store {
         Some(token.unwrap_or_else(|| legacy_token(epoch, self.history.position(dot, self.me))))
     }
 
-    /// Returns true if a coordinated command has written the string under a key, so that it may be a lock.
-    pub(crate) fn is_claim(&self, key: &[u8]) -> bool {
-        self.claim_of(key).is_some()
+    /// Returns true if a decision has written the string under a key, so that it may be a lock.
+    pub(crate) fn is_decided(&self, key: &[u8]) -> bool {
+        self.decision_of(key).is_some()
     }
 
-    /// Returns the home's epoch and the dot of the string under a key, if a coordinated command has written it.
-    fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
+    /// Returns the home's epoch and the dot of the string under a key, if a decision has written it.
+    fn decision_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
         self.get(key)
             .and_then(Content::object)?
             .scalar
-            .claim(&self.history)
+            .decision(&self.history)
     }
 }

@@ -85,7 +85,7 @@ fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option
     if home.site != site || store.homes.mode_of(name) == Mode::Local {
         return None;
     }
-    if object.scalar.claim(&store.history).is_some() {
+    if object.scalar.decision(&store.history).is_some() {
         return Some(LockLikelihood::Likely);
     }
 

@@ -62,7 +62,7 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 #[cfg(test)]
 mod tests {
     use super::patched;
-    use crate::store::outbox::KEPT_BUFFER_BYTES;
+    use crate::store::pending_frames::KEPT_BUFFER_BYTES;
     use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
     use crate::{CommonProgress, Cursor, FORMAT, OLDEST, Store, fold_edits, rewrite_string};
 
@@ -96,7 +96,7 @@ mod tests {
 
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(
-            paris.outbox.unsent_memory() <= KEPT_BUFFER_BYTES,
+            paris.pending_frames.unsent_memory() <= KEPT_BUFFER_BYTES,
             "the memory of the longest change is not kept"
         );
 

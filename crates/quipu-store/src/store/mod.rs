@@ -14,7 +14,7 @@
 //!
 //! The components:
 //!
-//! - `outbox.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
+//! - `pending_frames.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
@@ -42,8 +42,8 @@ mod homes;
 pub(crate) mod locks;
 pub(crate) mod missing;
 mod modes;
-mod outbox;
 mod peers;
+mod pending_frames;
 pub(crate) mod races;
 pub(crate) mod raft_group;
 mod repair;
@@ -64,7 +64,7 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
 use crate::causal::{Dot, History, Incarnation, interval, real_expiry};
 use crate::database::{Database, Databases, RESERVED, key_at};
-use crate::draft::state::{Draft, Feed};
+use crate::draft::state::{Draft, DraftSync};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::protocol::{ErrorReply, OLDER_SITES, Result};
@@ -83,8 +83,8 @@ pub use flush::RecentFrames;
 pub use homes::{Forced, HomeMap};
 pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
-pub use outbox::Outbox;
 pub use peers::PeerStatus;
+pub use pending_frames::PendingFrames;
 use races::Races;
 pub use replication::Receipt;
 use save::Save;
@@ -138,7 +138,7 @@ pub struct Store {
     /// All keys.
     pub keys: Keyspace,
     /// The changes of this site that the host has not taken yet.
-    pub outbox: Outbox,
+    pub pending_frames: PendingFrames,
     /// The frames that must be applied again after a concurrent `FLUSHALL` of another site.
     pub recent: RecentFrames,
     /// The eviction policy and its candidates.
@@ -170,7 +170,7 @@ pub struct Store {
     /// The state of a draft. It is off in any other store.
     pub(crate) draft: Draft,
     /// The changes that this store passes on to its draft, if it has one.
-    pub(crate) feed: Feed,
+    pub(crate) draft_sync: DraftSync,
     pub(crate) databases: Databases,
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
@@ -231,7 +231,7 @@ impl Store {
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
             keys: Keyspace::new(seed, 0),
-            outbox: Outbox::default(),
+            pending_frames: PendingFrames::default(),
             recent: RecentFrames::default(),
             eviction: EvictionPool::default(),
             watches: Watches::default(),
@@ -247,7 +247,7 @@ impl Store {
             history: History::new(me),
             rng: fastrand::Rng::with_seed(seed),
             draft: Draft::default(),
-            feed: Feed::new(seed),
+            draft_sync: DraftSync::new(seed),
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
             field_sweeps: FieldSweeps::default(),

@@ -1,20 +1,20 @@
 //! Races: concurrent writes at two sites whose replies cannot both come from one Redis.
 //!
-//! Frames contain changes, not replies. A site therefore remembers what its own replies have claimed, such as
-//! "this member is new". If a received change makes the same *claim*, and its author had not seen this site's
+//! Frames contain changes, not replies. A site therefore remembers what its own replies have promised, such as
+//! "this member is new". If a received change makes the same *promise*, and its author had not seen this site's
 //! write, the two have raced. Each site finds only the races of its own writes since its start, so neither a
 //! replay of the WAL nor a frame in causal order reports any. Races never affect the content.
 //!
-//! - `claims.rs`: the claims of this site's replies. `detect.rs`: their comparison with a received frame.
+//! - `promises.rs`: the promises of this site's replies. `detect.rs`: their comparison with a received frame.
 //! - `expiry.rs`: TTLs that arrive after this site has written to their key.
 //! - `survivors.rs`: this site's writes that survive a received removal. As an exception, these can be from before the
 //!   start.
 //! - `tally.rs`: the races that were found. `prefix.rs`: the key prefix under which a race is counted.
 
-mod claims;
 mod detect;
 mod expiry;
 mod prefix;
+mod promises;
 mod survivors;
 mod tally;
 
@@ -29,14 +29,14 @@ use crate::format::WATCHED_KEYS;
 use crate::frame::Parsed;
 use crate::mode::Mode;
 use crate::types::Change;
-use claims::{Claim, Claims, Direction, KeyHash};
 use detect::Budget;
 pub(super) use detect::find_races;
+use promises::{Direction, KeyHash, Promise, Promises};
 pub(super) use survivors::report_survivors;
 use tally::Sighting;
 pub use tally::{Race, RaceKind, RaceTally, UnknownRaceKind};
 
-/// Maximum number of claims for the members of one command, so that a large one does not displace all others.
+/// Maximum number of promises for the members of one command, so that a large one does not displace all others.
 const MAX_MEMBERS: usize = 64;
 
 /// Maximum number of changes between a count and an addition that depends on it, as in a rate limiter.
@@ -46,7 +46,7 @@ const MAX_CHANGES_AFTER_COUNT: u64 = 8;
 pub struct Races {
     /// The races that were found.
     pub found: RaceTally,
-    claims: Claims,
+    promises: Promises,
     budget: Budget,
     /// The client whose command runs.
     client: u64,
@@ -60,7 +60,7 @@ impl Races {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             found: RaceTally::default(),
-            claims: Claims::new(seed),
+            promises: Promises::new(seed),
             budget: Budget::default(),
             client: 0,
             is_recovered: false,
@@ -80,7 +80,7 @@ impl Races {
         self.client = client;
     }
 
-    /// Takes over the tally of a store that this one replaces. Its claims are dropped, because they refer to the
+    /// Takes over the tally of a store that this one replaces. Its promises are dropped, because they refer to the
     /// change numbers of another incarnation.
     pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.found = std::mem::take(&mut old.found);
@@ -142,24 +142,24 @@ pub const fn can_race(store: &Store) -> bool {
 
 /// Records that the latest change has set a bit which was 0.
 pub(crate) fn record_bit_set(store: &mut Store, key: &[u8], at: u32) {
-    record(store, key, Claim::BitSet(at));
+    record(store, key, Promise::BitSet(at));
 }
 
 /// Records that the latest change has written a string because the key did not exist.
 pub(crate) fn record_created(store: &mut Store, key: &[u8]) {
-    record(store, key, Claim::Created);
+    record(store, key, Promise::Created);
 }
 
 /// Records that the latest change has replaced a string whose old value is the reply.
 pub(crate) fn record_swapped(store: &mut Store, key: &[u8]) {
-    record(store, key, Claim::Swapped);
+    record(store, key, Promise::Swapped);
 }
 
 /// Records that the latest change has replaced a string or a field because it existed.
 pub(super) fn record_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>) {
-    record(store, key, Claim::Updated(None));
+    record(store, key, Promise::Updated(None));
     if let Some(field) = field {
-        record(store, key, store.races.claims.of_update(field));
+        record(store, key, store.races.promises.of_update(field));
     }
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn record_legacy_transfer(store: &mut Store) {
     store.races.legacy_transfer = store.last_number();
 }
 
-/// Counts a race that was not found through a claim.
+/// Counts a race that was not found through a promise.
 pub(super) fn report(
     store: &mut Store,
     kind: RaceKind,
@@ -207,45 +207,49 @@ pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
 /// Records that the latest change has deleted a key which existed.
 #[inline]
 pub(crate) fn record_deleted(store: &mut Store, key: &[u8]) {
-    record(store, key, Claim::Deleted);
+    record(store, key, Promise::Deleted);
 }
 
 /// Records that the latest change has pushed to a list whose new length is the reply.
 #[inline]
 pub(crate) fn record_pushed(store: &mut Store, key: &[u8]) {
-    let Some((key, number)) = claim_context(store, key) else {
+    let Some((key, number)) = promise_context(store, key) else {
         return;
     };
-    let Races { claims, client, .. } = &mut store.races;
-    claims.insert(key, Claim::Pushed, number);
-    claims.insert(key, Claim::Resized(Direction::Added, *client), number);
+    let Races {
+        promises, client, ..
+    } = &mut store.races;
+    promises.insert(key, Promise::Pushed, number);
+    promises.insert(key, Promise::Resized(Direction::Added, *client), number);
 }
 
-/// Records that the reply is the number of a key's members. It is a claim if the client has changed that
+/// Records that the reply is the number of a key's members. It is a promise if the client has changed that
 /// number, or adds a member next.
 pub(crate) fn record_counted(store: &mut Store, key: &[u8]) {
-    let Some((key, latest)) = claim_context(store, key) else {
+    let Some((key, latest)) = promise_context(store, key) else {
         return;
     };
-    let Races { claims, client, .. } = &mut store.races;
-    claims.insert(key, Claim::Checked(*client), latest + 1);
+    let Races {
+        promises, client, ..
+    } = &mut store.races;
+    promises.insert(key, Promise::Checked(*client), latest + 1);
     for direction in [Direction::Added, Direction::Removed] {
-        if let Some(number) = claims.take(key, Claim::Resized(direction, *client), 0) {
-            claims.insert(key, Claim::Counted(direction), number);
+        if let Some(number) = promises.take(key, Promise::Resized(direction, *client), 0) {
+            promises.insert(key, Promise::Counted(direction), number);
         }
     }
 }
 
-/// Records a claim of the latest change, unless there is no other site.
+/// Records a promise of the latest change, unless there is no other site.
 #[inline]
-fn record(store: &mut Store, key: &[u8], claim: Claim) {
-    if let Some((key, number)) = claim_context(store, key) {
-        store.races.claims.insert(key, claim, number);
+fn record(store: &mut Store, key: &[u8], promise: Promise) {
+    if let Some((key, number)) = promise_context(store, key) {
+        store.races.promises.insert(key, promise, number);
     }
 }
 
-/// Records a claim for each of the first [`MAX_MEMBERS`] members, and that the client has changed their number. An
-/// addition right after a count by the same client turns that count into a claim.
+/// Records a promise for each of the first [`MAX_MEMBERS`] members, and that the client has changed their number. An
+/// addition right after a count by the same client turns that count into a promise.
 #[inline]
 fn record_members(
     store: &mut Store,
@@ -254,33 +258,35 @@ fn record_members(
     members: impl IntoIterator<Item: Hash>,
 ) {
     let mut members = members.into_iter().take(MAX_MEMBERS).peekable();
-    let Some((key, number)) = members.peek().and_then(|_| claim_context(store, key)) else {
+    let Some((key, number)) = members.peek().and_then(|_| promise_context(store, key)) else {
         return;
     };
 
-    let Races { claims, client, .. } = &mut store.races;
+    let Races {
+        promises, client, ..
+    } = &mut store.races;
     for member in members {
-        claims.insert(key, claims.of_member(direction, member), number);
+        promises.insert(key, promises.of_member(direction, member), number);
     }
-    claims.insert(key, Claim::Resized(direction, *client), number);
+    promises.insert(key, Promise::Resized(direction, *client), number);
 
     let earliest = number.saturating_sub(MAX_CHANGES_AFTER_COUNT);
     if direction == Direction::Added
-        && claims
-            .take(key, Claim::Checked(*client), earliest)
+        && promises
+            .take(key, Promise::Checked(*client), earliest)
             .is_some()
     {
-        claims.insert(key, Claim::Counted(direction), number);
+        promises.insert(key, Promise::Counted(direction), number);
     }
 }
 
 /// Returns the hash of a key and the number of the latest change, or `None` if there is no other site.
 #[inline]
-fn claim_context(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
+fn promise_context(store: &Store, key: &[u8]) -> Option<(KeyHash, u64)> {
     if store.history.is_alone() {
         return None;
     }
-    Some((store.races.claims.hash(key), store.last_number()))
+    Some((store.races.promises.hash(key), store.last_number()))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! An ordinary change of a key goes through these stages in order: the feed of a draft, a running save, the records of
+//! An ordinary change of a key goes through these stages in order: the sync of a draft, a running save, the records of
 //! a replay, the keyspace, and the clients that watch or track the key. Some changes skip stages.
 //!
 //! A *save* writes an RDB file. A *replay* runs the commands of a Redis during a migration. Local increments are
@@ -75,7 +75,7 @@ impl Store {
         }
 
         // A draft commits each task as a whole.
-        if self.outbox.is_full() && !self.draft.is_on() {
+        if self.pending_frames.is_full() && !self.draft.is_on() {
             self.seal();
         }
     }
@@ -156,8 +156,10 @@ impl Store {
 
     /// Returns the range of dots of the open frame, including the changes that are still to be added.
     pub(super) fn open_changes(&self) -> Range<Dot> {
-        Dot::new(self.me, self.last_number() + 1 - self.outbox.count())
-            ..Dot::new(self.me, Dot::PENDING)
+        Dot::new(
+            self.me,
+            self.last_number() + 1 - self.pending_frames.count(),
+        )..Dot::new(self.me, Dot::PENDING)
     }
 
     /// Numbers a change and puts it into the open frame, without applying it. Returns its dot.
@@ -168,7 +170,7 @@ impl Store {
         );
         let number = self.last_number() + 1;
         self.history.set_known(self.me, number);
-        self.outbox.append(change);
+        self.pending_frames.append(change);
         Dot::new(self.me, number)
     }
 
@@ -188,7 +190,7 @@ impl Store {
 
         let known = self.last_number();
         let (count, increments) = self
-            .outbox
+            .pending_frames
             .finish(|writer| self.keys.number_all_increments(known, writer));
         if count == 0 {
             return;
@@ -209,16 +211,16 @@ impl Store {
             seen,
         };
 
-        let frame = self.outbox.seal(&header);
+        let frame = self.pending_frames.seal(&header);
         self.recent.add_own(frame);
-        self.feed.on_frame(frame, self.me, &self.history);
+        self.draft_sync.on_frame(frame, self.me, &self.history);
         self.draft.on_frame(frame, self.me, &self.history);
     }
 
     /// Lets a draft and a running save react to a change of a key. Call it before the key changes.
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {
-        self.feed.on_change(key);
+        self.draft_sync.on_change(key);
         if let Some(save) = &mut self.save {
             save.before_change(key, &self.keys, &self.history);
         }
@@ -240,7 +242,7 @@ impl Store {
     /// Reloads the state that is derived from the reserved key: the function libraries, the event filters and the
     /// numbering of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track keys.
     pub(crate) fn read_reserved(&mut self) {
-        self.feed.on_metadata_change();
+        self.draft_sync.on_metadata_change();
         self.scripts.forget_libraries();
         self.read_event_filters();
 
@@ -362,7 +364,7 @@ impl Store {
             return false;
         };
 
-        let is_leader = self.feed.is_for(self.history.id(author));
+        let is_leader = self.draft_sync.is_for(self.history.id(author));
         let origin = self.origin(class, client.map(NodeName::new), key);
         if is_leader && self.events.includes(class)
             || self.events.takes_remote(self.id().node, origin)
@@ -387,7 +389,7 @@ impl Store {
     /// Returns the changes made here since the last call, in order. The host logs and replicates them.
     pub fn take_frames(&mut self) -> impl Iterator<Item = Frame> + '_ {
         self.seal();
-        self.outbox.take_sealed()
+        self.pending_frames.take_sealed()
     }
 
     /// Applies a frame, unless the [`Receipt`] says otherwise. Invalid bytes fail and change nothing.
@@ -444,7 +446,7 @@ impl Store {
             if is_late && parsed.changes.iter().any(is_of_expiries) {
                 report_forgotten_times(self, &parsed);
                 self.history.backdate_seen(incarnation, header.time);
-                self.feed.interrupt();
+                self.draft_sync.interrupt();
             }
         }
 
@@ -457,7 +459,7 @@ impl Store {
         self.apply(parsed, incarnation, &seen, false);
         self.history.set_known(incarnation, frame.last);
         self.homes.record_time(frame.incarnation, time);
-        self.feed.on_frame(&frame, incarnation, &self.history);
+        self.draft_sync.on_frame(&frame, incarnation, &self.history);
         self.recent.add(frame);
         Ok(Receipt::Applied)
     }
@@ -758,7 +760,7 @@ impl Store {
     /// replay's records are dropped.
     pub(super) fn on_flush(&mut self) {
         self.flushes += 1;
-        self.feed.interrupt();
+        self.draft_sync.interrupt();
         self.replay.forget_all();
     }
 }

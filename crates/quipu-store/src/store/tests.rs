@@ -13,7 +13,7 @@ mod restarts;
 
 use quipu_crdt::NodeName;
 
-use super::outbox::MAX_FRAME_BYTES;
+use super::pending_frames::MAX_FRAME_BYTES;
 use super::*;
 use crate::testing::{
     apply, bulk, frames_of, id, ok, old_store, pair, pass, restored, say, say_all, store, store_at,

@@ -103,7 +103,7 @@ impl Updates {
 }
 
 /// Runs `write`, which replaces an existing string or field, and remembers it as an update. If the format or the memory
-/// limit does not allow that, it records a claim instead, so that a concurrent removal is reported as a race. It does
+/// limit does not allow that, it records a promise instead, so that a concurrent removal is reported as a race. It does
 /// neither where writes are totally ordered.
 pub(crate) fn update<T>(
     store: &mut Store,
@@ -221,7 +221,7 @@ mod tests {
             let [mut paris, mut tokyo] = pair();
             paris.set_home(b"", "paris", false);
             say(&mut paris, "SET k old NX EX 500");
-            assert!(paris.is_claim(b"k"));
+            assert!(paris.is_decided(b"k"));
             pass(&mut paris, &mut tokyo);
 
             say_all(&mut paris, lines);

@@ -217,7 +217,7 @@ pub(crate) enum Change<'a> {
     Watched { key: &'a Bytes },
 }
 
-/// The site that runs the coordinated commands for the keys with a prefix.
+/// The site that runs the decisions for the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {
     /// The number of moves of homes, including this move. Of two concurrent moves, the higher epoch wins.

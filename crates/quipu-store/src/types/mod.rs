@@ -20,7 +20,7 @@
 //! # Files
 //!
 //! - `string/`, `counter/`: scalars. Every key holds one inline. `counter/` also has two parts: the ids of increments,
-//!   and the flag that protects a client session's position from eviction.
+//!   and the flag that protects a source's position from eviction.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
@@ -63,7 +63,7 @@ pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, Seen
 pub(crate) use counter::ids::Ids;
 pub(crate) use counter::source::SourceMarks;
 pub(crate) use hash::{FieldTimes, Fields};
-pub(crate) use hll::HllShares;
+pub(crate) use hll::HllSketches;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
@@ -82,7 +82,7 @@ macro_rules! with_types {
         $generate! {
             Hash(Fields) = "hash",
             Set(Members) = "set",
-            Hll(HllShares) = "string",
+            Hll(HllSketches) = "string",
             SortedSet(SortedSet) = "zset",
             List(List) = "list",
             Stream(Stream) = "stream",

@@ -667,7 +667,7 @@ fn expired_keys_do_not_count_while_they_wait_for_another_site() {
 
 /// A `SET NX` at the home is concurrent with a plain `SET` that is later by the clock.
 #[test]
-fn a_coordinated_write_beats_concurrent_plain_writes() {
+fn a_decided_write_beats_concurrent_plain_writes() {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_home(b"", "a", true);
     sites.heal();

@@ -76,7 +76,7 @@ impl Language {
 pub(crate) enum Need {
     /// The script passes without any coordination between sites.
     Nothing,
-    /// `Needs: the home`: coordinated commands must run at the home, as they do by default.
+    /// `Needs: the home`: decisions must run at the home, as they do by default.
     Home,
     /// `Needs: the default entry PREFIX`: keys with this prefix must have the mode `strong`. A *default entry* is a
     /// prefix that has this mode in every new cluster.

@@ -44,7 +44,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks that the cluster runs coordinated commands again, and converges to data that is consistent with all
+    /// Checks that the cluster runs decisions again, and converges to data that is consistent with all
     /// replies.
     pub(crate) fn check_failover(&mut self) -> Result<(), String> {
         self.clients.waits.clear();
@@ -66,7 +66,7 @@ impl Cluster {
     }
 }
 
-/// Succeeds once every site has answered a coordinated command. Until then, each call submits one at the sites that
+/// Succeeds once every site has answered a decision. Until then, each call submits one at the sites that
 /// have neither a reply nor an open request.
 fn probe_decisions(cluster: &mut Cluster) -> Result<(), String> {
     cluster.check_all_serving()?;

@@ -42,7 +42,7 @@ pub(super) struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts one site for each character: `v` is a voter, `w` a voting witness, `s` a spare site and `x` a spare
+    /// Starts one site for each character: `v` is a voter, `w` a voting witness, `s` a standby site and `x` a standby
     /// witness. The voters must come first, and there are at most six sites.
     pub(super) fn new(kinds: &str, seed: u64) -> Self {
         let site = |(kind, name): (char, &str)| Voter {

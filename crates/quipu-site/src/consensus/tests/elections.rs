@@ -1,7 +1,7 @@
 //! Votes, failovers and transfers.
 //!
 //! A string such as `"vvw"` gives the kinds of the sites `A`, `B` and so on: `v` is a voter, `w` a voting witness and
-//! `s` a spare. In a [`TestCluster::led`] or [`TestCluster::scripted`] cluster, `A` leads at first.
+//! `s` a standby. In a [`TestCluster::led`] or [`TestCluster::scripted`] cluster, `A` leads at first.
 
 use super::cluster::TestCluster;
 use super::machine::{TIMEOUT, Written};

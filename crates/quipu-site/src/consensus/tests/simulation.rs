@@ -22,7 +22,7 @@ fn random_faults_break_no_safety_property_and_decisions_resume() {
 }
 
 /// Runs a cluster under random faults, heals it, and checks that a new entry is committed. The cluster has one site for
-/// each letter of its kinds: `v` is a voter, `w` a witness, and `s` a spare.
+/// each letter of its kinds: `v` is a voter, `w` a witness, and `s` a standby.
 fn simulate(seed: u64) {
     let mut rng = Rng::with_seed(seed);
     let kinds = rng

@@ -30,7 +30,7 @@ fn there_are_three_voters_or_five() {
 }
 
 #[test]
-fn a_voter_is_replaced_after_a_minute_if_there_is_a_spare() {
+fn a_voter_is_replaced_after_a_minute_if_there_is_a_standby() {
     for (kinds, voters) in [
         ("vvvs", "abd"),
         ("vvvx", "abd"),

@@ -45,7 +45,7 @@ impl TestSite {
         host
     }
 
-    /// Advances the clock by `millis`, and ticks. Returns true if the site then runs coordinated commands itself.
+    /// Advances the clock by `millis`, and ticks. Returns true if the site then runs decisions itself.
     fn decides_after(&mut self, millis: u64) -> bool {
         self.at((self.now.wall + millis).0).step(Input::Tick);
         self.can_run_here(&self.placement_of_key(b"k", quipu_store::Mode::Decisions))

@@ -9,9 +9,9 @@
 //! Both stores give each incarnation the same index, so a copy is a plain clone. It shares the memory of a large
 //! collection with the source, until either store changes them.
 //!
-//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and removing the Raft group's leftovers.
+//! `sync.rs` has the source's side. `trim.rs` is for dropping keys, and removing the Raft group's leftovers.
 
-mod feed;
+mod sync;
 mod trim;
 
 use std::collections::VecDeque;
@@ -26,8 +26,8 @@ use crate::store::Store;
 use crate::store::locks::{locks_to_prolong, prolong};
 use crate::store::missing::{MissingValues, patched};
 use crate::types::Change;
-use feed::CausalFrame;
-pub(crate) use feed::Feed;
+use sync::CausalFrame;
+pub(crate) use sync::DraftSync;
 use trim::LeftoverSweep;
 pub use trim::{memory, trim};
 
@@ -138,7 +138,7 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
         .iter()
         .take_while(|open| open.frame.last <= committed)
         .any(CausalFrame::is_bulk);
-    if close_committed(draft, source) && source.feed.is_intact() && !ends_bulk {
+    if close_committed(draft, source) && source.draft_sync.is_intact() && !ends_bulk {
         catch_up(draft, source);
     } else {
         rebuild(draft, source);
@@ -164,7 +164,7 @@ pub fn leave(draft: &mut Store, source: &mut Store) {
 /// Discards a draft with its open frames, when its site stops leading.
 pub fn end(mut draft: Store, source: &mut Store) {
     leave(&mut draft, source);
-    source.feed.restart(None);
+    source.draft_sync.restart(None);
     source.keys.free_later(draft.keys);
 }
 
@@ -173,7 +173,7 @@ pub fn end(mut draft: Store, source: &mut Store) {
 /// The draft's memory cannot be measured exactly, because the draft shares some of it with its source. A
 /// host therefore calls this before it treats its memory as full.
 pub fn release(draft: &mut Store, source: &mut Store) {
-    source.feed.interrupt();
+    source.draft_sync.interrupt();
     draft.keys = Keyspace::new(source.keys.seed(), draft.me());
     draft.missing = MissingValues::default();
     draft.draft.copied = 0;
@@ -183,7 +183,7 @@ pub fn release(draft: &mut Store, source: &mut Store) {
 /// must be rebuilt, as after `release`.
 #[inline]
 pub const fn has_changes(_draft: &Store, source: &Store) -> bool {
-    source.feed.has_changes()
+    source.draft_sync.has_changes()
 }
 
 /// Returns the sealed frames that the source had not applied at the last [`enter`], in order.
@@ -199,7 +199,7 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
         source.last_number(),
         "the source has changed"
     );
-    if name != RESERVED && source.feed.hold(name, draft.draft.trimmed_at) {
+    if name != RESERVED && source.draft_sync.hold(name, draft.draft.trimmed_at) {
         let allocated = |draft: &Store| draft.draft.allocated.map_or(0, |count| count());
         let before = allocated(draft);
         copy(draft, source, name);
@@ -233,12 +233,12 @@ pub const fn copied_bytes(draft: &Store) -> u64 {
 
 /// Returns true if the draft of `source` holds a key. Otherwise the source has the key's content.
 pub(crate) fn holds(source: &Store, name: &[u8]) -> bool {
-    name == RESERVED || source.feed.holds(name)
+    name == RESERVED || source.draft_sync.holds(name)
 }
 
 /// Returns the stored names of the keys that the draft of `source` holds, without the reserved one.
 pub(crate) fn held_names(source: &Store) -> impl Iterator<Item = &[u8]> {
-    source.feed.names()
+    source.draft_sync.names()
 }
 
 /// Loads the keys that blocked clients will wait for once they have noticed a `SWAPDB`.
@@ -293,7 +293,7 @@ fn catch_up(draft: &mut Store, source: &mut Store) {
     draft.history.follow_times(&source.history, draft.me());
     draft.copy_settings(source);
 
-    let frames = source.feed.take_frames();
+    let frames = source.draft_sync.take_frames();
     for frame in &frames {
         apply(draft, frame, &|name| holds(source, name));
     }
@@ -317,7 +317,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
     let old = std::mem::replace(&mut draft.keys, empty);
     source.keys.free_later(old);
 
-    source.feed.restart(Some(group));
+    source.draft_sync.restart(Some(group));
     draft.keys.set_time(draft.now());
     draft.missing = MissingValues::default();
     draft.draft.sweep = LeftoverSweep::default();

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::feed::{CausalFrame, Hold};
+use super::sync::{CausalFrame, Hold};
 use super::{apply, copy, enter, leave, load, rebuild};
 use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::RESERVED;
@@ -64,7 +64,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
         drop_idle(draft, source, now);
     }
 
-    let (held, peak) = source.feed.count_held();
+    let (held, peak) = source.draft_sync.count_held();
     if peak >= MANY_KEYS
         && held < peak / 64
         && draft.draft.open.is_empty()
@@ -102,7 +102,7 @@ fn pin(draft: &Store, source: &mut Store) {
         };
 
         let mut pin = |name: &[u8]| {
-            let is_held = name == RESERVED || source.feed.mark_used(name);
+            let is_held = name == RESERVED || source.draft_sync.mark_used(name);
             debug_assert!(
                 is_held,
                 "a task has changed {} without loading it",
@@ -121,7 +121,7 @@ fn pin(draft: &Store, source: &mut Store) {
 /// Drops the held keys that are no longer used, and copies those again that are older than [`MAX_AGE`].
 fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     let mut outdated = BTreeSet::new();
-    source.feed.retain(&mut |name, hold: &mut Hold| {
+    source.draft_sync.retain(&mut |name, hold: &mut Hold| {
         let content = draft.keys.content(name);
         let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE_KEY_BYTES;
         let is_used = std::mem::take(&mut hold.is_used)

@@ -1,7 +1,7 @@
 //! The comparison of a received frame with the writes of this site that its author had not seen. Only the writes of
 //! the current incarnation count.
 //!
-//! `INCR` and a `SET` without options record no claims, because they must stay fast. Their races are found from the
+//! `INCR` and a `SET` without options record no promises, because they must stay fast. Their races are found from the
 //! dots of their values in the keyspace.
 //!
 //! A *check* is the unit of the detector's budget: about one comparison of a change or of a member.
@@ -11,8 +11,8 @@ use std::hash::Hash;
 use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
-use super::claims::{Claim, Claims, Direction, KeyHash};
 use super::expiry::LateExpiry;
+use super::promises::{Direction, KeyHash, Promise, Promises};
 use super::tally::{RaceKind, Sighting};
 use crate::causal::{Dot, History, Incarnation};
 use crate::database::{RESERVED, key_at};
@@ -106,7 +106,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     let recent = &store.recent;
     let super::Races {
         found,
-        claims,
+        promises,
         budget,
         ..
     } = &mut store.races;
@@ -114,7 +114,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     let mut unseen = Unseen {
         keys: &store.keys,
         history: &store.history,
-        claims,
+        promises,
         now,
         me: store.me,
         site,
@@ -221,11 +221,11 @@ type Found<'c> = (RaceKind, Option<&'c [u8]>);
 /// The writes of this site that the author of a frame had not seen.
 ///
 /// Each `check_` method compares one kind of received change with them. It returns the race that it finds, and
-/// consumes the claim that shows it.
+/// consumes the promise that shows it.
 struct Unseen<'a> {
     keys: &'a Keyspace,
     history: &'a History,
-    claims: &'a mut Claims,
+    promises: &'a mut Promises,
     now: u64,
     me: Incarnation,
     /// The site of the author.
@@ -238,14 +238,14 @@ struct Unseen<'a> {
 }
 
 impl<'a> Unseen<'a> {
-    /// Returns the first race of a received change. A claim counts for one race only.
+    /// Returns the first race of a received change. A promise counts for one race only.
     fn race_with<'c>(&mut self, change: &'c Change<'_>) -> Option<Found<'c>> {
         let name = change.key();
         if name == RESERVED {
             return None;
         }
 
-        let key = self.claims.hash(name);
+        let key = self.promises.hash(name);
         match change {
             Change::Write {
                 at, time, value, ..
@@ -273,13 +273,13 @@ impl<'a> Unseen<'a> {
                 at,
                 digit: Digit::One,
                 ..
-            } => self.take_claim(key, Claim::BitSet(*at), RaceKind::Add),
+            } => self.take_promise(key, Promise::BitSet(*at), RaceKind::Add),
             Change::Increment { at, by, .. } => self.check_increment(at, by),
             Change::Clear { at, .. } => match at.field {
                 Some(field) => self.check_field_removal(key, field),
                 None => self
-                    .take_claim(key, Claim::Updated(None), RaceKind::Revive)
-                    .or_else(|| self.take_claim(key, Claim::Deleted, RaceKind::Delete)),
+                    .take_promise(key, Promise::Updated(None), RaceKind::Revive)
+                    .or_else(|| self.take_promise(key, Promise::Deleted, RaceKind::Delete)),
             },
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
@@ -334,10 +334,10 @@ impl<'a> Unseen<'a> {
         let object = self.content(name).and_then(Content::object);
         let own = object.and_then(|object| object.scalar.write_by(|dot| self.is_unseen(dot)));
         // The time of a decision has its home's epoch in the high bits. If only one of the writes is a decision, the
-        // other one is a plain `SET`, so the two did not both claim to create the key.
+        // other one is a plain `SET`, so the two did not both promise to create the key.
         let is_decided = |time: u64| clock(time) != time;
         if own.is_none_or(|(own, _)| is_decided(own) == is_decided(time))
-            && let Some(race) = self.take_claim(key, Claim::Created, RaceKind::Add)
+            && let Some(race) = self.take_promise(key, Promise::Created, RaceKind::Add)
         {
             return Some(race);
         }
@@ -346,7 +346,7 @@ impl<'a> Unseen<'a> {
         // renewal of a lock outlives this site's deletion.
         if is_decided(time)
             && self.site.as_str() == ELECTED
-            && let Some(race) = self.take_claim(key, Claim::Deleted, RaceKind::Revive)
+            && let Some(race) = self.take_promise(key, Promise::Deleted, RaceKind::Revive)
         {
             return Some(race);
         }
@@ -357,7 +357,7 @@ impl<'a> Unseen<'a> {
         } else {
             RaceKind::Edit
         };
-        self.take_claim(key, Claim::Swapped, RaceKind::Swap)
+        self.take_promise(key, Promise::Swapped, RaceKind::Swap)
             .or(is_lost.then_some((kind, None)))
     }
 
@@ -445,8 +445,8 @@ impl<'a> Unseen<'a> {
     fn check_list(&mut self, key: KeyHash, change: &ListChange<'_>) -> Option<Found<'static>> {
         match change {
             ListChange::Push { .. } => {
-                let push = self.take_claim(key, Claim::Pushed, RaceKind::Push);
-                self.take_claim(key, Claim::Counted(Direction::Added), RaceKind::Count)
+                let push = self.take_promise(key, Promise::Pushed, RaceKind::Push);
+                self.take_promise(key, Promise::Counted(Direction::Added), RaceKind::Count)
                     .or(push)
             }
             ListChange::Cut(ranges) => {
@@ -473,12 +473,12 @@ impl<'a> Unseen<'a> {
             RaceKind::Delete
         };
 
-        let key = self.claims.hash(at.key);
+        let key = self.promises.hash(at.key);
         let field = at.field.map(|field| &field[..]);
-        let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
-        let mut claims = removal.into_iter().chain([Claim::Deleted]);
-        claims
-            .find_map(|claim| self.take_claim(key, claim, kind))
+        let removal = field.map(|field| self.promises.of_member(Direction::Removed, field));
+        let mut promises = removal.into_iter().chain([Promise::Deleted]);
+        promises
+            .find_map(|promise| self.take_promise(key, promise, kind))
             .map(|(kind, _)| (kind, field))
     }
 
@@ -508,16 +508,16 @@ impl<'a> Unseen<'a> {
         is_new: impl Fn() -> bool,
     ) -> Option<Found<'c>> {
         self.checks += 1;
-        let claim = self.claims.of_member(Direction::Added, member);
-        if let Some(added) = self.claims.take(key, claim, self.seen) {
+        let promise = self.promises.of_member(Direction::Added, member);
+        if let Some(added) = self.promises.take(key, promise, self.seen) {
             // If this site had just removed the member, it was still there for the author.
             let removals = [
-                self.claims.of_member(Direction::Removed, member),
-                Claim::Deleted,
+                self.promises.of_member(Direction::Removed, member),
+                Promise::Deleted,
             ];
-            let is_earlier = |claim| {
-                self.claims
-                    .find(key, claim, self.seen)
+            let is_earlier = |promise| {
+                self.promises
+                    .find(key, promise, self.seen)
                     .is_some_and(|at| at < added)
             };
             if removals.into_iter().any(is_earlier) {
@@ -526,11 +526,11 @@ impl<'a> Unseen<'a> {
             return Some((RaceKind::Add, Some(member)));
         }
 
-        let counted = Claim::Counted(Direction::Added);
-        if self.claims.find(key, counted, self.seen).is_none() || !is_new() {
+        let counted = Promise::Counted(Direction::Added);
+        if self.promises.find(key, counted, self.seen).is_none() || !is_new() {
             return None;
         }
-        self.take_claim(key, counted, RaceKind::Count)
+        self.take_promise(key, counted, RaceKind::Count)
     }
 
     /// Checks an expiry of a key or a field. A mark never races.
@@ -562,7 +562,7 @@ impl<'a> Unseen<'a> {
     }
 
     fn check_field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {
-        let revived = self.take_claim(key, self.claims.of_update(field), RaceKind::Revive);
+        let revived = self.take_promise(key, self.promises.of_update(field), RaceKind::Revive);
         revived
             .map(|(kind, _)| (kind, Some(field)))
             .or_else(|| self.check_removal(key, field))
@@ -577,21 +577,26 @@ impl<'a> Unseen<'a> {
     /// Checks the removal of a member, a field, or the element at a position.
     fn check_removed_item(&mut self, key: KeyHash, member: impl Hash) -> Option<RaceKind> {
         self.checks += 1;
-        let same = self.take_claim(
+        let same = self.take_promise(
             key,
-            self.claims.of_member(Direction::Removed, member),
+            self.promises.of_member(Direction::Removed, member),
             RaceKind::Remove,
         );
         let (kind, _) = same.or_else(|| {
-            self.take_claim(key, Claim::Counted(Direction::Removed), RaceKind::Count)
+            self.take_promise(key, Promise::Counted(Direction::Removed), RaceKind::Count)
         })?;
         Some(kind)
     }
 
-    /// Removes a claim of an unseen write, and returns a race of `kind` if there was one.
-    fn take_claim(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
-        self.claims
-            .take(key, claim, self.seen)
+    /// Removes a promise of an unseen write, and returns a race of `kind` if there was one.
+    fn take_promise(
+        &mut self,
+        key: KeyHash,
+        promise: Promise,
+        kind: RaceKind,
+    ) -> Option<Found<'static>> {
+        self.promises
+            .take(key, promise, self.seen)
             .map(|_| (kind, None))
     }
 

@@ -359,7 +359,7 @@ fn a_race_has_its_latest_example() {
 }
 
 #[test]
-fn a_count_by_another_client_is_not_a_claim() {
+fn a_count_by_another_client_is_not_a_promise() {
     let [mut paris, mut tokyo] = pair();
     for site in [&mut paris, &mut tokyo] {
         site.races.set_client(1);

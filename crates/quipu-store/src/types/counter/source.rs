@@ -23,7 +23,7 @@ pub(crate) fn is_of_outbox(name: &[u8]) -> bool {
     key_at(name).starts_with(OUTBOX_PREFIX.as_bytes())
 }
 
-/// A flag that protects a client session's position from eviction: the changes that have set it, and that no removal
+/// A flag that protects a source's position from eviction: the changes that have set it, and that no removal
 /// has seen.
 #[derive(Clone, Default)]
 pub(crate) struct SourceMarks(Vec<Dot>);

@@ -4,7 +4,7 @@ use quipu_crdt::{Lattice, wire};
 use quipu_rdb::{Value, hash_for_hll, read_hll};
 use serde_bytes::Bytes;
 
-use super::{Hll, HllShares, hll_of};
+use super::{Hll, HllSketches, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
@@ -18,7 +18,7 @@ const WRONG_TYPE: ErrorReply =
 /// Returns the HLL under a key, whether it is stored as registers or as a string.
 fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     match hll_in_string(store, key)? {
-        None => Ok(store.part(key)?.map(HllShares::union)),
+        None => Ok(store.part(key)?.map(HllSketches::union)),
         found => Ok(found),
     }
 }
@@ -47,8 +47,8 @@ fn convert_string(store: &mut Store, key: &[u8]) -> Result {
 }
 
 pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let shares = if let Ok(shares) = store.part::<HllShares>(args[0]) {
-        shares
+    let sketches = if let Ok(sketches) = store.part::<HllSketches>(args[0]) {
+        sketches
     } else {
         convert_string(store, args[0])?;
         store.part(args[0])?
@@ -58,7 +58,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     // with elements from before format 5 keeps the hash of `quipu-crdt`, as does every HLL while the store has such a
     // format.
     let is_legacy =
-        store.format() < TIMED || shares.is_some_and(|hll| hll.has_legacy_hash(&store.history));
+        store.format() < TIMED || sketches.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();
@@ -67,12 +67,12 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         } else {
             one.add_hash(hash_for_hll(element));
         }
-        if !shares.is_some_and(|hll| hll.has_register(&one)) {
+        if !sketches.is_some_and(|hll| hll.has_register(&one)) {
             registers.join(&one);
         }
     }
 
-    let is_changed = shares.is_none() || !registers.is_bottom();
+    let is_changed = sketches.is_none() || !registers.is_bottom();
     if is_changed {
         store.open_for_write(args[0]);
         add_registers(store, args[0], &registers);
@@ -95,7 +95,7 @@ fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {
 
 pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = match args {
-        [key] if let Ok(Some(hll)) = store.part::<HllShares>(key) => hll.count(),
+        [key] if let Ok(Some(hll)) = store.part::<HllSketches>(key) => hll.count(),
         _ => union(store, args)?.value(),
     };
     reply(out, usize::try_from(count).unwrap_or(usize::MAX))
@@ -118,7 +118,7 @@ fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     });
 }
 
-impl Portable for HllShares {
+impl Portable for HllSketches {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         add_registers(store, key, &self.union());
     }

@@ -1,8 +1,8 @@
 //! `HyperLogLog` sketches (HLLs), which estimate the number of distinct elements.
 //!
-//! Each incarnation adds to its own registers, its *share*. Single additions cannot be subtracted from them, so
-//! a removal that has not seen all of a share leaves the whole share. Only its own incarnation can drop a
-//! removed share, because that incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
+//! Each incarnation adds to its own registers, its *sketch*. Single additions cannot be subtracted from them, so
+//! a removal that has not seen all of a sketch leaves the whole sketch. Only its own incarnation can drop a
+//! removed sketch, because that incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
 
 pub(crate) mod commands;
 
@@ -22,8 +22,8 @@ use crate::collections::Container;
 /// The HLL of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Hll = HyperLogLog<14>;
 
-/// Size of a share in a snapshot, in bytes.
-const SHARE_SIZE: usize = 12_288;
+/// Size of a sketch in a snapshot, in bytes.
+const SKETCH_SIZE: usize = 12_288;
 
 /// Bits of a hash after those that select the register.
 const RANK_BITS: u32 = 50;
@@ -41,17 +41,17 @@ pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
     hll
 }
 
-/// The shares of all incarnations that have added to an HLL.
+/// The sketches of all incarnations that have added to an HLL.
 #[derive(Clone)]
-pub(crate) struct HllShares {
-    shares: Vec<HllShare>,
-    /// The estimate for the union of several shares, until one of them changes.
+pub(crate) struct HllSketches {
+    sketches: Vec<HllSketch>,
+    /// The estimate for the union of several sketches, until one of them changes.
     count: OnceLock<u64>,
 }
 
 /// The registers that one incarnation has added.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct HllShare {
+pub(crate) struct HllSketch {
     /// The change number of the first addition.
     first: u64,
     /// The last addition.
@@ -61,18 +61,18 @@ pub(crate) struct HllShare {
     registers: Hll,
 }
 
-impl HllShare {
-    /// Returns true if some addition is not removed. All registers of the share then count.
+impl HllSketch {
+    /// Returns true if some addition is not removed. All registers of the sketch then count.
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed
     }
 
-    /// Returns this share after applying the removals that `other` knows. `other` must not know newer
-    /// additions to the share. Returns `None` if `other` has dropped the share.
-    fn merged(&self, other: &HllShares, known: &Known) -> Option<Self> {
-        // After a flush, a share begins with the first addition that the flush had not seen.
+    /// Returns this sketch after applying the removals that `other` knows. `other` must not know newer
+    /// additions to the sketch. Returns `None` if `other` has dropped the sketch.
+    fn merged(&self, other: &HllSketches, known: &Known) -> Option<Self> {
+        // After a flush, a sketch begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
-        match other.shares.iter().find(overlaps) {
+        match other.sketches.iter().find(overlaps) {
             Some(same) => Some(Self {
                 removed: self.removed.max(same.removed),
                 ..self.clone()
@@ -83,37 +83,37 @@ impl HllShare {
     }
 }
 
-impl HllShares {
-    const fn of(shares: Vec<HllShare>) -> Self {
+impl HllSketches {
+    const fn of(sketches: Vec<HllSketch>) -> Self {
         Self {
-            shares,
+            sketches,
             count: OnceLock::new(),
         }
     }
 
-    /// Returns the shares for writing, and drops the cached estimate.
-    fn shares_mut(&mut self) -> &mut Vec<HllShare> {
+    /// Returns the sketches for writing, and drops the cached estimate.
+    fn sketches_mut(&mut self) -> &mut Vec<HllSketch> {
         self.count.take();
-        &mut self.shares
+        &mut self.sketches
     }
 
-    /// Adds registers to the latest share of the incarnation of `dot`, unless that already has a later addition.
-    /// Starts a new share if there is none, or if its last addition precedes `mark`: the change number at which
+    /// Adds registers to the latest sketch of the incarnation of `dot`, unless that already has a later addition.
+    /// Starts a new sketch if there is none, or if its last addition precedes `mark`: the change number at which
     /// the incarnation last began to write to the expired key, or 0.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self
-            .shares_mut()
+            .sketches_mut()
             .iter_mut()
-            .filter(|share| share.last.incarnation() == dot.incarnation());
-        match own.max_by_key(|share| share.last) {
-            Some(share) if share.last.number() > dot.number() => {}
-            Some(share) if share.last.number() >= mark => {
-                share.last = dot;
-                share.registers.join(registers);
+            .filter(|sketch| sketch.last.incarnation() == dot.incarnation());
+        match own.max_by_key(|sketch| sketch.last) {
+            Some(sketch) if sketch.last.number() > dot.number() => {}
+            Some(sketch) if sketch.last.number() >= mark => {
+                sketch.last = dot;
+                sketch.registers.join(registers);
             }
             _ => {
                 let registers = registers.clone();
-                self.shares_mut().push(HllShare {
+                self.sketches_mut().push(HllSketch {
                     first: dot.number(),
                     last: dot,
                     removed: 0,
@@ -123,19 +123,19 @@ impl HllShares {
         }
     }
 
-    /// Returns the union of all shares that are not removed.
+    /// Returns the union of all sketches that are not removed.
     pub(crate) fn union(&self) -> Hll {
         let mut union = Hll::default();
-        for share in self.shares.iter().filter(|share| share.is_alive()) {
-            union.join(&share.registers);
+        for sketch in self.sketches.iter().filter(|sketch| sketch.is_alive()) {
+            union.join(&sketch.registers);
         }
         union
     }
 
     /// Returns the estimated number of elements.
     pub(crate) fn count(&self) -> u64 {
-        match &self.shares[..] {
-            [share] if share.is_alive() => share.registers.value(),
+        match &self.sketches[..] {
+            [sketch] if sketch.is_alive() => sketch.registers.value(),
             _ => *self.count.get_or_init(|| self.union().value()),
         }
     }
@@ -148,20 +148,21 @@ impl HllShares {
     /// Returns true if elements were added before format 5, with another hash.
     pub(crate) fn has_legacy_hash(&self, history: &History) -> bool {
         // Only changes before format 5 have no time.
-        self.shares.iter().any(|share| {
-            share.is_alive() && history.time(Dot::new(share.last.incarnation(), share.first)) == 0
+        self.sketches.iter().any(|sketch| {
+            sketch.is_alive()
+                && history.time(Dot::new(sketch.last.incarnation(), sketch.first)) == 0
         })
     }
 
     /// Returns true if adding `one`, the HLL of a single element, would not change the union.
     pub(crate) fn has_register(&self, one: &Hll) -> bool {
-        self.shares
+        self.sketches
             .iter()
-            .any(|share| share.is_alive() && share.registers.includes(one))
+            .any(|sketch| sketch.is_alive() && sketch.registers.includes(one))
     }
 }
 
-impl Part for HllShares {
+impl Part for HllSketches {
     type Change<'a> = NoChange;
 
     fn apply(&mut self, change: &NoChange, _: &ApplyContext<'_>) {
@@ -169,12 +170,12 @@ impl Part for HllShares {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.shares_mut()
-            .retain(|share| share.last.incarnation() != author.dot.incarnation());
-        for share in self.shares_mut() {
-            let until = author.seen_of(share.last.incarnation());
-            if until >= share.first {
-                share.removed = share.removed.max(until);
+        self.sketches_mut()
+            .retain(|sketch| sketch.last.incarnation() != author.dot.incarnation());
+        for sketch in self.sketches_mut() {
+            let until = author.seen_of(sketch.last.incarnation());
+            if until >= sketch.first {
+                sketch.removed = sketch.removed.max(until);
             }
         }
     }
@@ -184,14 +185,14 @@ impl Part for HllShares {
     }
 
     fn has_leftovers(&self, incarnation: Incarnation) -> bool {
-        self.shares
+        self.sketches
             .iter()
-            .any(|share| share.last.incarnation() == incarnation && !share.is_alive())
+            .any(|sketch| sketch.last.incarnation() == incarnation && !sketch.is_alive())
     }
 
     fn drop_leftovers(&mut self, incarnation: Incarnation) {
-        self.shares_mut()
-            .retain(|share| share.last.incarnation() != incarnation || share.is_alive());
+        self.sketches_mut()
+            .retain(|sketch| sketch.last.incarnation() != incarnation || sketch.is_alive());
     }
 
     fn encoding(&self, _: &History) -> &'static str {
@@ -209,65 +210,65 @@ impl Part for HllShares {
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        let share = |share: &HllShare| {
+        let sketch = |sketch: &HllSketch| {
             (
-                history.wire_id(share.last),
-                share.removed,
-                share.registers.value(),
+                history.wire_id(sketch.last),
+                sketch.removed,
+                sketch.registers.value(),
             )
         };
-        format!("{:?}", super::sorted(self.shares.iter().map(share)))
+        format!("{:?}", super::sorted(self.sketches.iter().map(sketch)))
     }
 }
 
-impl Container for HllShares {
-    type Snapshot<'a> = Cow<'a, [HllShare]>;
+impl Container for HllSketches {
+    type Snapshot<'a> = Cow<'a, [HllSketch]>;
 
     fn new(_: u64) -> Self {
         Self::of(Vec::new())
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.shares.iter().any(|share| test(share.last))
+        self.sketches.iter().any(|sketch| test(sketch.last))
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
         Self::of(
-            self.shares_mut()
-                .extract_if(.., |share| is_old(share.last))
+            self.sketches_mut()
+                .extract_if(.., |sketch| is_old(sketch.last))
                 .collect(),
         )
     }
 
     fn join(&mut self, other: Self) {
-        for share in other.shares {
-            let is_same = |known: &&mut HllShare| {
-                (known.last.incarnation(), known.first) == (share.last.incarnation(), share.first)
+        for sketch in other.sketches {
+            let is_same = |known: &&mut HllSketch| {
+                (known.last.incarnation(), known.first) == (sketch.last.incarnation(), sketch.first)
             };
-            match self.shares_mut().iter_mut().find(is_same) {
-                Some(known) if known.last < share.last => *known = share,
+            match self.sketches_mut().iter_mut().find(is_same) {
+                Some(known) if known.last < sketch.last => *known = sketch,
                 Some(_) => {}
-                None => self.shares_mut().push(share),
+                None => self.sketches_mut().push(sketch),
             }
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.shares.is_empty()
+        self.sketches.is_empty()
     }
 
     fn is_visible(&self) -> bool {
-        self.shares.iter().any(HllShare::is_alive)
+        self.sketches.iter().any(HllSketch::is_alive)
     }
 
-    /// All shares are in cell 0.
+    /// All sketches are in cell 0.
     fn end(&self) -> usize {
         1
     }
 
     fn size_at(&self, cell: u32) -> usize {
         if cell == 0 {
-            SHARE_SIZE * self.shares.len()
+            SKETCH_SIZE * self.sketches.len()
         } else {
             0
         }
@@ -275,31 +276,31 @@ impl Container for HllShares {
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         Cow::Borrowed(if cells.contains(&0) {
-            &self.shares
+            &self.sketches
         } else {
             &[]
         })
     }
 
     fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
-        let renamed = |share: HllShare| HllShare {
-            last: name(share.last),
-            ..share
+        let renamed = |sketch: HllSketch| HllSketch {
+            last: name(sketch.last),
+            ..sketch
         };
-        self.shares_mut()
+        self.sketches_mut()
             .extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
-        // Take each incarnation's shares from the store that knows more of its changes.
-        let is_behind = |share: &&HllShare| is_behind(share.last, sides);
-        let ours = self.shares.iter().filter(|share| !is_behind(share));
-        let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));
+        // Take each incarnation's sketches from the store that knows more of its changes.
+        let is_behind = |sketch: &&HllSketch| is_behind(sketch.last, sides);
+        let ours = self.sketches.iter().filter(|sketch| !is_behind(sketch));
+        let ours = ours.filter_map(|sketch| sketch.merged(other, &sides.theirs));
         let theirs = other
-            .shares
+            .sketches
             .iter()
             .filter(is_behind)
-            .filter_map(|share| share.merged(self, &sides.ours));
+            .filter_map(|sketch| sketch.merged(self, &sides.ours));
         *self = Self::of(ours.chain(theirs).collect());
     }
 }

@@ -80,12 +80,12 @@ impl MeasuredState {
     /// Returns true if this state and `other` have a change in common. Also true if `other` is empty, or if their types
     /// differ.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
-        !matches!(self.state.news(&other.state), Ok(Some(delta)) if delta == other.state)
+        !matches!(self.state.delta_from(&other.state), Ok(Some(delta)) if delta == other.state)
     }
 
     /// Returns true if joining `other` would add nothing to this state.
     pub(super) fn includes(&self, other: &Self) -> bool {
-        matches!(self.state.news(&other.state), Ok(None))
+        matches!(self.state.delta_from(&other.state), Ok(None))
     }
 
     /// Returns the state, which may still hold some deleted text.

@@ -48,7 +48,7 @@ pub(super) fn join_state(
 
     let Some(mut changes) = current
         .state()
-        .news(&delta)
+        .delta_from(&delta)
         .map_err(|error| decode_error("delta", &error))?
     else {
         return Ok(false);

@@ -16,7 +16,8 @@ use super::bits::Text;
 use super::edit::Edit;
 use super::value::MAX_STRING_LEN;
 use super::writes::{
-    claim, edit, merges_edits, redo_edits, set_string, string_text, write_part, write_string,
+    edit, merges_edits, redo_edits, set_string, string_text, write_decided, write_part,
+    write_string,
 };
 use crate::database::Database;
 use crate::keyspace::Content;
@@ -28,13 +29,13 @@ use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::{HllShares, Target, Visible};
+use crate::types::{HllSketches, Target, Visible};
 use conditions::Comparison;
 
 /// Returns a key's string, or a `HyperLogLog` in Redis's string encoding, which tools copy with `GET` and `SET`.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
-        Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => {
+        Err(_) if let Ok(Some(hll)) = store.part::<HllSketches>(key) => {
             Ok(Some(Cow::Owned(hll.to_bytes())))
         }
         string => string,
@@ -162,9 +163,9 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// Returns true if a `SET` with these arguments is a *claim*, a conditional write that the home decides: `SET NX`,
-/// `SET` with a comparison, or `SET XX` of a string that a claim has written.
-pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
+/// Returns true if a `SET` with these arguments is a *decided write*, a conditional one that the home runs: `SET NX`,
+/// `SET` with a comparison, or `SET XX` of a string that a decided write has stored.
+pub(crate) fn is_decided(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
     let compares = || {
         args.iter()
@@ -172,7 +173,7 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
             .any(|option| Comparison::parse(option).is_some())
     };
     args.len() > 2
-        && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
+        && (has("nx") || compares() || has("xx") && store.is_decided(&database.name_of(args[0])))
 }
 
 /// Parses a time, which must be positive, and returns the expiry in milliseconds since 1970.
@@ -239,10 +240,10 @@ fn write_with_options(
     let keeps_expiry =
         options.keeps_expiry || expiry.is_some() && store.last_passed_expiry(key) > 0;
     if options.if_missing || options.comparison.is_some() {
-        claim(store, key, value, keeps_expiry);
+        write_decided(store, key, value, keeps_expiry);
     } else if options.if_exists {
-        let write = if store.is_claim(key) {
-            claim
+        let write = if store.is_decided(key) {
+            write_decided
         } else {
             write_string
         };
@@ -340,7 +341,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     if are_all_new {
         for [key, value] in pairs {
             store.open_for_write(key);
-            claim(store, key, value, false);
+            write_decided(store, key, value, false);
             races::record_created(store, key);
             store.raise(STRING, "set", key);
         }

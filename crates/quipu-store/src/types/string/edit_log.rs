@@ -46,9 +46,8 @@ struct LoggedEdit {
 /// The changes that are folded into the value on which the logged edits build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct FoldedEdits {
-    /// The latest folded change of each incarnation, including writes and bits. These are not the marks of
-    /// expiries.
-    marks: Vec<Dot>,
+    /// The latest folded change of each incarnation, including writes and bits.
+    latest_dots: Vec<Dot>,
     /// The highest rank of a folded edit, and that edit.
     last: EditRank,
     last_dot: Dot,
@@ -157,7 +156,7 @@ impl EditLog {
 
     /// Returns true if `test` is true for one of the changes that made the content.
     pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.marks()
+        self.latest_dots()
             .iter()
             .copied()
             .chain(self.logged().map(|logged| logged.dot))
@@ -169,8 +168,10 @@ impl EditLog {
     }
 
     /// Returns the latest folded change of each incarnation.
-    fn marks(&self) -> &[Dot] {
-        self.folded.as_ref().map_or(&[], |folded| &folded.marks)
+    fn latest_dots(&self) -> &[Dot] {
+        self.folded
+            .as_ref()
+            .map_or(&[], |folded| &folded.latest_dots)
     }
 }
 
@@ -193,7 +194,7 @@ impl EditLog {
         if self.conflicts.iter().all(is_seen) {
             self.conflicts.clear();
         }
-        if self.marks().iter().all(is_seen) {
+        if self.latest_dots().iter().all(is_seen) {
             self.text = None;
             self.folded = None;
         }
@@ -223,7 +224,7 @@ impl EditLog {
 
         if !self.is_replaying {
             edit.apply(text);
-            record_latest(&mut folded.marks, dot);
+            record_latest(&mut folded.latest_dots, dot);
         }
         true
     }
@@ -233,7 +234,7 @@ impl EditLog {
         if let Some(folded) = &self.folded
             && !self.is_replaying
         {
-            for dot in folded.marks.iter().chain([&dot]) {
+            for dot in folded.latest_dots.iter().chain([&dot]) {
                 record_latest(&mut self.conflicts, *dot);
             }
         }
@@ -284,7 +285,7 @@ impl EditLog {
 
     /// Recomputes `latest` and `bytes` from the logged edits and the latest folded changes.
     fn recount(&mut self) {
-        let mut latest = self.marks().to_vec();
+        let mut latest = self.latest_dots().to_vec();
         for logged in self.logged() {
             record_latest(&mut latest, logged.dot);
         }
@@ -303,8 +304,8 @@ impl EditLog {
             is_replaying: self.is_replaying,
             ..Self::default()
         };
-        match self.marks().iter().copied().find(|dot| is_old(*dot)) {
-            Some(_) if self.marks().iter().all(|dot| is_old(*dot)) => {
+        match self.latest_dots().iter().copied().find(|dot| is_old(*dot)) {
+            Some(_) if self.latest_dots().iter().all(|dot| is_old(*dot)) => {
                 old.text = self.text.take();
                 old.folded = self.folded.take();
                 old.conflicts = std::mem::take(&mut self.conflicts);
@@ -332,15 +333,15 @@ impl EditLog {
             record_latest(&mut self.conflicts, *dot);
         }
         if let Some(lost) = other
-            .marks()
+            .latest_dots()
             .iter()
-            .find(|dot| !covers(self.marks(), **dot))
+            .find(|dot| !covers(self.latest_dots(), **dot))
         {
             self.record_conflict(*lost);
         }
 
         let mut all: Vec<_> = self.undone.drain(..).chain(other.undone).collect();
-        all.retain(|logged| !covers(self.marks(), logged.dot));
+        all.retain(|logged| !covers(self.latest_dots(), logged.dot));
         all.sort_by_key(LoggedEdit::rank);
         all.dedup_by_key(|logged| logged.dot);
         if let Some(first) = all.first().filter(|first| Some(first.rank()) < last(self)) {
@@ -355,7 +356,7 @@ impl EditLog {
         let [ours, theirs] = [&self, &other].map(|log| {
             let mut dots: Vec<Dot> = log.logged().map(|logged| logged.dot).collect();
             dots.sort_unstable();
-            (log.marks().to_vec(), dots)
+            (log.latest_dots().to_vec(), dots)
         });
         self.drop_removed(&theirs, &sides.theirs);
         other.drop_removed(&ours, &sides.ours);
@@ -363,15 +364,16 @@ impl EditLog {
         self
     }
 
-    /// Drops the edits that another store has seen and removed. `marks` are that store's latest folded changes,
+    /// Drops the edits that another store has seen and removed. `latest_dots` are that store's latest folded changes,
     /// `logged` its logged edits in dot order, and `known` all its changes.
-    fn drop_removed(&mut self, (marks, logged): &(Vec<Dot>, Vec<Dot>), known: &Known) {
+    fn drop_removed(&mut self, (latest_dots, logged): &(Vec<Dot>, Vec<Dot>), known: &Known) {
         self.rewind();
-        let is_removed =
-            |dot: Dot| known.has(dot) && !covers(marks, dot) && logged.binary_search(&dot).is_err();
+        let is_removed = |dot: Dot| {
+            known.has(dot) && !covers(latest_dots, dot) && logged.binary_search(&dot).is_err()
+        };
 
         // The other store may not have folded the written value yet, so check only the last edit.
-        let is_known = self.marks().iter().all(|dot| known.has(*dot));
+        let is_known = self.latest_dots().iter().all(|dot| known.has(*dot));
         if is_known
             && self
                 .folded
@@ -387,16 +389,16 @@ impl EditLog {
 
     /// Replaces each dot by the result of `name`, which translates it to the incarnation indexes of this store.
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        let marks = self
+        let latest_dots = self
             .folded
             .iter_mut()
-            .flat_map(|folded| folded.marks.iter_mut().chain([&mut folded.last_dot]));
+            .flat_map(|folded| folded.latest_dots.iter_mut().chain([&mut folded.last_dot]));
         let logged = self
             .applied
             .iter_mut()
             .chain(&mut self.undone)
             .map(|logged| &mut logged.dot);
-        for dot in marks.chain(logged).chain(&mut self.conflicts) {
+        for dot in latest_dots.chain(logged).chain(&mut self.conflicts) {
             *dot = name(*dot);
         }
         self.recount();
@@ -461,7 +463,7 @@ impl Scalar {
         };
 
         let new = || FoldedEdits {
-            marks: Vec::new(),
+            latest_dots: Vec::new(),
             last: first.rank(),
             last_dot: first.dot,
             known: 0,
@@ -469,14 +471,14 @@ impl Scalar {
         let folded = log.folded.get_or_insert_with(new);
         folded.known = history.all_known().iter().sum();
         for dot in base {
-            record_latest(&mut folded.marks, dot);
+            record_latest(&mut folded.latest_dots, dot);
         }
         self.write = None;
         more.writes = Vec::new();
         more.bits = None;
 
         while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
-            record_latest(&mut folded.marks, logged.dot);
+            record_latest(&mut folded.latest_dots, logged.dot);
             if (logged.rank(), logged.dot) > (folded.last, folded.last_dot) {
                 folded.last = logged.rank();
                 folded.last_dot = logged.dot;
@@ -494,7 +496,7 @@ impl Scalar {
         if let Some(log) = self.edits_mut() {
             let is_ahead = |folded: &FoldedEdits| folded.known > history.all_known().iter().sum();
             log.is_replaying =
-                log.folded.as_ref().is_some_and(is_ahead) || covers(log.marks(), dot);
+                log.folded.as_ref().is_some_and(is_ahead) || covers(log.latest_dots(), dot);
         }
     }
 
@@ -566,9 +568,9 @@ impl Scalar {
     }
 }
 
-/// Returns true if `marks`, a list of latest changes, has `dot` or a later change of its incarnation.
-fn covers(marks: &[Dot], dot: Dot) -> bool {
-    marks
+/// Returns true if `latest_dots`, a list of latest changes, has `dot` or a later change of its incarnation.
+fn covers(latest_dots: &[Dot], dot: Dot) -> bool {
+    latest_dots
         .iter()
-        .any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
+        .any(|latest| latest.incarnation() == dot.incarnation() && dot <= *latest)
 }

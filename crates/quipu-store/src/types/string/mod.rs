@@ -803,7 +803,7 @@ impl Scalar {
     }
 
     /// Returns the home's epoch and the dot of the visible write, if a home has decided that write.
-    pub(crate) fn claim(&self, history: &History) -> Option<(u64, Dot)> {
+    pub(crate) fn decision(&self, history: &History) -> Option<(u64, Dot)> {
         let latest = self.latest(history)?;
         let epoch = latest.at >> CLOCK_BITS;
         (epoch > 0).then_some((epoch, latest.dot))

@@ -37,7 +37,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let is_plain = store.keys.is_missing_or_plain(key);
     let has_expired = !is_plain && store.last_passed_expiry(key) > 0;
 
-    // The high bits of the write's time: the home's epoch during a coordinated command, and 0 otherwise.
+    // The high bits of the write's time: the home's epoch during a decision, and 0 otherwise.
     let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
     // would overrule it.
@@ -246,7 +246,7 @@ fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
 
 /// Writes a string as a decision of the home, such as a lock. The write carries the home's epoch, so it wins over
 /// concurrent plain writes, and over the decisions of earlier epochs.
-pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
+pub(crate) fn write_decided(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     let before = store.homes.set_deciding(true);
     write_string(store, key, value, keeps_expiry);
     store.homes.set_deciding(before);

@@ -17,7 +17,7 @@ use crate::store::class::STRING;
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::counter::source::{MarkSource, is_of_outbox};
-use crate::types::string::writes::claim;
+use crate::types::string::writes::write_decided;
 use crate::types::{AnyChange, Change, Ids, Kind, SourceMarks, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
@@ -112,7 +112,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
     let key = args[0];
     store.open_for_write(key);
-    claim(store, key, position, false);
+    write_decided(store, key, position, false);
     // Flag the key as a source's position, so that it is not evicted.
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
         store.change_silently(&Change::Part {

@@ -15,7 +15,7 @@ pub(super) const KEPT_BUFFER_BYTES: usize = 1 << 20;
 
 /// The open frame, and the sealed ones that the host has not taken yet.
 #[derive(Default)]
-pub struct Outbox {
+pub struct PendingFrames {
     /// The encoded changes of the open frame, and their number.
     changes: Rope,
     count: u64,
@@ -24,7 +24,7 @@ pub struct Outbox {
     sealed: VecDeque<Frame>,
 }
 
-impl Outbox {
+impl PendingFrames {
     /// Takes the sealed frames, and leaves the open frame. Receiving a frame seals the open frame.
     pub fn take_sealed(&mut self) -> impl Iterator<Item = Frame> + '_ {
         self.sealed.drain(..)

@@ -50,7 +50,7 @@ pub(super) struct Hold {
 
 /// The changes that a store passes on to its draft. Frames that change neither a held key nor metadata are not queued,
 /// so they cost the draft nothing.
-pub(crate) struct Feed {
+pub(crate) struct DraftSync {
     /// The incarnation as which the draft writes, if the store has a draft.
     group: Option<ReplicaId>,
     /// True if the draft can catch up by applying the queued frames.
@@ -65,7 +65,7 @@ pub(crate) struct Feed {
     queued_bytes: usize,
 }
 
-impl Feed {
+impl DraftSync {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             group: None,
@@ -120,7 +120,7 @@ impl Feed {
         self.group == Some(incarnation)
     }
 
-    /// Resets the feed for a new, empty draft that writes as `group`. `None` turns the feed off.
+    /// Resets the sync for a new, empty draft that writes as `group`. `None` turns the sync off.
     pub(super) fn restart(&mut self, group: Option<ReplicaId>) {
         self.interrupt();
         self.group = group;
