@@ -302,7 +302,11 @@ fn deny(root: &Path) -> Result<()> {
             "--config",
             "deny.toml",
         ]);
-        run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))?;
+        deny.args([
+            "--allow=license-not-encountered",
+            "--allow=license-exception-not-encountered",
+        ]);
+        run(deny.args(["licenses", "sources"]))?;
     }
     Ok(())
 }
