@@ -171,10 +171,10 @@ const SHARED_LOG: Profile = Profile {
 
 /// Returns three profiles with long strings: for the last release that writes patches, for a rolling upgrade from it,
 /// and for the current release.
-const fn with_strings(profile: Profile) -> [Profile; 3] {
+const fn with_strings(profile: &Profile) -> [Profile; 3] {
     let current = Profile {
         workload: Workload::Strings,
-        ..profile
+        ..*profile
     };
     let old = Profile {
         format: LAST_PATCH_FORMAT,
@@ -319,17 +319,17 @@ fn upgrades() {
 
 #[test]
 fn patches_and_kills() {
-    search(SEEDS, &with_strings(KILLS));
+    search(SEEDS, &with_strings(&KILLS));
 }
 
 #[test]
 fn patches_and_absence() {
-    search(SEEDS, &with_strings(ABSENCE));
+    search(SEEDS, &with_strings(&ABSENCE));
 }
 
 #[test]
 fn patches_and_joins() {
-    search(SEEDS, &with_strings(JOINS));
+    search(SEEDS, &with_strings(&JOINS));
 }
 
 #[test]
@@ -538,7 +538,7 @@ fn shared_log_and_no_disks() {
 fn shared_log_and_patches() {
     search(
         SEEDS,
-        &with_strings(Profile {
+        &with_strings(&Profile {
             name: "a shared log",
             faults: CUTS_AND_KILLS,
             ..SHARED_LOG

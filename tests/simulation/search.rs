@@ -23,7 +23,7 @@ pub(crate) fn search_with(
     mut scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
 ) {
     let mut run = |seed, is_traced| {
-        let mut cluster = Cluster::new(profile(seed), seed, is_traced);
+        let mut cluster = Cluster::new(&profile(seed), seed, is_traced);
         let result = cluster.play(|cluster| scenario(cluster, seed));
         (result, cluster)
     };

@@ -1,7 +1,5 @@
 //! The manual's page on settings, whose tables are generated from the table in `src/settings`.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::fs;
 
 use quipu_server::settings::{SECTIONS, Section, Setting};

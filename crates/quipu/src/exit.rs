@@ -76,12 +76,6 @@ impl From<Validity> for Status {
     }
 }
 
-impl From<Status> for u8 {
-    fn from(status: Status) -> Self {
-        status.code()
-    }
-}
-
 impl From<Status> for ExitCode {
     fn from(status: Status) -> Self {
         status.code().into()

@@ -84,12 +84,12 @@ pub(crate) fn break_if_requested() -> ControlFlow<()> {
     }
 }
 
-/// Returns the status or the exit code of the signal if the command was interrupted, and `otherwise` if not.
-pub(crate) fn exit_code_or<T: From<Status>>(otherwise: T) -> T {
+/// Returns the status of the signal if the command was interrupted, and `otherwise` if not.
+pub(crate) fn status_or(otherwise: Status) -> Status {
     if IS_TERMINATED.load(Ordering::Relaxed) {
-        Status::Terminated.into()
+        Status::Terminated
     } else if IS_INTERRUPTED.load(Ordering::Relaxed) {
-        Status::Interrupted.into()
+        Status::Interrupted
     } else {
         otherwise
     }

@@ -8,7 +8,7 @@ use clap::Args;
 use quipu_harness::history::{Options, Run, Workload};
 use quipu_harness::report::store::RunDirectory;
 
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 
 const INSTALL: &str = "cargo install --locked --path crates/quipu";
 
@@ -61,7 +61,7 @@ pub(crate) const fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-pub(crate) fn show_dashboard(_port: Option<u16>, _open_browser: bool) -> Result<u8, Exit> {
+pub(crate) fn show_dashboard(_port: Option<u16>, _open_browser: bool) -> Result<Status, Exit> {
     Err(missing_server_error("quipu demo --sites"))
 }
 

@@ -113,7 +113,7 @@ pub(crate) enum Event {
 }
 
 impl Cluster {
-    pub(crate) fn new(profile: Profile, seed: u64, is_traced: bool) -> Self {
+    pub(crate) fn new(profile: &Profile, seed: u64, is_traced: bool) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
         let durability = profile.durabilities[rng.usize(..profile.durabilities.len())];
         let mut draw = |values: &[u64]| values[rng.usize(..values.len())];
@@ -127,7 +127,7 @@ impl Cluster {
         let skew = draw(profile.skews).cast_signed();
 
         let mut cluster = Self {
-            profile,
+            profile: *profile,
             events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
             timing,
             sabotage: None,

@@ -31,6 +31,7 @@ const ID_RETENTION: u64 = 100;
 pub(crate) type SimulatedHost = Host<Storage, Continuation>;
 
 /// A timer or an I/O completion inside a process.
+#[derive(Clone, Copy)]
 pub(crate) enum Task {
     Tick,
     Commit,
@@ -477,7 +478,9 @@ impl Cluster {
         self.machines[at].checked = position;
 
         if self.profile.elects {
-            frames.iter().for_each(|frame| self.check_frame(at, frame));
+            for frame in &frames {
+                self.check_frame(at, frame);
+            }
         }
         frames
     }

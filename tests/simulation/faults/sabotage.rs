@@ -116,7 +116,7 @@ fn the_search_finds_a_loss_for_each_violated_assumption() {
     let mut undetected = Vec::new();
     for (sabotage, profile) in SABOTAGES {
         let finds_loss = |seed: &u64| {
-            let mut cluster = Cluster::new(profile, *seed, false);
+            let mut cluster = Cluster::new(&profile, *seed, false);
             let sabotaged = |cluster: &mut Cluster| {
                 cluster.sabotage = Some(sabotage);
                 cluster.run_random_faults()

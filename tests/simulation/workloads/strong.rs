@@ -187,7 +187,7 @@ impl Cluster {
             Ok(mut replies) => {
                 let reply = replies.pop().unwrap_or(Reply::Null);
                 self.reply_with_result(at, move |cluster| {
-                    cluster.complete_access(at, index, reply)
+                    cluster.complete_access(at, index, reply);
                 });
             }
             Err(ForwardError::Indeterminate) => {

@@ -105,7 +105,7 @@ impl Activation<'_> {
                 Op::Bool { to, value } => self.put(to, value.into()),
                 Op::GetCaptured { to, boxed } => self.put(to, self.register(boxed).read_captured()),
                 Op::SetCaptured { boxed, x } => {
-                    self.register(boxed).write_captured(self.operand(x))
+                    self.register(boxed).write_captured(self.operand(x));
                 }
                 Op::GetUpvalue { to, index } => self.put(to, self.captured(index).read_captured()),
                 Op::SetUpvalue { index, x } => self.captured(index).write_captured(self.operand(x)),

@@ -98,7 +98,7 @@ impl CheckCommand {
             } else {
                 check_once(&project, settings)?
             };
-            return Ok(interrupt::exit_code_or(status));
+            return Ok(interrupt::status_or(status));
         }
         Ok(Status::Passed)
     }

@@ -74,7 +74,7 @@ impl CompareCommand {
             return self
                 .engines
                 .run(self.out.as_deref(), self.quick)
-                .map(|()| 0);
+                .map(|()| Status::Passed);
         }
         #[cfg(not(feature = "engines"))]
         if !self.engine.is_empty() {
@@ -120,7 +120,7 @@ impl CompareCommand {
                 ));
             }
         }
-        Ok(interrupt::exit_code_or(Status::Passed))
+        Ok(interrupt::status_or(Status::Passed))
     }
 }
 

@@ -117,6 +117,6 @@ impl DemoCommand {
             workloads().count()
         ));
         let worst = verdicts.into_iter().max().unwrap_or(Validity::Valid);
-        Ok(interrupt::exit_code_or(worst.into()))
+        Ok(interrupt::status_or(worst.into()))
     }
 }

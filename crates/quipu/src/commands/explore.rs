@@ -132,7 +132,7 @@ impl ExploreCommand {
                 _ => Status::Failed,
             }
         };
-        Ok(interrupt::exit_code_or(status))
+        Ok(interrupt::status_or(status))
     }
 
     fn warn_about_unused_flags(&self, options: &Options) {

@@ -177,7 +177,7 @@ impl LearnCommand {
             Some(dir) => write_site(&reports, dir)?,
             None => {}
         }
-        Ok(interrupt::exit_code_or(Status::passed_if(all_confirmed(
+        Ok(interrupt::status_or(Status::passed_if(all_confirmed(
             &reports,
         ))))
     }

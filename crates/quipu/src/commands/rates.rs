@@ -228,7 +228,7 @@ impl RatesCommand {
             print_line(json!(rows).to_string());
         }
         let all_agree = measured.iter().all(RowResult::agrees);
-        Ok(interrupt::exit_code_or(Status::passed_if(all_agree)))
+        Ok(interrupt::status_or(Status::passed_if(all_agree)))
     }
 
     fn measure(&self, row: &Row) -> Result<RowResult, Exit> {

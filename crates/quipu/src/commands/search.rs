@@ -146,7 +146,7 @@ impl SearchCommand {
 
         self.print_json(&outcomes)?;
         let worst = outcomes.iter().map(Outcome::status).max();
-        Ok(interrupt::exit_code_or(worst.unwrap_or(Status::Passed)))
+        Ok(interrupt::status_or(worst.unwrap_or(Status::Passed)))
     }
 
     /// Searches all nodes of [`ROWS`], and prints a table. The exit code says whether the verdicts are as expected.
@@ -215,7 +215,7 @@ impl SearchCommand {
         }
 
         self.print_json(&outcomes)?;
-        Ok(interrupt::exit_code_or(worst))
+        Ok(interrupt::status_or(worst))
     }
 
     /// Returns the rule of `--store`, or both rules.

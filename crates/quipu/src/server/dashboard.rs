@@ -3,11 +3,11 @@
 use quipu_admin::dashboard::{self, DashboardError};
 
 use crate::browser;
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::terminal::{eprint_line, print_line};
 
 /// Starts the sites and serves the page until Ctrl-C.
-pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
+pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<Status, Exit> {
     let ready = |address: &str| {
         print_line(format!(
             "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
@@ -18,7 +18,7 @@ pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
     };
 
     match dashboard::show(port, &ready) {
-        Ok(()) => Ok(0),
+        Ok(()) => Ok(Status::Passed),
         Err(error @ DashboardError::Listen(_)) => Err(Exit::usage(error)),
         Err(error) => Err(Exit::crash(error)),
     }

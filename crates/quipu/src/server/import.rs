@@ -9,7 +9,7 @@ use quipu_admin::import::{FileImport, Imported};
 use quipu_server::migration::{ImportError, Summary};
 
 use super::connection::{AccessFlags, reject_url};
-use crate::exit::Exit;
+use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{ProgressLine, eprint_line, now, print_line};
 
@@ -70,7 +70,7 @@ impl ImportCommand {
             print_summary(&summary, begin.elapsed().as_secs_f64());
         }
         match error {
-            None => Ok(interrupt::exit_code_or(u8::from(!summary.left_out.is_empty())).into()),
+            None => Ok(interrupt::status_or(Status::passed_if(summary.left_out.is_empty())).into()),
             Some(error) => Err(Exit::crash(error)),
         }
     }

@@ -322,7 +322,7 @@ impl Cluster {
                 self.trace(|| format!("s{at}: ({number}) -> {replies:?}"));
                 self.record_taken(&request, &replies);
                 self.reply_with_result(at, move |cluster| {
-                    cluster.check_replies(at, &request, replies)
+                    cluster.check_replies(at, &request, replies);
                 });
             }
             Err(error) => {
@@ -646,7 +646,7 @@ impl Cluster {
         self.trace(|| format!("s{at}: {} -> {replies:?}", format_for_trace(lines)));
         self.record_taken(&request, &replies);
         self.reply_to_write(at, move |cluster| {
-            cluster.check_replies(at, &request, replies)
+            cluster.check_replies(at, &request, replies);
         });
     }
 
