@@ -434,6 +434,7 @@ fn mixed_pipelines() {
 fn stocks() {
     let profile = Profile {
         name: "stocks, partitions and killed processes",
+        forgets_ids: true,
         faults: CUTS_AND_KILLS,
         loses_messages: true,
         ..STOCKS

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cargo_metadata::{MetadataCommand, Package};
@@ -37,12 +37,42 @@ pub(crate) fn members(root: &Path) -> Result<Vec<Package>> {
     Ok(metadata.context("cannot list the packages")?.packages)
 }
 
+/// Returns the directory of a package, and those of its targets that lie outside it.
+pub(crate) fn directories_of(package: &Package) -> Vec<PathBuf> {
+    let own = directory_of(package.manifest_path.as_std_path());
+    let of_targets = package
+        .targets
+        .iter()
+        .map(|target| directory_of(target.src_path.as_std_path()));
+
+    let mut directories: Vec<_> = of_targets
+        .filter(|directory| !directory.starts_with(&own))
+        .collect();
+    directories.push(own);
+    directories
+}
+
+/// Returns the directory of a file, without any `..`.
+fn directory_of(file: &Path) -> PathBuf {
+    let mut path = PathBuf::new();
+    for component in file.components() {
+        if component == Component::ParentDir {
+            path.pop();
+        } else {
+            path.push(component);
+        }
+    }
+    path.pop();
+    path
+}
+
 /// Returns the Rust files of all members of the workspace.
 pub(crate) fn rust_files(root: &Path) -> Result<BTreeSet<PathBuf>> {
     let mut paths = BTreeSet::new();
     for package in members(root)? {
-        let directory = package.manifest_path.with_file_name("");
-        paths.extend(files(root, directory.as_str())?);
+        for directory in directories_of(&package) {
+            paths.extend(files(root, &directory.to_string_lossy())?);
+        }
     }
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
     Ok(paths)

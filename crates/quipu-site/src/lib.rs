@@ -42,8 +42,8 @@
 //! **peer** is another site that is or was linked to this one. A **read replica** only reads a shared log, and is
 //! neither. A **flush** is a `FLUSHALL` that replicates as one change.
 //!
-//! A **decision** is a command that runs at a home. Other sites send it a [`Task`] as a **request**, and the
-//! home replicates the reply as the request's **result**.
+//! A **decision** is a command that runs at a home even if its key is not strong. Other sites send the home a [`Task`]
+//! as a **request**, and it replicates the reply as the request's **result**.
 //!
 //! # Code map
 //! Each layer imports only earlier ones, and its `mod.rs` lists its files.
@@ -58,7 +58,7 @@
 //! | `replication/` | links: what each peer has, and what it is sent |
 //! | `snapshot/` | saved, received and merged snapshots |
 //! | `shared_log/` | replication through a log that all sites share |
-//! | `home/` | commands that need a single decision: requests, blocked clients, escrow |
+//! | `home/` | decisions: requests, blocked clients, escrow |
 //! | `election/` | the elected home: its leader, and the routing of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
@@ -94,7 +94,7 @@ pub use home::executor::{Guard, HIDDEN_COMMAND};
 pub use home::readiness::HomeState;
 pub use home::routing::{Placement, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
-pub use host::{Action, Barrier, Context, Dependency, Disk, Durability, Host};
+pub use host::{Action, Barrier, Dependency, Disk, Durability, Host, HostContext};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,

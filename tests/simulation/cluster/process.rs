@@ -4,8 +4,8 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{
-    Action, Context, Dependency, Disk as _, Durability, Effect, EngineReply, Host, Input, MERGING,
-    ON_SHARED_LOG, Opened, Settings, Site, SnapshotStep, Wal as _,
+    Action, Dependency, Disk as _, Durability, Effect, EngineReply, Host, HostContext, Input,
+    MERGING, ON_SHARED_LOG, Opened, Settings, Site, SnapshotStep, Wal as _,
 };
 use quipu_store::{CommandSpec, Frame, Replies, Reply};
 
@@ -35,6 +35,7 @@ pub(crate) type SimulatedHost = Host<Storage, Continuation>;
 pub(crate) enum Task {
     Tick,
     Commit,
+    SaveChunk,
     /// Lets the disk write, and begin a sync.
     Write,
     EndSync,
@@ -197,7 +198,8 @@ impl Cluster {
         let command = CommandSpec::find(&args).expect("the command exists");
 
         let mut dependency = Dependency::default();
-        self.host(at).record_read(&mut dependency, command, &args);
+        self.host(at)
+            .record_read(&mut dependency, command, &args[1..]);
         self.reply(at, dependency, receive);
     }
 
@@ -244,7 +246,7 @@ impl Cluster {
     }
 
     pub(crate) fn commit(&mut self, at: usize) {
-        self.call_host(at, Cause::Commit, Host::commit);
+        self.call_host(at, Cause::Other, Host::commit);
     }
 
     /// Commits, and puts the WAL on disk without letting time pass.
@@ -254,16 +256,16 @@ impl Cluster {
         self.drive(at, Host::on_disk_progress);
     }
 
-    /// Calls the host, and carries out its actions.
+    /// Passes an input to the host, and carries out its actions. It first commits if the history needs that.
     pub(crate) fn drive<T>(
         &mut self,
         at: usize,
-        call: impl FnOnce(&mut SimulatedHost, Context) -> T,
+        call: impl FnOnce(&mut SimulatedHost, HostContext) -> T,
     ) -> T {
         if self.needs_own_frame(at) {
             self.commit(at);
         }
-        self.call_host(at, Cause::Input, call)
+        self.call_host(at, Cause::Other, call)
     }
 
     /// Schedules a task of the process that runs on a machine now.
@@ -274,7 +276,12 @@ impl Cluster {
     pub(super) fn run_task(&mut self, at: usize, task: Task) {
         match task {
             Task::Tick => self.tick(at),
-            Task::Commit => self.commit_and_save_chunk(at),
+            Task::Commit => {
+                self.machines[at].will_commit = false;
+                self.commit(at);
+                self.save_chunk(at);
+            }
+            Task::SaveChunk => self.save_chunk(at),
             Task::Write => self.write(at),
             Task::EndSync => {
                 if !self.host(at).wal.end_sync() {
@@ -308,6 +315,7 @@ impl Cluster {
         self.call_host(at, Cause::Tick, |host, cx| {
             host.tick(has_connection, cx);
             while host.expire(cx) {}
+            host.commit(cx);
         });
 
         // The server's disk syncs by itself: within a tick with `--fsync always`, and otherwise about once a second.
@@ -329,15 +337,14 @@ impl Cluster {
         }
     }
 
-    fn commit_and_save_chunk(&mut self, at: usize) {
-        self.machines[at].will_commit = false;
-        self.commit(at);
-
+    fn save_chunk(&mut self, at: usize) {
         let size = self.profile.chunk;
-        if self.drive(at, |host, cx| host.save_snapshot_chunk(size, cx)) {
+        if self.call_host(at, Cause::Other, |host, cx| {
+            host.save_snapshot_chunk(size, cx)
+        }) {
             // Clients and peers change the data between two chunks.
             let delay = self.rng.u64(..=self.timing.sync);
-            self.schedule_task(at, delay, Task::Commit);
+            self.schedule_task(at, delay, Task::SaveChunk);
         }
     }
 
@@ -362,13 +369,13 @@ impl Cluster {
     }
 
     /// Calls the host, checks its new frames, carries out its actions, and checks its new state.
-    fn call_host<T>(
+    pub(crate) fn call_host<T>(
         &mut self,
         at: usize,
         cause: Cause,
-        call: impl FnOnce(&mut SimulatedHost, Context) -> T,
+        call: impl FnOnce(&mut SimulatedHost, HostContext) -> T,
     ) -> T {
-        let cx = Context {
+        let cx = HostContext {
             now: self.clocks(at),
             is_script_paused: false,
             max_memory: 0,
@@ -406,7 +413,8 @@ impl Cluster {
             Action::Progress => self.on_progress(at),
             Action::WakeLink(name) => self.flush_link(at, name),
             Action::WakeAllLinks => self.wake_links(at, 0),
-            Action::Committed | Action::ResumeWrites => {}
+            Action::Committed => self.end_commit(at),
+            Action::ResumeWrites => {}
         }
     }
 

@@ -74,7 +74,8 @@ impl Cluster {
             self.trace(|| format!("s{at} loses the directory {number}"));
             self.count_event("lost directories");
             self.nemesis.lost.insert(number);
-            self.crash(at, true, Some(downtime));
+            // A machine that closes no connections makes an election harder.
+            self.crash(at, self.profile.elects, Some(downtime));
             self.machines[at].disk = disk;
             self.excuse_lost_directory(at);
         }

@@ -5,17 +5,14 @@ use quipu_site::{Host, Wal as _, WalOffset};
 
 use crate::cluster::Cluster;
 
-/// The time after which a stop that still waits for a linked home is a violation.
-const MAX_DRAIN: u64 = 60_000;
+/// The time after which a stop that still waits for a linked site is a violation.
+const MAX_WAIT: u64 = 60_000;
 
 /// The longest time for which a stop waits for results while their homes are not linked.
 const RELINK_TIMEOUT: u64 = 2000;
 
 /// The longest time for which a stop waits for a successor as the leader.
 const TRANSFER_TIMEOUT: u64 = 2000;
-
-/// The longest time for which a stop waits until its peers have its WAL.
-const HANDOVER_TIMEOUT: u64 = 10_000;
 
 /// The progress of a clean stop.
 #[derive(Clone, Copy)]
@@ -75,7 +72,7 @@ impl Cluster {
         {
             last_linked = self.now;
         }
-        if self.now >= stop.since + MAX_DRAIN {
+        if self.now >= stop.since + MAX_WAIT {
             self.fail(format!("s{at} cannot drain its requests"));
         }
 
@@ -110,9 +107,12 @@ impl Cluster {
             .site(at)
             .peers()
             .all(|(_, peer)| !peer.is_linked() || peer.confirmed_offset() >= end);
-        let awaits_peers = !is_known && waited < HANDOVER_TIMEOUT;
+        if waited >= MAX_WAIT {
+            self.fail(format!("s{at} cannot pass its changes on"));
+        }
+
         let awaits_successor = self.leader() == Some(at) && waited < TRANSFER_TIMEOUT;
-        if awaits_peers || awaits_successor {
+        if !is_known || awaits_successor {
             return;
         }
 

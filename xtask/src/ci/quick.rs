@@ -73,13 +73,6 @@ fn git(root: &Path, arguments: &str) -> Result<String> {
     run_quietly(&mut git, &[0]).map(|finished| finished.printed)
 }
 
-/// Returns true if a directory has the manifest of a package, or the main file of one of its targets.
-fn owns(package: &Package, directory: &Path) -> bool {
-    let targets = package.targets.iter().map(|target| &target.src_path);
-    let mut files = targets.chain([&package.manifest_path]);
-    files.any(|file| file.as_std_path().parent() == Some(directory))
-}
-
 /// The parts of the workspace that have changed.
 struct Changes {
     packages: BTreeSet<String>,
@@ -96,7 +89,12 @@ impl Changes {
         // A package may lie in the directory of another, and its tests outside its own.
         let package = |path: &str| {
             root.join(path).ancestors().find_map(|directory| {
-                let member = members.iter().find(|member| owns(member, directory))?;
+                let owns = |member: &&Package| {
+                    tree::directories_of(member)
+                        .iter()
+                        .any(|own| own == directory)
+                };
+                let member = members.iter().find(owns)?;
                 Some(member.name.to_string())
             })
         };

@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::{Context, Input};
+use quipu_site::{HostContext, Input};
 use quipu_store::ErrorReply;
 use tokio::time::sleep;
 
@@ -95,7 +95,7 @@ impl ShardHandle {
     /// [Calls](Shard::drive) the shard's host. Fails if the shard has moved away.
     pub(crate) fn drive<T>(
         &self,
-        call: impl FnOnce(&mut ShardHost, Context) -> T,
+        call: impl FnOnce(&mut ShardHost, HostContext) -> T,
     ) -> Result<T, ShardMoved> {
         self.with(|shard, global| shard.drive(global, call))
     }

@@ -64,6 +64,12 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     if let Some(dir) = dir {
         layers.enter_directory(dir, dir_flag.as_deref());
     }
+    // A flag hides its variable, even if the flag is empty or the variable is invalid.
+    for setting in sources.flags.iter().filter_map(|(name, _)| find(name)) {
+        if setting.arity != Arity::Words {
+            layers.environment.remove(setting.name);
+        }
+    }
     warnings.extend(layers.keep_data_in_volume());
 
     let mut config = layers.config()?;

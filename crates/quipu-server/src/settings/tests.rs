@@ -134,8 +134,9 @@ fn a_flag_overrides_a_variable_then_the_file_then_the_image() {
     assert_eq!(port("", "QUIPU_DEFAULT_PORT 4", "port 9; port 3"), 3);
     assert_eq!(port("", "QUIPU_DEFAULT_PORT 4", ""), 4);
 
-    // An empty value leaves the setting to the next source.
-    assert_eq!(port("port", variables, "port 3"), 2);
+    // A flag hides its variable. An empty value leaves the setting to the file.
+    assert_eq!(port("port 1", "QUIPU_PORT none", ""), 1);
+    assert_eq!(port("port", variables, "port 3"), 3);
     assert_eq!(port("", "QUIPU_PORT", "port 3"), 3);
     assert!(config("port", "", "port 3; port").or_next_port);
 }

@@ -3,7 +3,9 @@
 //! The host decides what happens, and in which order. This file only connects it to clients, links and the disk.
 
 use quipu_crdt::NodeName;
-use quipu_site::{Action, Backlog, Barrier, Context, Effect, Input, Publication, Wal, WalOffset};
+use quipu_site::{
+    Action, Backlog, Barrier, Effect, HostContext, Input, Publication, Wal, WalOffset,
+};
 use quipu_store::Rope;
 
 use super::global::Global;
@@ -65,9 +67,9 @@ impl Shard {
     pub(crate) fn drive<T>(
         &mut self,
         global: &mut Global,
-        call: impl FnOnce(&mut ShardHost, Context) -> T,
+        call: impl FnOnce(&mut ShardHost, HostContext) -> T,
     ) -> T {
-        let cx = Context {
+        let cx = HostContext {
             now: now(),
             is_script_paused: global.script.is_paused(),
             max_memory: global.config.max_memory,

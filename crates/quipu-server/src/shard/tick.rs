@@ -20,12 +20,14 @@ impl Shard {
         self.update_status(global);
     }
 
-    /// Removes a batch of expired keys. Returns true if there may be more.
+    /// Removes a batch of expired keys, and commits. Returns true if there may be more.
     pub(crate) fn expire(&mut self, global: &mut Global) -> bool {
         let begin = global.latency.begin();
         let has_more = self.drive(global, ShardHost::expire);
         let now = self.host.site.now();
         global.latency.end("expire-cycle", begin, now);
+
+        self.commit(global);
         has_more
     }
 

@@ -29,13 +29,13 @@ pub(super) struct HostState {
 }
 
 /// The host during one step.
-pub(super) struct Host<'a, 'b> {
+pub(super) struct Environment<'a, 'b> {
     pub(super) group: ReplicaId,
     pub(super) state: &'a mut HostState,
     pub(super) cx: &'a mut Cx<'b>,
 }
 
-impl RaftHost for Host<'_, '_> {
+impl RaftHost for Environment<'_, '_> {
     fn now(&self) -> Now {
         self.cx.now
     }

@@ -10,7 +10,7 @@ use quipu_store::{
     continue_raft_group, draft,
 };
 
-use super::host::Host;
+use super::host::Environment;
 use super::session::{Arrival, Sessions};
 use crate::consensus::{Raft, RaftEntry};
 use crate::home::Homes;
@@ -43,7 +43,7 @@ pub(super) struct Leader {
 
 impl Leader {
     /// Begins a term: applies the inherited entries to a new draft, and proposes the first entry of the term.
-    pub(super) fn new(raft: &mut Raft, host: &mut Host<'_, '_>) -> Result<Self, FrameError> {
+    pub(super) fn new(raft: &mut Raft, host: &mut Environment<'_, '_>) -> Result<Self, FrameError> {
         let inherited = raft
             .unapplied()
             .map(|entry| Frame::from_bytes(entry.frame.clone()))
@@ -159,7 +159,7 @@ impl Leader {
 
     /// Runs the received requests, serves blocked clients, and proposes the resulting frames. While a handover from a
     /// fixed home cannot be confirmed, it runs nothing, and may start a new term with a larger clock lag.
-    pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
+    pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Environment<'_, '_>) {
         let mut effects = Vec::new();
         self.enter(host.cx);
         if let Err(handover) = self.confirm_moves(peers, host) {
@@ -207,7 +207,7 @@ impl Leader {
         &mut self,
         committed: Position,
         raft: &mut Raft,
-        host: &mut Host<'_, '_>,
+        host: &mut Environment<'_, '_>,
     ) {
         // The commit of a later leader's entry does not imply that this leader's entries are committed.
         let is_committed =
@@ -236,7 +236,7 @@ impl Leader {
     /// Ends silent sessions, serves requests, trims the draft, and proposes changes of the voters.
     /// Also reduces the clock lag, reports the group's progress to garbage collection, and makes this site a fixed
     /// home if the cluster is [too small](Self::suspend_without_quorum) for elections.
-    pub(super) fn tick(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
+    pub(super) fn tick(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Environment<'_, '_>) {
         let now = host.cx.now;
         while let Some((site, session)) = self.sessions.end_silent(peers, host.cx.store, now) {
             self.homes.unlink(site, &mut self.draft);
@@ -283,7 +283,7 @@ impl Leader {
     ///
     /// Voters learn the clock from heartbeats, so it may jump only after the commit. A lock that was taken in
     /// between would end early.
-    fn catch_up(&mut self, raft: &mut Raft, host: &mut Host<'_, '_>) {
+    fn catch_up(&mut self, raft: &mut Raft, host: &mut Environment<'_, '_>) {
         self.enter(host.cx);
         let is_extended = draft::extend_locks(&mut self.draft, host.cx.store);
         self.leave_and_propose(None, raft, host);
@@ -307,7 +307,11 @@ impl Leader {
     ///
     /// No decision is made until the previous home's clock has caught up, or locks would expire early. The handover
     /// stays unconfirmed meanwhile, so that a later leader waits too.
-    fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Result<(), Handover> {
+    fn confirm_moves(
+        &mut self,
+        peers: &Peers,
+        host: &mut Environment<'_, '_>,
+    ) -> Result<(), Handover> {
         let name = host.cx.name();
         let now = host.cx.now;
         let mut earlier = host.state.handover.take();
@@ -347,7 +351,7 @@ impl Leader {
         &mut self,
         voters: Option<Vec<Voter>>,
         raft: &mut Raft,
-        host: &mut Host<'_, '_>,
+        host: &mut Environment<'_, '_>,
     ) {
         self.enter(host.cx);
         continue_raft_group(&mut self.draft, self.term, voters.clone());
@@ -381,7 +385,7 @@ impl Leader {
         &mut self,
         mut voters: Option<Vec<Voter>>,
         raft: &mut Raft,
-        host: &mut Host<'_, '_>,
+        host: &mut Environment<'_, '_>,
     ) {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);

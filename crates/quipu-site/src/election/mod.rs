@@ -25,7 +25,7 @@ use crate::home::Homes;
 use crate::protocol::{RaftMessage, Role, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::{Peers, VoteLinks};
-use host::{Host, HostState};
+use host::{Environment, HostState};
 use leader::Leader;
 use routing::Router;
 use session::Route;
@@ -213,7 +213,7 @@ impl Election {
         {
             raft.unlink(
                 name,
-                &mut Host {
+                &mut Environment {
                     group: *group,
                     state: &mut self.host,
                     cx,
@@ -390,13 +390,13 @@ impl Election {
     fn with_raft<T>(
         &mut self,
         cx: &mut Cx<'_>,
-        work: impl FnOnce(&mut Joined, &mut Host<'_, '_>) -> T,
+        work: impl FnOnce(&mut Joined, &mut Environment<'_, '_>) -> T,
     ) -> Option<T> {
         if !self.is_active {
             return None;
         }
         let joined = self.joined.as_mut()?;
-        let mut host = Host {
+        let mut host = Environment {
             group: joined.group,
             state: &mut self.host,
             cx,
@@ -448,7 +448,7 @@ impl Election {
             leader.serve(
                 raft,
                 peers,
-                &mut Host {
+                &mut Environment {
                     group: *group,
                     state: &mut self.host,
                     cx,
@@ -513,7 +513,7 @@ impl Election {
         let is_founder = applied == Position::default() && voters.first() == Some(&me);
 
         let log = std::mem::take(&mut self.recovered);
-        let host = &mut Host {
+        let host = &mut Environment {
             group,
             state: &mut self.host,
             cx,
@@ -538,7 +538,7 @@ impl Election {
 
 impl Joined {
     /// Applies the committed entries, and creates or drops the leader's state. Returns true if it applied any.
-    fn advance(&mut self, host: &mut Host<'_, '_>) -> bool {
+    fn advance(&mut self, host: &mut Environment<'_, '_>) -> bool {
         let before = self.applied;
         self.on_applied(host);
         self.raft.poll(host);
@@ -565,7 +565,7 @@ impl Joined {
     }
 
     /// Tells Raft which entries the store has. Returns false if there is no new one.
-    fn on_applied(&mut self, host: &mut Host<'_, '_>) -> bool {
+    fn on_applied(&mut self, host: &mut Environment<'_, '_>) -> bool {
         let store = &*host.cx.store;
         let Some((group, position)) =
             RaftGroupReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)

@@ -50,7 +50,7 @@ const MAX_GROWTH: u64 = 256 << 20;
 /// The error for a script that calls a command which the [`Guard`] hides.
 pub const HIDDEN_COMMAND: &str = "ERR Unknown Redis command called from script";
 
-/// The host's permission checks, and its means to measure the time and memory of scripts.
+/// The runtime's permission checks, and its means to measure the time and memory of scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Checks that a user may run a command, which can be one of a script.
     /// `is_blocking` is true for the command of a client that waits for an element.
@@ -65,7 +65,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns true if scripts cannot call the command with this name, whatever their user.
     fn hides(&self, name: &[u8]) -> bool;
 
-    /// Returns the host's means to measure the time and memory that scripts use.
+    /// Returns the runtime's means to measure the time and memory that scripts use.
     fn gauges(&self) -> Gauges;
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct TaskScope<'a> {
 }
 
 impl Executor {
-    /// Returns the host's monotonic clock, or `None` without a [`Guard`].
+    /// Returns the runtime's monotonic clock, or `None` without a [`Guard`].
     pub(super) fn clock(&self) -> Option<Duration> {
         self.guard.as_ref().map(|guard| (guard.gauges().clock)())
     }
@@ -404,7 +404,7 @@ impl TaskCaller<'_> {
         }
     }
 
-    /// Lets the host publish a message, unless its channel has another home.
+    /// Lets the runtime publish a message, unless its channel has another home.
     fn publish(&mut self, args: &[&[u8]], message: Publication<'_>, reply: &mut dyn Output) {
         let TaskScope {
             store, peers, out, ..

@@ -1,6 +1,6 @@
 //! Orphans: requests that were still open when the site stopped, because their home was unreachable.
 //!
-//! The host saves them, and the next incarnation puts back the elements that the home has popped for their clients.
+//! The runtime saves them, and the next incarnation puts back the elements that the home has popped for their clients.
 //! It examines only frames that arrive after its start, so loading the list twice never puts an element back twice.
 
 use std::collections::BTreeMap;

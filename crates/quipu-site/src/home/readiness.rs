@@ -274,8 +274,8 @@ impl Readiness {
         self.catch_up_clock(store, replica, now);
     }
 
-    /// Makes the clock of a fixed home jump forward to the host's clock, so that the lags of several moves do not add
-    /// up.
+    /// Makes the clock of a fixed home jump forward to the runtime's clock, so that the lags of several moves do not
+    /// add up.
     ///
     /// All locks are extended by the size of the jump. A site that lacks decisions would miss some locks, so it
     /// waits.
@@ -299,7 +299,7 @@ impl Readiness {
         }
     }
 
-    /// Slews a lagging clock towards the host's clock, by one millisecond per [`SLEW_INTERVAL`].
+    /// Slews a lagging clock towards the runtime's clock, by one millisecond per [`SLEW_INTERVAL`].
     pub(crate) fn reduce_lag(&mut self, store: &mut Store, now: Now) {
         if store.lag() > 0 && now.monotonic >= self.next_millisecond {
             store.set_lag(store.lag() - 1);
@@ -347,7 +347,7 @@ impl Readiness {
     }
 
     /// Returns true if some commands may have to be forwarded or to wait: another site is a home, or this site cannot
-    /// decide yet. Returns false on a read replica. Ignores an unverified clock, for which the host holds commands
+    /// decide yet. Returns false on a read replica. Ignores an unverified clock, for which the runtime holds commands
     /// back.
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! A short command can make a large change, as `BITOP` and `COPY` do. It stays in memory until it is on disk.
 
-use super::{Action, Context, Disk, Host};
+use super::{Action, Disk, Host, HostContext};
 use crate::protocol::{MonotonicTime, WalOffset};
 
 /// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
@@ -45,7 +45,7 @@ impl<D: Disk, C> Host<D, C> {
     }
 
     /// Begins or ends a backlog after a commit or a sync. Requests a sync if too much of the WAL is unsynced.
-    pub(super) fn update_backpressure(&mut self, cx: Context) {
+    pub(super) fn update_backpressure(&mut self, cx: HostContext) {
         let is_unsynced = self.wal.end().since(self.wal.synced()) > max_unsynced(cx.max_memory);
         // A disk that fails makes the server refuse writes instead.
         let waits_for_disk = is_unsynced && !self.wal.has_error();

@@ -1,6 +1,6 @@
 //! Barriers: a client waits until its earlier writes are more durable than their replies have promised.
 
-use super::{Action, Context, Disk, Host};
+use super::{Action, Disk, Host, HostContext};
 use crate::protocol::WalOffset;
 
 /// The position that stands for a client without writes. A peer that has confirmed nothing has not reached it.
@@ -26,7 +26,12 @@ pub enum Barrier {
 impl<D: Disk, C> Host<D, C> {
     /// Commits, and requests the syncs that a barrier needs. `wrote` is the [position](super::Dependency::wrote) of the
     /// client's latest write, or zero. Returns the position that must [pass](Self::has_passed) the barrier.
-    pub fn begin_barrier(&mut self, barrier: Barrier, wrote: WalOffset, cx: Context) -> WalOffset {
+    pub fn begin_barrier(
+        &mut self,
+        barrier: Barrier,
+        wrote: WalOffset,
+        cx: HostContext,
+    ) -> WalOffset {
         self.commit(cx);
         // A command that changed nothing has not made a frame.
         let position = wrote.min(self.wal.end());

@@ -3,7 +3,7 @@
 //! A site that starts with the mark runs no decision until it has caught up with every member. While the
 //! mark is set, results may therefore be sent before they are durable, and a home with a full disk can still move.
 
-use super::{Context, Disk, Host};
+use super::{Disk, Host, HostContext};
 use crate::protocol::WalOffset;
 
 /// The state of the [marker file](crate::data_dir::mark_behind).
@@ -21,9 +21,10 @@ pub(super) enum BehindMark {
 impl<D: Disk, C> Host<D, C> {
     /// Commits, and sets the mark if the disk has an error. Returns true if the site can then safely move its homes
     /// without writing the move: it has caught up, the mark is set, and no sale or transfer awaits a sync.
-    pub fn prepare_unlogged_move(&mut self, cx: Context) -> bool {
+    pub fn prepare_unlogged_move(&mut self, cx: HostContext) -> bool {
         self.commit(cx);
-        self.update_behind_mark();
+        // The site that gets the homes is another one, even if it is no member yet.
+        self.set_behind_mark(true);
 
         let site = &self.site;
         !self.wal.has_error()
@@ -34,14 +35,19 @@ impl<D: Disk, C> Host<D, C> {
     /// Sets the mark while other sites are sent frames that the WAL lacks, and removes it once the disk has
     /// everything. The next tick retries a failure.
     pub(super) fn update_behind_mark(&mut self) {
+        let site = &self.site;
+        self.set_behind_mark(
+            !site.is_read_replica() && !site.is_loading() && site.members().len() > 1,
+        );
+    }
+
+    fn set_behind_mark(&mut self, has_others: bool) {
         let Self { site, wal, .. } = self;
         let has_error = wal.has_error();
-        let has_others =
-            || !site.is_read_replica() && !site.is_loading() && site.members().len() > 1;
 
         self.behind_mark = match self.behind_mark {
             BehindMark::Set if has_error => BehindMark::Set,
-            _ if has_error && has_others() && wal.mark_behind(true).is_ok() => BehindMark::Set,
+            _ if has_error && has_others && wal.mark_behind(true).is_ok() => BehindMark::Set,
             BehindMark::Inherited | BehindMark::Set if !has_error && !site.is_behind() => {
                 wal.request_sync();
                 BehindMark::Until(wal.end())

@@ -37,7 +37,7 @@ use behind::BehindMark;
 pub use disk::{Disk, Durability};
 pub use replies::Dependency;
 use replies::HeldReply;
-use tick::PendingSync;
+use tick::DueSync;
 
 /// A site, its WAL, and the clients whose replies wait for that WAL. `C` is the runtime's handle of a client.
 pub struct Host<D, C> {
@@ -49,7 +49,7 @@ pub struct Host<D, C> {
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
     behind_mark: BehindMark,
-    pending_sync: Option<PendingSync>,
+    due_sync: Option<DueSync>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     actions: VecDeque<Action<C>>,
@@ -59,7 +59,7 @@ pub struct Host<D, C> {
 
 /// The state of the runtime at a call of the host.
 #[derive(Clone, Copy, Debug)]
-pub struct Context {
+pub struct HostContext {
     /// The machine's clocks.
     pub now: Now,
     /// True between two time slices of a script. All its changes must be in one frame, so the host then neither
@@ -99,7 +99,7 @@ impl<D: Disk, C> Host<D, C> {
             held: Vec::new(),
             is_backlogged: false,
             behind_mark: BehindMark::Inherited,
-            pending_sync: None,
+            due_sync: None,
             expired_until: 0,
             actions: VecDeque::new(),
             effects: Vec::new(),
@@ -113,7 +113,7 @@ impl<D: Disk, C> Host<D, C> {
 
     /// Appends the changes since the last commit to the WAL as one frame, hands the WAL to the disk, and releases the
     /// replies that are already durable.
-    pub fn commit(&mut self, cx: Context) {
+    pub fn commit(&mut self, cx: HostContext) {
         if cx.is_script_paused {
             return;
         }
@@ -136,7 +136,7 @@ impl<D: Disk, C> Host<D, C> {
     }
 
     /// Passes an event to the site. The next commit writes the frames that it appends.
-    pub fn step(&mut self, input: Input<'_>, cx: Context) {
+    pub fn step(&mut self, input: Input<'_>, cx: HostContext) {
         self.run_step(input, cx);
         if self.site.syncs.is_due(&self.wal) {
             self.actions.push_back(Action::Commit);
@@ -144,7 +144,7 @@ impl<D: Disk, C> Host<D, C> {
     }
 
     /// Resumes everything that waits for the disk. Call this after the disk has written, synced or failed.
-    pub fn on_disk_progress(&mut self, cx: Context) {
+    pub fn on_disk_progress(&mut self, cx: HostContext) {
         if self.site.leadership().is_some() && !cx.is_script_paused {
             self.step(Input::Poll, cx);
         }
@@ -167,7 +167,7 @@ impl<D: Disk, C> Host<D, C> {
 
     /// Commits, and lets the site send a peer what is due, with about `room` bytes of data. It sends no messages of the
     /// kinds that are still in the link's `backlog`. Call this every 100 ms, and soon after [`Action::Progress`].
-    pub fn fill_link(&mut self, name: NodeName, room: usize, backlog: Backlog, cx: Context) {
+    pub fn fill_link(&mut self, name: NodeName, room: usize, backlog: Backlog, cx: HostContext) {
         self.site
             .peers
             .update(name, |peer| peer.set_backlog(backlog));
@@ -187,14 +187,14 @@ impl<D: Disk, C> Host<D, C> {
     }
 
     /// Runs the commands of the blocked clients whose keys have elements now.
-    pub fn serve_blocked(&mut self, cx: Context) {
+    pub fn serve_blocked(&mut self, cx: HostContext) {
         self.drive(|site, wal, effects| site.serve_blocked(wal, cx.now, effects));
         self.actions.push_back(Action::Commit);
     }
 
     /// Commits, and saves about `size` bytes of the running snapshot. Returns false, and does nothing, if no snapshot
     /// is running, the disk's queue is full, or a script is paused.
-    pub fn save_snapshot_chunk(&mut self, size: usize, cx: Context) -> bool {
+    pub fn save_snapshot_chunk(&mut self, size: usize, cx: HostContext) -> bool {
         if cx.is_script_paused || !self.site.snapshots.is_saving() || !self.wal.has_room() {
             return false;
         }
@@ -207,7 +207,7 @@ impl<D: Disk, C> Host<D, C> {
 
     /// Begins to transfer the leadership of an elected home to the most up-to-date voter, and returns that voter.
     /// Returns `None` if this site is not the leader, or no voter can take over.
-    pub fn transfer_leadership(&mut self, cx: Context) -> Option<NodeName> {
+    pub fn transfer_leadership(&mut self, cx: HostContext) -> Option<NodeName> {
         let successor =
             self.drive(|site, wal, effects| site.transfer_leadership(wal, cx.now, effects));
         self.commit(cx);
@@ -239,7 +239,7 @@ impl<D: Disk, C> Host<D, C> {
         }
     }
 
-    fn run_step(&mut self, input: Input<'_>, cx: Context) {
+    fn run_step(&mut self, input: Input<'_>, cx: HostContext) {
         self.drive(|site, wal, effects| site.step(input, wal, cx.now, effects));
     }
 

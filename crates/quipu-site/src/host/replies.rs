@@ -26,6 +26,11 @@ impl Dependency {
         self.wrote
     }
 
+    /// Records that a script has ended. Scripts are linearizable, so a kill must not undo what it has read.
+    pub const fn record_script(&mut self) {
+        self.is_linearizable = true;
+    }
+
     /// Forgets what concerned only the replies so far.
     pub fn end_batch(&mut self) {
         *self = Self {
@@ -73,15 +78,15 @@ impl<D: Disk, C> Host<D, C> {
         self.record_write(dependency);
     }
 
-    /// Records that a client has run a command that wrote nothing. `call` begins with its name.
+    /// Records that a client has run a command that writes nothing. `args` do not include its name.
     ///
-    /// A script and the read of a strong key are linearizable, so a kill must not undo what they have shown.
+    /// The read of a strong key is linearizable, so a kill must not undo what it has shown.
     #[inline]
-    pub fn record_read(&self, dependency: &mut Dependency, command: &CommandSpec, call: &[&[u8]]) {
+    pub fn record_read(&self, dependency: &mut Dependency, command: &CommandSpec, args: &[&[u8]]) {
         let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
-        dependency.is_linearizable |= match command.only_key(&call[1..]) {
+        dependency.is_linearizable |= match command.only_key(args) {
             Some(key) => is_strong(key),
-            None => command.is_script() || command.keys_of(call).into_iter().any(is_strong),
+            None => command.keys_in(args).any(|at| is_strong(args[at])),
         };
     }
 

@@ -2,12 +2,12 @@
 
 use quipu_store::{CommandSpec, Database, Frame, Replies};
 
-use super::{Action, Context, Dependency, Disk, Durability, Host};
+use super::{Action, Dependency, Disk, Durability, Host, HostContext};
 use crate::protocol::{MonotonicTime, Now, WalOffset, WallTime};
 use crate::testing::{call, store};
 use crate::{Entry, Settings, Site, Wal};
 
-const IDLE: Context = Context {
+const IDLE: HostContext = HostContext {
     now: Now {
         wall: WallTime(1),
         monotonic: MonotonicTime(1),
@@ -142,17 +142,21 @@ fn only_linearizable_reads_wait_for_the_writes_of_others() {
     let must_wait = |line: &str| {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut dependency = Dependency::default();
-        host.record_read(&mut dependency, CommandSpec::find(&args).unwrap(), &args);
+        host.record_read(
+            &mut dependency,
+            CommandSpec::find(&args).unwrap(),
+            &args[1..],
+        );
         host.must_hold(dependency)
     };
-    let lines = [
-        "GET key",
-        "MGET a b",
-        "GET lock:1",
-        "MGET a lock:1",
-        "EVAL_RO return 0",
-    ];
-    assert_eq!(lines.map(must_wait), [false, false, true, true, true]);
+    let lines = ["GET key", "MGET a b", "GET lock:1", "MGET a lock:1"];
+    assert_eq!(lines.map(must_wait), [false, false, true, true]);
+
+    let mut dependency = Dependency::default();
+    dependency.record_script();
+    assert!(host.must_hold(dependency));
+    dependency.end_batch();
+    assert!(!host.must_hold(dependency));
 }
 
 #[test]
@@ -162,7 +166,7 @@ fn nothing_is_committed_while_a_script_is_paused() {
     let wrote = set(&mut host, 1);
     host.hold("alice", wrote);
 
-    let paused = Context {
+    let paused = HostContext {
         is_script_paused: true,
         ..IDLE
     };
@@ -188,7 +192,7 @@ fn writes_wait_for_the_commit_of_a_large_change() {
 
 #[test]
 fn writes_wait_for_a_sync_if_too_much_is_unsynced() {
-    let cx = Context {
+    let cx = HostContext {
         max_memory: 1,
         ..IDLE
     };

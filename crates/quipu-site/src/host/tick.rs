@@ -1,21 +1,21 @@
 //! The periodic work of the host, in its order.
 
-use super::{Context, Disk, Host};
+use super::{Disk, Host, HostContext};
 use crate::protocol::{Input, MonotonicTime, WalOffset};
 
 /// A sync that is due: the WAL's synced position, and the time since which that has not advanced.
 #[derive(Clone, Copy)]
-pub(super) struct PendingSync {
+pub(super) struct DueSync {
     synced: WalOffset,
     since: MonotonicTime,
 }
 
 impl<D: Disk, C> Host<D, C> {
-    /// Does the periodic work, every 100 ms. Afterwards, call [`Host::expire`] until it returns false.
+    /// Does the periodic work, every 100 ms. Afterwards, call [`Host::expire`] and commit, until no keys remain.
     ///
     /// `has_connection` is true if the runtime has a connection to another site, even one in its handshake. An
     /// [unverified](crate::Site::is_clock_unverified) clock then waits longer for that site's time.
-    pub fn tick(&mut self, has_connection: bool, cx: Context) {
+    pub fn tick(&mut self, has_connection: bool, cx: HostContext) {
         if cx.is_script_paused {
             return;
         }
@@ -39,16 +39,9 @@ impl<D: Disk, C> Host<D, C> {
         self.free_frames();
     }
 
-    /// Removes a batch of expired keys whose TTL no member can extend any more, and commits. Returns true if there may
-    /// be more.
-    pub fn expire(&mut self, cx: Context) -> bool {
-        if cx.is_script_paused {
-            return false;
-        }
-
-        let has_more = self.site.expire(cx.now);
-        self.commit(cx);
-        has_more
+    /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more.
+    pub fn expire(&mut self, cx: HostContext) -> bool {
+        !cx.is_script_paused && self.site.expire(cx.now)
     }
 
     /// Raises invalidations and keyspace events for the keys that have expired since the previous tick. Each site does
@@ -74,11 +67,11 @@ impl<D: Disk, C> Host<D, C> {
     fn is_disk_stuck(&mut self, now: MonotonicTime) -> bool {
         let synced = self.wal.synced();
         let is_due = self.site.syncs.is_due(&self.wal);
-        let unchanged = self.pending_sync.filter(|sync| sync.synced == synced);
-        self.pending_sync = is_due.then(|| unchanged.unwrap_or(PendingSync { synced, since: now }));
+        let unchanged = self.due_sync.filter(|sync| sync.synced == synced);
+        self.due_sync = is_due.then(|| unchanged.unwrap_or(DueSync { synced, since: now }));
 
         let timeout = 2 * self.site.replica.settings().failover_after;
-        let is_overdue = |sync: PendingSync| now.since(sync.since) > timeout;
-        self.wal.has_error() || self.pending_sync.is_some_and(is_overdue)
+        let is_overdue = |sync: DueSync| now.since(sync.since) > timeout;
+        self.wal.has_error() || self.due_sync.is_some_and(is_overdue)
     }
 }

@@ -157,11 +157,20 @@ fn common_mistakes_are_named_in_virtual_time() {
 #[ignore = "needs python3"]
 fn common_mistakes_are_named_in_real_time() {
     let dir = TempDir::new();
-    for (mistake, expected) in [
-        ("ignores", "Failed compare-and-swap ignored: "),
-        ("blocks", "Blocked read loop: "),
+    for (mistake, options, expected) in [
+        // With one client for each node, the swaps of equal adds cannot be confused, so the cause is always certain.
+        (
+            "ignores",
+            "--concurrency 3",
+            "Failed compare-and-swap ignored: ",
+        ),
+        ("blocks", "", "Blocked read loop: "),
     ] {
-        let cause = cause_of(&dir, mistake, "--node-count 3");
+        let cause = cause_of(
+            &dir,
+            mistake,
+            format!("--node-count 3 {options}").trim_end(),
+        );
         assert!(cause.starts_with(expected), "{mistake}: {cause}");
     }
 }

@@ -12,6 +12,7 @@ use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
 use quipu_store::FORMAT;
 
+use super::Cause;
 use super::history::{History, Operation};
 use crate::cluster::Cluster;
 
@@ -170,7 +171,9 @@ impl Cluster {
     fn begin_barrier(&mut self, at: usize, batch: u64) {
         let barrier = self.draw(&BARRIERS);
         let wrote = self.finish_write(at).wrote();
-        let position = self.drive(at, |host, cx| host.begin_barrier(barrier, wrote, cx));
+        let position = self.call_host(at, Cause::Other, |host, cx| {
+            host.begin_barrier(barrier, wrote, cx)
+        });
 
         self.history.barriers.push(OpenBarrier {
             at,

@@ -34,9 +34,8 @@ const LONG: usize = 1200;
 /// The call of the host that has made a frame.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cause {
-    Commit,
     Tick,
-    Input,
+    Other,
 }
 
 /// Returns true for the keys of streams.
@@ -543,13 +542,14 @@ impl Cluster {
             let last = NonZeroU64::new(frame.last).map(|last| Dot::new(frame.incarnation, last));
             version.join(&last.map(VersionVector::up_to).unwrap_or_default());
         }
+    }
 
-        if cause == Cause::Commit {
-            // An operation that produced no frame changed nothing, so forget it.
-            self.history
-                .operations
-                .retain(|op| op.incarnation != incarnation || op.frame.is_some());
-        }
+    /// Forgets the operations for which a commit has made no frame. They have changed nothing.
+    pub(crate) fn end_commit(&mut self, site: usize) {
+        let incarnation = self.machines[site].incarnation();
+        self.history
+            .operations
+            .retain(|op| op.incarnation != incarnation || op.frame.is_some());
     }
 
     /// Records the removal of expired keys. No client of another member may have extended the TTL of such a key.

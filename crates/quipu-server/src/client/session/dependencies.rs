@@ -85,11 +85,17 @@ impl Dependencies {
 
     /// Records that a command has only read from the shard.
     #[inline]
-    pub(super) fn record_read(&mut self, shard: &Shard, command: &CommandSpec, call: &[&[u8]]) {
+    pub(super) fn record_read(&mut self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) {
         self.record_use(shard.range());
         shard
             .host
-            .record_read(&mut self.latest.dependency, command, call);
+            .record_read(&mut self.latest.dependency, command, args);
+    }
+
+    /// Records that a script has ended in the shard.
+    pub(super) fn record_script(&mut self, shard: &Shard) {
+        self.record_use(shard.range());
+        self.latest.dependency.record_script();
     }
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.

@@ -269,7 +269,7 @@ impl Session {
         if command.writes {
             self.finish_write(shard, global);
         } else {
-            self.dependencies.record_read(shard, command, args);
+            self.dependencies.record_read(shard, command, &args[1..]);
         }
         Ok(())
     }

@@ -219,8 +219,6 @@ impl Session {
             recheck_if_full(server, range);
         }
         let mut script = server.site_mut(range)?.begin_script(command, &args[1..])?;
-        self.dependencies
-            .record_read(server.shard(range)?, command, args);
         let mut caller = self.script_client(server, range)?;
         if self.transaction.is_running() {
             caller.run_to_end(&mut script, &mut self.out);
@@ -236,6 +234,7 @@ impl Session {
             self.stop = Some(Stop::Yield);
         }
 
+        self.dependencies.record_script(caller.shard);
         if script.has_written() {
             self.finish_write(caller.shard, caller.global);
         }
@@ -269,6 +268,7 @@ impl Session {
             .tracking
             .set_caching_override(self.client.id, false);
         if let Ok((shard, global)) = server.shard_mut(range) {
+            self.dependencies.record_script(shard);
             if script.has_written() {
                 self.finish_write(shard, global);
             }

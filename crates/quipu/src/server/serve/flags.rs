@@ -103,7 +103,7 @@ impl FromArgMatches for SettingFlags {
         for name in matches.ids().map(clap::Id::as_str) {
             let setting = find(name);
             let is_known = setting.is_some() || directives::names().any(|known| known == name);
-            // The settings read the environment themselves, because an empty flag does not hide a variable.
+            // The settings read the environment themselves, because paths depend on their source.
             if !is_known || matches.value_source(name) != Some(ValueSource::CommandLine) {
                 continue;
             }
