@@ -17,7 +17,7 @@ use crate::workloads::random::SKEW;
 const SEEDS: u64 = 200;
 const FEW_SEEDS: u64 = 20;
 
-const CUTS_AND_KILLS: &[Fault] = &[Kill, Kill, Kill, CutOff, Heal, Stall];
+const CUTS_AND_KILLS: &[Fault] = &[Kill, Kill, Kill, CutOff, Heal, Stall, Congest];
 
 /// The default profile, which the others modify.
 const FIXED: Profile = Profile {
@@ -276,7 +276,14 @@ fn clocks() {
         workload: Workload::OldExpiry,
         ..FIXED
     };
-    search(SEEDS, &[profile]);
+    let late = Profile {
+        name: "clocks that jump, and frames that are later than heartbeats",
+        pause: (20, 400),
+        faults: &[Congest, Congest, JumpClock],
+        interval: 40,
+        ..profile
+    };
+    search(SEEDS, &[profile, late]);
 }
 
 #[test]

@@ -18,8 +18,8 @@ const SILENCE: u64 = 5000;
 /// The shortest time between two `Writable` inputs of a link, in milliseconds. Requests do not wait for it.
 pub(super) const MIN_INTERVAL: u64 = 2;
 
-/// The bytes that a site may write to a link for each `Writable` input. A snapshot needs several.
-const WRITABLE_BYTES: usize = 2000;
+/// The chunks of a snapshot that fit in the room of one `Writable` input. A snapshot needs several inputs.
+const CHUNKS_PER_BATCH: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Network {
@@ -289,8 +289,9 @@ impl Cluster {
         socket.last_offer = now;
         socket.next_offer = now + self.profile.tick;
         self.schedule_task(at, self.profile.tick, Task::FillLink(to));
+        let room = CHUNKS_PER_BATCH * self.profile.chunk;
         self.drive(at, |host, cx| {
-            host.fill_link(name, WRITABLE_BYTES, Backlog::default(), cx);
+            host.fill_link(name, room, Backlog::default(), cx);
         });
         if !self.site(at).peer(name).is_none_or(Peer::is_idle) {
             self.wake_link(at, to, MIN_INTERVAL);

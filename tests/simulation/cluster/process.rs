@@ -86,6 +86,11 @@ impl Cluster {
         let offset = machine.clock_offset;
         self.trace(|| format!("s{at} starts as {id}, with a clock {offset} ms ahead"));
         self.tick(at);
+
+        if !self.site(at).is_loading() {
+            let result = self.check_content(at);
+            self.record_check(result);
+        }
     }
 
     /// Ends a process at once. Its held replies are never sent, and the files lack what it has not written.
@@ -525,6 +530,7 @@ impl Cluster {
             self.trace(|| format!("s{at} has received a snapshot, and continues as {id}"));
             self.count_event("received snapshots");
             self.end_incarnation(at, previous);
+            self.maybe_crash_after_snapshot(at);
         }
     }
 }

@@ -194,6 +194,17 @@ impl Cluster {
         }
     }
 
+    /// May kill a site that has just received a snapshot, and delay the frames that it still needs.
+    pub(crate) fn maybe_crash_after_snapshot(&mut self, at: usize) {
+        if self.nemesis.is_active && self.profile.has_any(&[Fault::Corrupt]) && self.rng.bool() {
+            let delay = self.rng.u64(..1000);
+            self.schedule(delay, Event::Inject(Fault::Kill, at));
+            for other in self.machines_where(|other| other != at) {
+                self.delay(other, at, delay + 1);
+            }
+        }
+    }
+
     /// Injects a fault, unless the faults have ended or the site is down or suspended.
     pub(crate) fn inject_if_active(&mut self, fault: Fault, at: usize) {
         if self.nemesis.is_active && self.is_awake(at) {
