@@ -442,7 +442,8 @@ impl Store {
     /// earlier incarnations into one, if that is possible.
     pub(crate) fn fold_sums(&mut self, at: Target<'_>) {
         self.before_change(at.key);
-        let scalar = match self.keys.content(at.key) {
+        let content = self.keys.content(at.key);
+        let scalar = match content {
             None | Some(Content::Counter([_])) => return,
             // An expired counter is not worth folding.
             Some(content) if content.expiry() <= self.now => return,
@@ -464,8 +465,12 @@ impl Store {
         let is_whole = |scalar: &Scalar| {
             timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now)
         };
+        let has_ids = content
+            .and_then(|content| content.object()?.ids())
+            .is_some();
         let folded = scalar
             .filter(|scalar| is_whole(scalar))
+            .filter(|scalar| !(has_ids && self.may_be_duplicated(scalar)))
             .and_then(|scalar| self.sums().folded(&scalar, self.format));
         if let Some(FoldedSum { last, total, seen }) = folded {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();
@@ -476,6 +481,21 @@ impl Store {
                 seen,
             });
         }
+    }
+
+    /// Returns true if a duplicate of an increment of this site's earlier incarnations can still arrive. It can come
+    /// from a site that is not a member, because it has yet to join or has been forgotten.
+    fn may_be_duplicated(&self, scalar: &Scalar) -> bool {
+        let history = &self.history;
+        let is_earlier = |dot: &Dot| {
+            dot.incarnation() != self.me && history.are_of_one_site(dot.incarnation(), self.me)
+        };
+        let is_retained = |dot: Dot| {
+            history.time(dot).saturating_add(self.id_retention) > self.now
+                || !history.stable().has(dot)
+        };
+        let lasts = scalar.parts().map(|(last, _)| last);
+        lasts.filter(is_earlier).any(is_retained)
     }
 
     /// Writes a field of a hash with one [`Change::Write`]. [`fields::set`] also handles the field's expiries.

@@ -90,6 +90,48 @@ fn restarts_do_not_make_counters_grow() {
     }
 }
 
+/// Returns the third incarnation of a site, which may fold. Each earlier one has counted an id at the time `now`.
+fn restarted_with_ids(now: u64) -> Store {
+    let mut wal = Vec::new();
+    for incarnation in 1..=2 {
+        let mut store = restart("s", incarnation, &wal);
+        store.set_time(now);
+        store.upgrade_format(FORMAT);
+        say(&mut store, &format!("QUIPU.INCRBY n 1 ID {incarnation}"));
+        wal.extend(store.take_frames());
+    }
+
+    let mut store = restart("s", 3, &wal);
+    store.set_time(now);
+    store.fold_previous_incarnations(&store.version());
+    store.update_stable(&[]);
+    store
+}
+
+#[test]
+fn a_site_that_joins_after_restarts_does_not_count_an_id_again() {
+    let mut store = restarted_with_ids(1000);
+    say(&mut store, "INCR n");
+
+    // Its name sorts first, so the increment of the restarted site is the duplicate.
+    let mut late = store_at("a", 1, 1000);
+    say(&mut late, "QUIPU.INCRBY n 1 ID 1");
+    pass(&mut late, &mut store);
+    assert_eq!(say(&mut store, "GET n"), bulk("3"));
+}
+
+#[test]
+fn increments_with_ids_are_folded_after_their_retention_time() {
+    let mut store = restarted_with_ids(1000);
+    store.set_id_retention(60_000);
+    store.set_time(600_000);
+    store.update_stable(&[]);
+    assert_eq!(say(&mut store, "QUIPU.INCRBY n 1 ID 3"), Reply::Integer(3));
+
+    let counter = store.keys.content(b"n").and_then(Content::object);
+    assert_eq!(counter.unwrap().scalar.parts().count(), 2);
+}
+
 #[test]
 fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     let mut wal = Vec::new();
