@@ -123,7 +123,7 @@ impl ForgetCommand {
         let site = &self.site;
         let mut line = ProgressLine::new();
         let elections = forget(&self.server.access(), site, &mut |text| {
-            line.update(|| text)
+            line.update(|| text);
         })?;
         line.finish();
 
