@@ -13,7 +13,7 @@ use crate::{run_quipu, spawn_server};
 fn openssl(dir: &TempDir, line: &str) -> bool {
     Command::new("openssl")
         .args(line.split(' '))
-        .current_dir(&dir)
+        .current_dir(dir)
         .run()
         .status
         .success()

@@ -260,7 +260,7 @@ fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
         [2, 1, 0],
     ];
     check_concurrently(orders, |order| {
-        drop(Template::compose().form_cluster(order))
+        drop(Template::compose().form_cluster(order));
     });
 }
 

@@ -35,7 +35,7 @@ fn build_failing_sync_wrapper(tools: &TempDir) -> PathBuf {
     let mut compile = Command::new("cc");
     compile
         .args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"])
-        .current_dir(&tools);
+        .current_dir(tools);
     assert!(compile.run().status.success());
 
     let wrapper = tools.path().join("quipu");

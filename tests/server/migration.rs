@@ -12,8 +12,6 @@ use quipu_testkit::{Client, Process, Run, Site, quipu_command, temp_dir};
 use crate::printed;
 use crate::redis::{Redis, sorted_tokens};
 
-#[cfg(target_os = "linux")]
-
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
 

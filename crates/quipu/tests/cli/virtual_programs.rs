@@ -76,7 +76,7 @@ fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
     fs::write(dir.path("counter.py"), format!("{COUNTER}# changed")).unwrap();
     fs::create_dir(dir.path("elsewhere")).unwrap();
     let args = ["replay", "../run", "--out", "../again"];
-    let replayed = crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.path("elsewhere"));
+    let replayed = crate::run(env!("CARGO_BIN_EXE_quipu"), &args, dir.path("elsewhere"));
     assert_eq!(replayed.code, outcome.code, "{replayed:?}");
     assert!(
         replayed.stderr.contains("the program has changed"),
