@@ -52,7 +52,7 @@ impl fmt::Display for StartError {
         match self {
             Self::Data(path, error) => write!(f, "cannot use `{}`: {error}", path.display()),
             Self::InUse(path) => {
-                write!(f, "another server uses `{}`: choose another directory with --data", path.display())
+                write!(f, "another server uses `{}`: stop it, or use another data directory", path.display())
             }
             Self::Directory(path, error) => {
                 write!(f, "data directory `{}`: {error}", path.display())?;

@@ -42,6 +42,10 @@ pub(crate) enum SettingError {
     // The messages of Redis's `CONFIG SET`, and others in their style.
     #[error("argument couldn't be parsed into an integer")]
     NotInteger,
+    #[error("argument must be at least {min}")]
+    TooSmall { min: i64 },
+    #[error("argument is too large")]
+    TooLarge,
     #[error("argument must be a memory value")]
     NotSize,
     #[error("argument must be 'yes' or 'no'")]

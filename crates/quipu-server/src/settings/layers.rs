@@ -67,10 +67,15 @@ impl Layer {
         last_value(&self.lines, name)
     }
 
+    /// Returns the line of a setting that has only one value, even if that is empty.
+    pub(super) fn line(&self, name: &str) -> Option<&Line> {
+        self.lines.iter().find(|line| line.name == name)
+    }
+
     /// Returns a setting's raw text with quotes and comment, which releases with storage format 4 used as its value.
     /// Returns `None` if the setting is missing or empty, or if the parsed value is the same.
     pub(super) fn legacy_value(&self, name: &str) -> Option<String> {
-        let line = self.lines.iter().find(|line| line.name == name)?;
+        let line = self.line(name)?;
         (!line.value.is_empty() && line.value != line.raw_value).then(|| line.raw_value.clone())
     }
 }

@@ -94,6 +94,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     }
     reject_redis_data(&config.data, &lines)?;
 
+    warnings.extend(all().filter_map(|setting| layers.credential_warning(setting)));
     warnings.extend(layers.value("maxmemory").and_then(memory_warning));
     let prefixes = config.modes.iter().map(|(prefix, _)| prefix);
     warnings.extend(prefixes.filter_map(|prefix| prefix_warning(prefix)));
@@ -260,6 +261,23 @@ impl Layers {
             warnings.push(warning.to_owned());
         }
         Ok(())
+    }
+
+    /// Returns a warning if the file's line for a credential has no effect, because it has no value or is overridden.
+    fn credential_warning(&self, setting: &Setting) -> Option<String> {
+        if setting.privacy != Privacy::Credential {
+            return None;
+        }
+
+        let line = self.file.line(setting.name)?;
+        let problem = match self.chosen(setting).first() {
+            None if line.raw_value.is_empty() => "has no value, so none is set".to_owned(),
+            Some(chosen) if !line.value.is_empty() && chosen.value != line.value => {
+                format!("is overridden by {}", chosen.origin())
+            }
+            _ => return None,
+        };
+        Some(format!("{}: `{}` {problem}", line.origin(), setting.name))
     }
 
     /// Returns the credentials of the file as older releases parsed them, unless they are overridden.

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::table::all;
+use super::table::{all, find};
 use super::{LoadError, Loaded, Sources, directives, load, running};
 use crate::client::commands::catalog;
 use crate::config::Config;
@@ -232,6 +232,37 @@ fn an_invalid_value_is_reported_with_its_origin_even_if_it_is_overridden() {
         redacted.contains("nats://") && !redacted.contains("hunter2"),
         "{redacted}"
     );
+}
+
+#[test]
+fn a_number_outside_its_range_is_refused_with_the_bound() {
+    assert!(error("maxclients 0", "", "").ends_with("argument must be at least 1"));
+
+    with_server("bounds", Config::default(), |server| {
+        for (value, message) in [
+            ("-1", "argument must be at least 0"),
+            ("1x", "argument couldn't be parsed into an integer"),
+            ("9999999999", "argument is too large"),
+        ] {
+            let set = find("tcp-keepalive").unwrap().field.set.unwrap();
+            assert_eq!(set(server, value).unwrap_err().to_string(), message);
+        }
+    });
+}
+
+#[test]
+fn a_password_in_the_file_that_has_no_effect_is_reported() {
+    let warnings = |variables, file| loaded("", variables, file).unwrap().warnings.join("\n");
+
+    assert!(warnings("", "requirepass").ends_with("`requirepass` has no value, so none is set"));
+    assert!(
+        warnings("QUIPU_REQUIREPASS old", "requirepass new")
+            .ends_with("line 1: `requirepass` is overridden by QUIPU_REQUIREPASS")
+    );
+
+    assert_eq!(warnings("", "requirepass \"\""), "");
+    assert_eq!(warnings("QUIPU_REQUIREPASS old", "requirepass"), "");
+    assert_eq!(warnings("QUIPU_REQUIREPASS same", "requirepass same"), "");
 }
 
 #[test]

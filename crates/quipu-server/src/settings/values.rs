@@ -58,10 +58,11 @@ pub(super) fn yes_no(text: &str) -> Result<bool, SettingError> {
 
 /// Parses an integer as Redis does, without a plus sign or leading zeros. It must fit into `T`.
 pub(super) fn at_least<T: TryFrom<i64>>(text: &str, min: i64) -> Result<T, SettingError> {
-    let number = parse_integer(text.as_bytes()).filter(|number| *number >= min);
-    number
-        .and_then(|number| T::try_from(number).ok())
-        .ok_or(SettingError::NotInteger)
+    let number = parse_integer(text.as_bytes()).ok_or(SettingError::NotInteger)?;
+    if number < min {
+        return Err(SettingError::TooSmall { min });
+    }
+    T::try_from(number).map_err(|_| SettingError::TooLarge)
 }
 
 /// Parses an integer from 0.
@@ -72,6 +73,14 @@ pub(super) fn natural<T: TryFrom<i64>>(text: &str) -> Result<T, SettingError> {
 /// Parses an integer from 1.
 pub(super) fn positive<T: TryFrom<i64>>(text: &str) -> Result<T, SettingError> {
     at_least(text, 1)
+}
+
+/// Parses `maxclients` at the start. With 0, nobody could connect to correct it.
+pub(super) fn client_limit(text: &str) -> Result<usize, SettingError> {
+    match text.parse()? {
+        0 => Err(SettingError::TooSmall { min: 1 }),
+        clients => Ok(clients),
+    }
 }
 
 /// Parses the seconds of `tcp-keepalive`. A longer time than the system supports is shortened.
