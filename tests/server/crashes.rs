@@ -9,7 +9,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use quipu_testkit::{Site, program, wait_for};
+#[cfg(target_os = "linux")]
+use quipu_testkit::program;
+use quipu_testkit::{Site, wait_for};
 
 #[cfg(target_os = "linux")]
 use crate::run_then_stop;

@@ -7,7 +7,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use quipu_testkit::{Client, Process, Run, Site, quipu_command, temp_dir};
+#[cfg(target_os = "linux")]
+use quipu_testkit::Process;
+use quipu_testkit::{Client, Run, Site, quipu_command, temp_dir};
 
 use crate::printed;
 use crate::redis::{Redis, sorted_tokens};

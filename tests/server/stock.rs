@@ -3,7 +3,9 @@
 #[cfg(target_os = "linux")]
 use std::process::Command;
 
-use quipu_testkit::{Run, Site};
+#[cfg(target_os = "linux")]
+use quipu_testkit::Run;
+use quipu_testkit::Site;
 
 /// Lets many clients of several sites buy one unit at a time until they are refused. Returns the number of sales.
 fn sell_out(sites: &[&Site]) -> usize {
