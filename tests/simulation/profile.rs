@@ -14,7 +14,7 @@ pub(crate) type Scenario = fn(&mut Cluster) -> Result<(), String>;
 
 /// The sites, the timing, the faults and the clients of a run.
 ///
-/// Where a field is a list, a run draws from it, so a repeated value is more likely. The exception is `roles`.
+/// A run draws from each list except `roles`, so a repeated value is more likely.
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Profile {

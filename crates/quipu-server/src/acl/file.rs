@@ -2,9 +2,7 @@
 //! site has applied, in metadata fields of the reserved key. A *source* here is one such file, or the `user` lines.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::path::Path;
 
 use quipu_site::Site;
@@ -163,35 +161,6 @@ impl Users {
     pub(crate) fn text(&self) -> String {
         text(self.iter())
     }
-}
-
-/// Replaces a file atomically, so that a crash leaves either the old or the new content. The file keeps its
-/// permissions. If it is missing, only the owner can read the new one, because it has the hashes of passwords.
-pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    // Several processes can share the file.
-    let new = path.with_added_extension(format!("unfinished-{}", std::process::id()));
-
-    let mut file = File::options()
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(0o600)
-        .open(&new)?;
-    let mut replace = || {
-        file.write_all(text.as_bytes())?;
-        if let Ok(old) = fs::metadata(path) {
-            file.set_permissions(old.permissions())?;
-        }
-        file.sync_all()?;
-        fs::rename(&new, path)
-    };
-    if let Err(error) = replace() {
-        // Only the first error is reported.
-        let _ = fs::remove_file(&new);
-        return Err(error);
-    }
-
-    File::open(path.with_file_name("."))?.sync_all()
 }
 
 /// Returns true if the cluster has users, or has had some from a file.

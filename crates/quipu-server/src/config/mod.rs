@@ -3,8 +3,10 @@
 //!
 //! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges. `failover.rs`
 //! configures elections, and `service.rs` the processes. `url.rs` reads the addresses of other servers.
+//! `files.rs` replaces the files in which a server saves its configuration.
 
 pub(crate) mod failover;
+pub(crate) mod files;
 pub(crate) mod holding;
 pub(crate) mod network;
 pub(crate) mod service;

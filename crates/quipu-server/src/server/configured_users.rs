@@ -15,6 +15,7 @@ use quipu_site::Site;
 use super::Server;
 use crate::acl::file::{self, UserSource, UserSourceKind};
 use crate::acl::{DEFAULT, User, UserError, stored_users};
+use crate::config::files;
 use crate::registry::Client;
 
 /// The configured users of a range that has not applied them yet, because it has no data or cannot write.
@@ -232,7 +233,7 @@ impl Server {
     /// Writes all users into the ACL file, and records it as the latest source.
     pub(crate) fn save_acl_file(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
         let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
-        file::write(path, &source.text)?;
+        files::replace(path, source.text.as_bytes())?;
         self.record_latest(range, &source);
         Ok(())
     }

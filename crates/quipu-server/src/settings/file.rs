@@ -4,10 +4,9 @@
 //! the meaning of a password, [`Line::ambiguity`] reports it.
 
 use std::fmt::Display;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use quipu_store::glob_matches;
@@ -16,6 +15,7 @@ use super::directives::canonical;
 use super::encoding;
 use super::error::LoadError;
 use super::table::{find, is_credential};
+use crate::config::files;
 use crate::net::resp::split_args;
 
 /// A function that reads a text file.
@@ -305,27 +305,7 @@ pub(crate) fn write(
         text = without_users(&text) + users;
     }
 
-    // Several processes can share the file or its directory.
-    let new = path.with_added_extension(format!("unfinished-{}", std::process::id()));
-    // The file may hold passwords.
-    let mut file = OpenOptions::new()
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(0o600)
-        .open(&new)?;
-    let mut replace = || {
-        file.write_all(&encoding::encode(&text))?;
-        file.set_permissions(fs::metadata(&path)?.permissions())?;
-        file.sync_all()?;
-        fs::rename(&new, &path)
-    };
-    if let Err(error) = replace() {
-        // Only the first error is reported.
-        let _ = fs::remove_file(&new);
-        return Err(error);
-    }
-    fs::File::open(path.with_file_name("."))?.sync_all()
+    files::replace(&path, &encoding::encode(&text))
 }
 
 /// Returns the text with the last line of each setting changed. A setting is appended instead if it has no line after
