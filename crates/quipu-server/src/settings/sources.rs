@@ -98,6 +98,9 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     warnings.extend(layers.value("maxmemory").and_then(memory_warning));
     let prefixes = config.modes.iter().map(|(prefix, _)| prefix);
     warnings.extend(prefixes.filter_map(|prefix| prefix_warning(prefix)));
+    if config.max_clients == 0 {
+        warnings.push("`maxclients` is 0, so the server refuses every client".to_owned());
+    }
     if !directives.ignored.is_empty() {
         let ignored = directives.ignored.join(", ");
         warnings.push(format!(

@@ -286,7 +286,7 @@ const CLIENTS: &[Setting] = &[
     setting("maxclients", "N")
         .help("Maximum number of clients")
         .default("10000")
-        .field(fixed!(config.max_clients, values::client_limit))
+        .field(fixed!(config.max_clients, parse::<usize>))
         .set(setters::max_clients),
 
     setting("maxclients-per-address", "N")

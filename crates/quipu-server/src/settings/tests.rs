@@ -235,9 +235,13 @@ fn an_invalid_value_is_reported_with_its_origin_even_if_it_is_overridden() {
 }
 
 #[test]
-fn a_number_outside_its_range_is_refused_with_the_bound() {
-    assert!(error("maxclients 0", "", "").ends_with("argument must be at least 1"));
+fn a_limit_of_no_clients_is_accepted_with_a_warning() {
+    let warnings = loaded("maxclients 0", "", "").unwrap().warnings;
+    assert!(warnings.concat().ends_with("refuses every client"));
+}
 
+#[test]
+fn a_number_outside_its_range_is_refused_with_the_bound() {
     with_server("bounds", Config::default(), |server| {
         for (value, message) in [
             ("-1", "argument must be at least 0"),

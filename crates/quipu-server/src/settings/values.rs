@@ -75,14 +75,6 @@ pub(super) fn positive<T: TryFrom<i64>>(text: &str) -> Result<T, SettingError> {
     at_least(text, 1)
 }
 
-/// Parses `maxclients` at the start. With 0, nobody could connect to correct it.
-pub(super) fn client_limit(text: &str) -> Result<usize, SettingError> {
-    match text.parse()? {
-        0 => Err(SettingError::TooSmall { min: 1 }),
-        clients => Ok(clients),
-    }
-}
-
 /// Parses the seconds of `tcp-keepalive`. A longer time than the system supports is shortened.
 pub(super) fn keepalive(text: &str) -> Result<u16, SettingError> {
     Ok(natural::<u32>(text)?.try_into().unwrap_or(u16::MAX))
