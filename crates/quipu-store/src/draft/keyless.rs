@@ -6,8 +6,8 @@
 
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::draft::state::{held_names, holds, load};
-use crate::generic::databases::{check_flush, count_keys, flushed_keys};
+use crate::draft::state::{flush_unheld, held_names, holds, holds_all_of, load};
+use crate::generic::databases::{check_flush, count_keys};
 use crate::generic::keys::{matching_keys, scan_keys, scan_keys_in};
 use crate::protocol::{Args, Output, Result, reply};
 use crate::store::Store;
@@ -107,6 +107,10 @@ fn dbsize(
     _: Args<'_>,
     out: &mut dyn Output,
 ) -> Result {
+    if holds_all_of(source, database) {
+        return reply(out, count_keys(draft, database));
+    }
+
     let both = count_keys(draft, database) + count_keys(source, database);
     let is_counted = |name: &&[u8]| database.key_of(name).is_some() && source.has(name);
     reply(out, both - held_names(source).filter(is_counted).count())
@@ -145,8 +149,8 @@ fn randomkey(
     reply(out, key)
 }
 
-/// Removes the flushed keys that the draft does not hold, copying only one key at a time. Always returns
-/// false, because the ordinary command then removes the held keys and replies.
+/// Removes the flushed keys that the draft does not hold. Always returns false, because the ordinary command then
+/// removes the held keys and replies.
 fn clear_unheld(
     draft: &mut Store,
     source: &mut Store,
@@ -154,12 +158,7 @@ fn clear_unheld(
     mode: Args<'_>,
 ) -> bool {
     if check_flush(mode).is_ok() {
-        for name in flushed_keys(source, database.map(Database::namespace)) {
-            if !holds(source, &name) {
-                load(draft, source, &name);
-                draft.clear(&name);
-            }
-        }
+        flush_unheld(draft, source, database.map(Database::namespace));
     }
     false
 }

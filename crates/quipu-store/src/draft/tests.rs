@@ -274,6 +274,25 @@ fn a_draft_knows_the_results_of_other_homes_and_of_open_frames() {
 }
 
 #[test]
+fn a_flush_holds_no_single_key_and_lets_later_writes_through() {
+    let mut cluster = cluster_with("MSET a 1 b 1; INCRBY n 5; SADD s x");
+    cluster.task("FLUSHALL");
+    assert_eq!(draft::state::held_names(&cluster.sites[0]).count(), 0);
+
+    cluster.plain(1, "SET new 1; INCR n");
+    cluster.sync();
+    for _ in 0..2 {
+        (0..3).for_each(|_| cluster.tick(100));
+        assert_eq!(texts(cluster.task("MGET a b new n")), ["1", "1"]);
+        assert_eq!(cluster.task("DBSIZE"), Reply::Integer(2));
+        cluster.commit_all();
+    }
+
+    cluster.rest();
+    assert_eq!(cluster.copies(), 0);
+}
+
+#[test]
 fn a_plain_flush_leaves_what_open_frames_have_written() {
     let mut cluster = cluster_with("RPUSH jobs a b; SET other 1");
     cluster.task("LMOVE jobs active LEFT RIGHT");

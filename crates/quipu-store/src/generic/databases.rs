@@ -4,10 +4,8 @@
 
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};
-use crate::keyspace::{NEVER, Object};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
-use crate::types::Fields;
 
 const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range");
 pub(crate) const SAME: ErrorReply =
@@ -90,7 +88,7 @@ pub(crate) fn check_flush(mode: Args<'_>) -> Result {
 }
 
 /// Returns the stored names that a flush of one namespace, or of all, must remove one after the other.
-pub(crate) fn flushed_keys(store: &Store, namespace: Option<u8>) -> Vec<Vec<u8>> {
+fn flushed_keys(store: &Store, namespace: Option<u8>) -> Vec<Vec<u8>> {
     let cells = namespace.map_or(store.keys.table().cells(), |namespace| {
         store.keys.cells_at(namespace)
     });
@@ -98,18 +96,7 @@ pub(crate) fn flushed_keys(store: &Store, namespace: Option<u8>) -> Vec<Vec<u8>>
     let keys = cells
         .from(0)
         .filter_map(|cell| store.keys.at(cell))
-        .filter(|(name, content)| {
-            // Invisible content must be removed too. A value that this site still lacks would appear later.
-            let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
-            // So would an expired field whose TTL another site extends.
-            let has_value = has_value || content.part().is_some_and(Fields::has_expiries);
-            // A `PERSIST` without a value would remove the TTL of values that arrive later.
-            let has_persist =
-                |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
-            let has_content =
-                has_value || content.expiry() != NEVER || content.object().is_some_and(has_persist);
-            has_content && *name != RESERVED
-        });
+        .filter(|(name, content)| content.is_removed_by_flush() && *name != RESERVED);
     keys.map(|(name, _)| name.to_vec()).collect()
 }
 

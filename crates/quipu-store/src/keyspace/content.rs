@@ -301,6 +301,24 @@ impl super::Keyspace {
 }
 
 impl<'a> Content<'a> {
+    /// Returns true if a flush that removes the keys one by one must write a change for this content.
+    pub(crate) fn is_removed_by_flush(self) -> bool {
+        // Invisible content must be removed too. A value that this site still lacks would appear later.
+        let has_value = self.is_alive() || self.object().is_some_and(Object::has_value);
+        // So would an expired field whose TTL another site extends.
+        let has_value = has_value || self.part().is_some_and(Fields::has_expiries);
+        // A `PERSIST` without a value would remove the TTL of values that arrive later.
+        let has_persist =
+            |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
+        has_value || self.expiry() != NEVER || self.object().is_some_and(has_persist)
+    }
+
+    /// Returns true for a [plain string](super::plain) that has not expired at a time.
+    pub(crate) fn is_plain_string_at(self, now: u64) -> bool {
+        let expiry = self.object().and_then(super::plain::expiry_of);
+        expiry.is_some_and(|expiry| expiry > now)
+    }
+
     /// Returns true if there is a value. The key's expiry is not checked.
     #[inline]
     pub(crate) fn is_alive(self) -> bool {

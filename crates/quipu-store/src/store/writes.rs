@@ -149,6 +149,15 @@ impl Store {
         });
     }
 
+    /// Removes a plain string that only the source of this draft has. Its removal leaves nothing, so it needs no copy.
+    pub(crate) fn clear_uncopied(&mut self, key: &[u8]) {
+        self.append(&Change::Clear {
+            at: Target::key(key),
+            seen: Vec::new(),
+        });
+        self.notify(key);
+    }
+
     /// Removes any content of a key, and [prepares](Self::refresh) it for a new value. Raises no event.
     pub(crate) fn reset_key(&mut self, key: &[u8]) {
         if self.keys.table().find(key).is_some() {

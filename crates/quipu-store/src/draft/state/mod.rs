@@ -10,7 +10,9 @@
 //! collection with the source, until either store changes them.
 //!
 //! `sync.rs` has the source's side. `trim.rs` is for dropping keys, and removing the Raft group's leftovers.
+//! `flush.rs` removes all keys.
 
+mod flush;
 mod sync;
 mod trim;
 
@@ -26,6 +28,7 @@ use crate::store::Store;
 use crate::store::locks::{locks_to_prolong, prolong};
 use crate::store::missing::{MissingValues, patched};
 use crate::types::Change;
+pub(crate) use flush::flush_unheld;
 use sync::CausalFrame;
 pub(crate) use sync::DraftSync;
 use trim::LeftoverSweep;
@@ -38,6 +41,8 @@ pub(crate) struct Draft {
     leader: Option<NodeName>,
     /// The frames that the source has not applied yet, in order.
     open: VecDeque<CausalFrame>,
+    /// The number of the latest flush's last change, while the draft holds whole namespaces because of it.
+    open_flush: Option<u64>,
     /// True from [`enter`] to [`leave`], while the draft has the source's scripts.
     is_entered: bool,
     /// The host's monotonic clock at the last [`trim()`].
@@ -138,7 +143,9 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
         .iter()
         .take_while(|open| open.frame.last <= committed)
         .any(CausalFrame::is_bulk);
-    if close_committed(draft, source) && source.draft_sync.is_intact() && !ends_bulk {
+    let ends_flush = draft.draft.open_flush.is_some_and(|last| last <= committed);
+    if close_committed(draft, source) && source.draft_sync.is_intact() && !ends_bulk && !ends_flush
+    {
         catch_up(draft, source);
     } else {
         rebuild(draft, source);
@@ -236,7 +243,12 @@ pub(crate) fn holds(source: &Store, name: &[u8]) -> bool {
     name == RESERVED || source.draft_sync.holds(name)
 }
 
-/// Returns the stored names of the keys that the draft of `source` holds, without the reserved one.
+/// Returns true if the draft of `source` holds every key of a database, because it has flushed them.
+pub(crate) fn holds_all_of(source: &Store, database: Database) -> bool {
+    source.draft_sync.holds_all_of(database.namespace())
+}
+
+/// Returns the stored names of the keys that the draft of `source` holds one by one, without the reserved one.
 pub(crate) fn held_names(source: &Store) -> impl Iterator<Item = &[u8]> {
     source.draft_sync.names()
 }
@@ -318,6 +330,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
     source.keys.free_later(old);
 
     source.draft_sync.restart(Some(group));
+    draft.draft.open_flush = None;
     draft.keys.set_time(draft.now());
     draft.missing = MissingValues::default();
     draft.draft.sweep = LeftoverSweep::default();

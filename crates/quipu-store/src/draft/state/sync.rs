@@ -7,6 +7,7 @@ use quipu_crdt::ReplicaId;
 
 use crate::causal::{History, Incarnation};
 use crate::collections::Table;
+use crate::database::{DATABASES, namespace_of};
 use crate::frame::Frame;
 
 /// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
@@ -57,6 +58,8 @@ pub(crate) struct DraftSync {
     is_intact: bool,
     /// The keys that the draft holds, whether or not they exist. It always holds the reserved key, too.
     held: Table<Hold>,
+    /// True for each namespace of which the draft holds every key, whether or not it is in `held`.
+    held_namespaces: [bool; DATABASES],
     /// A filter of the held keys, unless there are none. Every change of the store tests it.
     filter: Option<Box<NameFilter>>,
     /// True if the frame that is being made or applied has changed a held key or metadata.
@@ -71,6 +74,7 @@ impl DraftSync {
             group: None,
             is_intact: false,
             held: Table::new(seed),
+            held_namespaces: [false; _],
             filter: None,
             is_touched: false,
             queue: Vec::new(),
@@ -111,6 +115,7 @@ impl DraftSync {
     pub(crate) fn interrupt(&mut self) {
         self.is_intact = false;
         self.held.clear();
+        self.held_namespaces.fill(false);
         self.filter = None;
         self.take_frames();
     }
@@ -136,7 +141,7 @@ impl DraftSync {
 
     /// Marks a key as held and used. Returns true if the draft did not hold it yet.
     pub(super) fn hold(&mut self, key: &[u8], now: u64) -> bool {
-        if self.mark_used(key) {
+        if self.mark_used(key) || self.holds_all_of(namespace_of(key)) {
             return false;
         }
 
@@ -148,6 +153,15 @@ impl DraftSync {
         self.held.insert(key, hold);
         self.filter.get_or_insert_default().add(key);
         true
+    }
+
+    /// Marks every key of one namespace, or of all, as held until the next restart. No key may be released meanwhile.
+    pub(super) fn hold_all_of(&mut self, namespace: Option<u8>) {
+        match namespace {
+            Some(namespace) => self.held_namespaces[usize::from(namespace)] = true,
+            None => self.held_namespaces.fill(true),
+        }
+        self.filter.get_or_insert_default().0.fill(u64::MAX);
     }
 
     /// Marks a key as used. Returns false if the draft does not hold it.
@@ -179,7 +193,11 @@ impl DraftSync {
     }
 
     pub(super) fn holds(&self, key: &[u8]) -> bool {
-        self.held.find(key).is_some()
+        self.holds_all_of(namespace_of(key)) || self.held.find(key).is_some()
+    }
+
+    pub(super) fn holds_all_of(&self, namespace: u8) -> bool {
+        self.held_namespaces[usize::from(namespace)]
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &[u8]> {

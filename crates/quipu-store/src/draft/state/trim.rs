@@ -44,7 +44,7 @@ pub(super) struct LeftoverSweep {
 
 /// Drops the keys that are neither pinned nor watched: small ones that were not used since the last call, and
 /// large ones after ten idle seconds. Call it at each tick. `now` is the host's monotonic clock, in milliseconds.
-/// No key is dropped while an open frame has very many changes.
+/// No key is dropped while an open frame has a flush or very many changes.
 ///
 /// It seals both stores as [`enter`] does, and can leave changes for [`Store::take_frames`].
 pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
@@ -59,7 +59,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
 
     // Each of these steps is linear in the number of held keys, and a frame with very many changes, such as that of a
     // flush, pins nearly all of them.
-    if !draft.draft.open.iter().any(CausalFrame::is_bulk) {
+    if draft.draft.open_flush.is_none() && !draft.draft.open.iter().any(CausalFrame::is_bulk) {
         pin(draft, source);
         drop_idle(draft, source, now);
     }
