@@ -89,7 +89,7 @@ spec:
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: metrics, containerPort: 9100 }
-          # The server answers after it has read its data directory. This allows an hour for that.
+          # Releases up to 0.1.4 answer only after they have read their data directory. This allows an hour for that.
           startupProbe:
             httpGet: { path: /health, port: metrics }
             periodSeconds: 2

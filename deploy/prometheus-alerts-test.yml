@@ -224,3 +224,26 @@ tests:
             exp_annotations:
               summary: paris has seen more than 5 changes of the leader in 15 minutes
               description: Decisions pause during each election. Look for a slow disk, a busy server or a failing link, and raise --failover-after if such delays are normal.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_disk_low{instance="paris"}', values: "0x100 1x20" }
+      - { series: 'quipu_disk_size_bytes{instance="paris"}', values: "1000x120" }
+      - { series: 'quipu_disk_free_bytes{instance="paris"}', values: "300-2x120" }
+      - { series: 'quipu_disk_size_bytes{instance="oslo"}', values: "1000x120" }
+      - { series: 'quipu_disk_free_bytes{instance="oslo"}', values: "300x120" }
+    alert_rule_test:
+      - { eval_time: 100m, alertname: QuipuDiskLow }
+      - eval_time: 110m
+        alertname: QuipuDiskLow
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The disk of paris is nearly full
+              description: When only its reserve is left, commands that add data fail with MISCONF. Enlarge the disk, or delete keys or other files.
+      - eval_time: 70m
+        alertname: QuipuDiskFilling
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The disk of paris will be full within a day
+              description: Enlarge the disk, or delete keys or other files.

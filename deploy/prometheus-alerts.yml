@@ -64,6 +64,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its write-ahead log cannot be written"
           description: The disk is full or failing. INFO persistence shows the error (log_problem).
+      - alert: QuipuDiskLow
+        # Each snapshot frees some space, so the state can come and go.
+        expr: avg_over_time(quipu_disk_low[10m]) > 0.25
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full"
+          description: When only its reserve is left, commands that add data fail with MISCONF. Enlarge the disk, or delete keys or other files.
+      - alert: QuipuDiskFilling
+        expr: predict_linear(quipu_disk_free_bytes[6h], 86400) < 0 and quipu_disk_free_bytes < 0.4 * quipu_disk_size_bytes
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within a day"
+          description: Enlarge the disk, or delete keys or other files.
       - alert: QuipuDiskErrors
         expr: increase(quipu_disk_errors_total[5m]) > 0
         labels: { severity: warning }

@@ -152,3 +152,29 @@ fn info_reports_the_disk_errors_of_every_range() {
         info.contains("aof_last_write_status:err") && info.contains("log_problem:File")
     });
 }
+
+#[test]
+fn a_site_that_cannot_write_still_sends_what_a_returning_site_lacks() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+    tokyo.kill();
+
+    // This is more than a link sends without a confirmation.
+    let mut client = paris.client();
+    for key in 0..120 {
+        client.expect(&[(&format!("SET {key} {}", "v".repeat(50_000)), "+OK")]);
+    }
+    paris.limit_file_size("0");
+    client.send(b"INCR n\r\n");
+    paris.until_reported("the write-ahead log cannot be written");
+
+    tokyo.restart();
+    tokyo.client().until("EXISTS 119", |reply| reply == ":1");
+    tokyo
+        .client()
+        .expect(&[("SET late 1", "+OK"), ("WAIT 1 200", ":0")]);
+
+    paris.limit_file_size("unlimited");
+    paris.client().until("EXISTS late", |reply| reply == ":1");
+}

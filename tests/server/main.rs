@@ -21,6 +21,7 @@ mod credentials;
 mod deploy;
 #[cfg(target_os = "linux")]
 mod disk_errors;
+mod disk_space;
 mod doctor;
 mod eviction;
 mod exactly_once;
@@ -57,6 +58,7 @@ mod sharded_http;
 mod shared_log;
 mod sites;
 mod slow_link;
+mod starting;
 mod states;
 mod stock;
 mod streams;

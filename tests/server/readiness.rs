@@ -5,13 +5,13 @@ use quipu_testkit::{Client, Proxy, Site, free_port, free_ports, wait_for};
 use crate::nats::Nats;
 
 /// Sends a `GET` to a metrics port, and returns the whole response, escaped.
-fn probe(port: u16, path: &str) -> String {
+pub(crate) fn probe(port: u16, path: &str) -> String {
     let mut client = Client::connect(port);
     client.send(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes());
     client.read_until_closed()
 }
 
-fn until_probe(port: u16, path: &str, expected: &str) {
+pub(crate) fn until_probe(port: u16, path: &str, expected: &str) {
     wait_for(expected, || {
         probe(port, path).contains(expected).then_some(())
     });

@@ -138,3 +138,35 @@ fn a_script_reads_with_block_and_does_not_wait() {
     client.call("XADD x * job one");
     assert_eq!(jobs(&client.call(read)), ["one"]);
 }
+
+#[test]
+fn a_new_site_cannot_join_if_its_ids_would_be_those_of_a_member() {
+    let paris = Site::start("paris", "");
+    let first = Site::join("site129", &paris);
+    first.until_member();
+
+    let second = Site::start("site376", &format!("--peer 127.0.0.1:{}", paris.port));
+    second.until_reported("site376 and site129 would generate the same stream IDs");
+    assert!(second.client().call("XADD s * f v").starts_with("-LOADING"));
+}
+
+#[test]
+fn members_with_the_same_ids_stay_linked_and_are_reported() {
+    let first = Site::start("site129", "");
+    let mut second = Site::join("tokyo", &first);
+    second.until_member();
+    second.stop();
+
+    "site376".clone_into(&mut second.name);
+    second.restart();
+    second.until_member();
+    let (_, report) = crate::run_quipu_at(&first, "doctor");
+    assert!(
+        report.contains("site129 and site376 generate the same stream IDs"),
+        "{report}"
+    );
+
+    // A member also returns after the loss of its disk.
+    drop(second);
+    Site::join("site376", &first).until_member();
+}

@@ -22,6 +22,7 @@
 //!
 //! | layer | content |
 //! |---|---|
+//! | `loading.rs` | the answers to clients while the data directory is read |
 //! | `http` | JSON over HTTP |
 //! | `client` | connections, sessions, and the commands of the server |
 //! | `lifecycle` | start, background tasks, range moves, stop |
@@ -35,7 +36,7 @@
 //! | `registry` | connected clients, their buffers and their replies |
 //! | `nats`, `migration` | the client of JetStream; import from Redis |
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
-//! | `config`, and the files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
+//! | `config`, and the other files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
@@ -52,6 +53,7 @@ mod error;
 mod http;
 mod lifecycle;
 mod link;
+mod loading;
 mod logging;
 mod metrics;
 pub mod migration;
@@ -72,6 +74,8 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
+use tokio::task::LocalSet;
+
 use crate::acl::Renames;
 use crate::client::commands::catalog;
 use crate::client::listen;
@@ -81,6 +85,7 @@ use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
+use crate::storage::loading::bytes_to_load;
 pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{
@@ -155,14 +160,14 @@ fn serve_boxed(
     }
 
     let logger = Logger::new(log, config.level);
-    tasks::block_on(Box::pin(run(config, ready, logger)))
+    run(config, ready, logger)
 }
 
 /// Checks the configuration, binds the listeners, opens the shards, spawns all tasks, and waits for the stop.
 ///
 /// A lone server that other machines can reach gets a random secret if it has none, so that no site can join. It then
 /// refuses to start if its data lists other members. `max_clients` is lowered to fit the limit on open files.
-async fn run(
+fn run(
     mut config: Config,
     ready: Box<dyn FnOnce(&Ready) + '_>,
     logger: Logger,
@@ -180,9 +185,13 @@ async fn run(
     let certificates =
         Certificates::load(&config.tls).map_err(|error| StartError::Tls(error.into()))?;
 
-    let (listeners, port) = listen::listen(&config).await?;
-    let (http_listeners, http) =
-        http::listen(&config.http, certificates.acceptor().is_some()).await?;
+    let runtime = tasks::event_loop()?;
+    let _context = runtime.enter();
+    let (listeners, port) = runtime.block_on(listen::listen(&config))?;
+    let (http_listeners, http) = runtime.block_on(http::listen(
+        &config.http,
+        certificates.acceptor().is_some(),
+    ))?;
 
     let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
@@ -195,7 +204,26 @@ async fn run(
 
     let renames = Renames::new(catalog(), &config.renamed_commands, &mut notes)?;
     let deferred = std::mem::take(&mut config.more);
-    let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else {
+
+    let ports = loading::Ports {
+        clients: &listeners,
+        http: http_listeners
+            .iter()
+            .map(http::HttpListener::socket)
+            .collect(),
+        acceptor: certificates.acceptor(),
+        has_only_tls: config.has_only_tls(),
+        max_clients: config.max_clients,
+    };
+    let ranges = start::initial_ranges(&config)?;
+    let sizes = ranges
+        .iter()
+        .map(|range| bytes_to_load(&config.directory(*range)));
+    let (loaded, early_clients) =
+        loading::run(&runtime, &ports, &logger, sizes.sum(), |on_read| {
+            start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
+        })?;
+    let Some((shards, opened)) = loaded else {
         return Ok(());
     };
 
@@ -206,6 +234,8 @@ async fn run(
         notes.push("other sites cannot join, because --secret is not set".to_owned());
     }
 
+    let local_tasks = LocalSet::new();
+    let _local_context = local_tasks.enter();
     let startup = Startup {
         port,
         memory,
@@ -223,7 +253,7 @@ async fn run(
     server.borrow_mut().acl.renames = renames.into();
     settings::running::write_all(&mut server.borrow_mut(), &deferred)?;
     for opened in &opened {
-        start::prepare(&server, opened).await?;
+        local_tasks.block_on(&runtime, start::prepare(&server, opened))?;
     }
 
     let long_names = server.borrow().shards.long_names();
@@ -250,6 +280,9 @@ async fn run(
         http,
     });
 
+    for arrival in early_clients {
+        listen::admit(&server, arrival);
+    }
     for listener in listeners {
         spawn(essential(listen::accept_all(Rc::clone(&server), listener)));
     }
@@ -262,5 +295,5 @@ async fn run(
     }
 
     background::spawn_all(&server, opened);
-    stop::wait(&server, signal).await
+    local_tasks.block_on(&runtime, stop::wait(&server, signal))
 }

@@ -61,6 +61,11 @@ impl fmt::Display for Level {
     }
 }
 
+/// Formats a size for a message.
+pub(crate) fn megabytes(bytes: u64) -> String {
+    format!("{:.1} MB", bytes as f64 / 1e6)
+}
+
 /// Writes messages for the operator. It logs the state of a link only when that changes.
 #[derive(Clone)]
 pub(crate) struct Logger {

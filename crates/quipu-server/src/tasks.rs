@@ -11,6 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 use tokio::time::sleep;
 
@@ -30,11 +31,15 @@ pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// Runs an event loop on this thread until `main` ends.
 pub(crate) fn block_on(main: Boxed<'_, Result<(), StartError>>) -> Result<(), StartError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    LocalSet::new().block_on(&event_loop()?, main)
+}
+
+/// Creates an event loop, which runs on the thread that blocks on it.
+pub(crate) fn event_loop() -> Result<Runtime, StartError> {
+    Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(StartError::Runtime)?;
-    LocalSet::new().block_on(&runtime, main)
+        .map_err(StartError::Runtime)
 }
 
 /// Spawns a task on this thread, and discards its result. A panic ends only the task.

@@ -148,4 +148,5 @@ pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 pub use types::state::writes::settle_disputes;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, SaleError, Stock};
+pub use types::stream::id::stream_ids_collide;
 pub use types::string::writes::merges_edits;

@@ -26,6 +26,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     findings.extend(unstable_leader(survey));
     findings.extend(missing_links(survey));
     findings.extend(clock_skew(survey));
+    findings.extend(stream_id_collision(survey));
 
     for site in &survey.sites {
         findings.extend(lagging_peers(site));
@@ -33,6 +34,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         findings.extend(incomplete_migration(site));
         findings.extend(wrong_clock(site));
         findings.extend(disk_errors(site));
+        findings.extend(low_disk_space(site));
         findings.extend(shared_log_problem(site));
         findings.extend(low_memory(site));
         findings.extend(loading(site));
@@ -232,6 +234,8 @@ fn wrong_clock(site: &SiteStatus) -> Option<Finding> {
 fn disk_errors(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
     let summary = match site.text("log_problem") {
+        // `low_disk_space` reports this.
+        _ if site.text("disk_status") == "full" => return None,
         "" if site.number("disk_errors") == 0 => return None,
         "" => format!("the disk of {name} has reported errors"),
         problem => format!("{name} rejects writes, because it cannot write its log: {problem}"),
@@ -242,6 +246,39 @@ fn disk_errors(site: &SiteStatus) -> Option<Finding> {
         summary,
         "The disk is full or failing. The server's log has the errors.",
     ))
+}
+
+fn low_disk_space(site: &SiteStatus) -> Option<Finding> {
+    let name = site.name();
+    let summary = match site.text("disk_status") {
+        "low" => format!(
+            "the disk of {name} has only {} left",
+            format_size(site.number("disk_free_bytes"))
+        ),
+        "full" => format!("{name} rejects writes, because its disk is full"),
+        _ => return None,
+    };
+
+    let detail = format!(
+        "The site keeps a reserve of {} for snapshots and deletions, which commands that add data cannot use. \
+         Enlarge the disk, delete keys or other files, or remove a lost site with `quipu forget`.",
+        format_size(site.number("disk_reserve_bytes"))
+    );
+    Some(Finding::new(Warning, "disk", summary, &detail))
+}
+
+/// Reports two members that can generate the same stream ID.
+fn stream_id_collision(survey: &Survey) -> Option<Finding> {
+    let mut pairs = survey
+        .sites
+        .iter()
+        .map(|site| site.text("stream_id_collision"));
+    let (first, second) = pairs.find_map(|pair| pair.split_once(','))?;
+
+    let summary = format!("{first} and {second} generate the same stream IDs");
+    let detail = "Entries that both add to a stream at the same time can merge into one. If you use streams, \
+                  replace one of these sites with a site that has another name.";
+    Some(Finding::new(Warning, "stream-ids", summary, detail))
 }
 
 fn shared_log_problem(site: &SiteStatus) -> Option<Finding> {

@@ -240,6 +240,12 @@ impl SiteStatus {
         let received = elapsed();
 
         let mut site = Self::new(access.address(), &info.concat());
+        if site.is_set("loading") && site.text("run_id").is_empty() {
+            return Err(io::Error::other(format!(
+                "the server is starting, and has loaded {} % of its data",
+                site.text("loading_loaded_perc")
+            )));
+        }
         if site.text("quipu_version").is_empty() {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,

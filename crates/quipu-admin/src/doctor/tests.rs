@@ -119,6 +119,13 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "races_unchecked_changes:1",
             "note format, note race-sample",
         ),
+        ("disk_status:ok", "disk_status:low", "warning disk"),
+        ("disk_status:full log_problem:full", "", "warning disk"),
+        (
+            "stream_id_collision:a,b",
+            "stream_id_collision:a,b",
+            "warning stream-ids",
+        ),
         (public, "", ""),
         (
             &format!("{public} users_without_password:1"),

@@ -136,31 +136,64 @@ fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Accepts clients forever.
-pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
-    loop {
-        let (socket, client) = match &listener {
-            Listener::Tcp(tcp) | Listener::Tls(tcp) => {
-                let (socket, address) = accept(tcp).await;
-                let client = server.borrow_mut().admit(&socket, address);
-                let requires_tls = matches!(listener, Listener::Tls(_));
-                let socket = if requires_tls {
+/// A connection whose client is not registered yet.
+pub(crate) struct Arrival {
+    pub(super) socket: Accepted,
+    pub(super) origin: Origin,
+}
+
+/// The addresses of a connection.
+pub(super) enum Origin {
+    Tcp {
+        local: Option<SocketAddr>,
+        peer: SocketAddr,
+    },
+    Unix {
+        path: String,
+    },
+}
+
+impl Listener {
+    /// Waits for the next connection.
+    pub(crate) async fn accept(&self) -> Arrival {
+        match self {
+            Self::Tcp(tcp) | Self::Tls(tcp) => {
+                let (socket, peer) = accept(tcp).await;
+                let local = socket.local_addr().ok();
+                let socket = if matches!(self, Self::Tls(_)) {
                     Accepted::Tls(socket)
                 } else {
                     Accepted::Tcp(socket)
                 };
-                (socket, client)
+                Arrival {
+                    socket,
+                    origin: Origin::Tcp { local, peer },
+                }
             }
-            Listener::Unix(file) => {
-                let socket = file.accept().await;
-                let client = server
-                    .borrow_mut()
-                    .admit_unix(&file.path().to_string_lossy());
-                (Accepted::Unix(socket), client)
-            }
-        };
-        spawn_connection(Rc::clone(&server), socket, client);
+            Self::Unix(file) => Arrival {
+                socket: Accepted::Unix(file.accept().await),
+                origin: Origin::Unix {
+                    path: file.path().to_string_lossy().into_owned(),
+                },
+            },
+        }
     }
+}
+
+/// Accepts clients forever.
+pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
+    loop {
+        admit(&server, listener.accept().await);
+    }
+}
+
+/// Registers the client of a connection, and spawns its task.
+pub(crate) fn admit(server: &ServerHandle, Arrival { socket, origin }: Arrival) {
+    let client = match origin {
+        Origin::Tcp { local, peer } => server.borrow_mut().admit(local, peer),
+        Origin::Unix { path } => server.borrow_mut().admit_unix(&path),
+    };
+    spawn_connection(Rc::clone(server), socket, client);
 }
 
 /// Serves the connections that threads of this process open for `REPLICAOF`. Each arrives with the user to act as.

@@ -7,6 +7,7 @@
 //! 5. `connection.rs` waits if the command blocks (`wait_for.rs`), and sends the reply. `export.rs` makes RDB files.
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
+//! `loading.rs` answers clients while the server reads its data directory.
 
 mod admission;
 pub(crate) mod commands;
@@ -16,6 +17,7 @@ mod export;
 mod fan_out;
 pub(crate) mod in_memory;
 pub(crate) mod listen;
+pub(crate) mod loading;
 mod pipeline;
 pub(crate) mod proxy;
 pub(crate) mod session;

@@ -61,6 +61,10 @@ pub struct Config {
     pub announce: Option<String>,
     /// The policy for syncing writes to the disk.
     pub fsync: Fsync,
+    /// The disk space that commands which add data must leave free, in bytes. `None` follows the data and the disk.
+    pub disk_reserve: Option<u64>,
+    /// The limit of the WAL that each range retains for other sites, in bytes. `None` follows the data and the disk.
+    pub wal_retention: Option<u64>,
     /// Password of clients.
     pub password: Option<String>,
     /// Secret of the cluster, which all its sites share.
@@ -127,6 +131,8 @@ impl Default for Config {
             ranges: None,
             announce: None,
             fsync: Fsync::Everysec,
+            disk_reserve: None,
+            wal_retention: None,
             password: None,
             secret: None,
             max_clients: 10_000,

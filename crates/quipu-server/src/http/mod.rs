@@ -11,7 +11,7 @@
 //!   `openapi.rs`: the endpoints.
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
 //! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: its errors, which are kept for a retry.
-//! - `prefixes.rs`: the prefixes that a sharded server can watch.
+//! - `prefixes.rs`: the prefixes that a sharded server can watch. `loading.rs`: the responses during a start.
 
 mod caller;
 mod commands;
@@ -22,6 +22,7 @@ mod events;
 mod gateway;
 mod guard;
 mod json;
+pub(crate) mod loading;
 mod openapi;
 mod permits;
 mod prefixes;
@@ -71,7 +72,7 @@ use crate::registry::{Buffers, Client};
 use crate::server::ServerHandle;
 use crate::tasks::{Boxed, block_on, isolate, poll_until, spawn};
 
-/// The timeout of [`serve_router`].
+/// The timeout of [`serve_router`], and of connections during a start.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The response to a client beyond the maximum number of clients.
@@ -134,11 +135,15 @@ pub(crate) async fn listen(
 }
 
 impl HttpListener {
+    pub(crate) const fn socket(&self) -> &TcpListener {
+        &self.listener
+    }
+
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let this = Rc::new(self);
         loop {
             let (socket, address) = accept(&this.listener).await;
-            let client = server.borrow_mut().admit(&socket, address);
+            let client = server.borrow_mut().admit(socket.local_addr().ok(), address);
             match client {
                 Ok(client) => _ = spawn(Rc::clone(&this).serve(Rc::clone(&server), socket, client)),
                 // The socket's buffer has room for this short response.

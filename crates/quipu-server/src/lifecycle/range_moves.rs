@@ -136,8 +136,14 @@ fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
 fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let server = &mut *server.borrow_mut();
     let Global { config, logger, .. } = &server.global;
-    let (mut shard, opened) =
-        start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
+    let (mut shard, opened) = start::open(
+        config,
+        server.startup.port,
+        range,
+        logger,
+        &mut Vec::new(),
+        &|_| {},
+    )?;
     shard
         .host
         .site

@@ -41,24 +41,27 @@ pub(crate) struct OpenedShard {
     pub(crate) has_open_metrics: bool,
 }
 
-/// Opens the initial shards, and adds operator messages to `notes`. Returns `None` if this process holds no range.
+/// Returns the ranges with which this process starts. 0 stands for all keys if these are not sharded.
+pub(crate) fn initial_ranges(config: &Config) -> Result<Vec<u16>, StartError> {
+    let Some(holding) = &config.ranges else {
+        return Ok(vec![0]);
+    };
+    holding.remove_stale(&config.data)?;
+    Ok(holding.initial_ranges(&config.data, holding.index))
+}
+
+/// Opens the shards of some ranges, and adds operator messages to `notes`. Returns `None` if there is no range.
 pub(crate) fn open_all(
     config: &Config,
     port: u16,
+    ranges: &[u16],
     logger: &Logger,
     notes: &mut Vec<String>,
+    on_read: &dyn Fn(u64),
 ) -> Result<Option<(Shards, Vec<OpenedShard>)>, StartError> {
-    // 0 stands for all keys if these are not sharded.
-    let held = if let Some(holding) = &config.ranges {
-        holding.remove_stale(&config.data)?;
-        holding.initial_ranges(&config.data, holding.index)
-    } else {
-        vec![0]
-    };
-
-    let all = held
-        .into_iter()
-        .map(|range| open(config, port, range, logger, notes));
+    let all = ranges
+        .iter()
+        .map(|range| open(config, port, *range, logger, notes, on_read));
     let (shards, opened) = all.collect::<Result<_, _>>()?;
     Ok(Shards::new(shards).zip(Some(opened)))
 }
@@ -71,6 +74,7 @@ pub(crate) fn open(
     range: u16,
     logger: &Logger,
     notes: &mut Vec<String>,
+    on_read: &dyn Fn(u64),
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
     let Recovered {
@@ -82,7 +86,7 @@ pub(crate) fn open(
         has_open_metrics,
         is_behind,
         notes: recovery_notes,
-    } = recover(config, &directory, fastrand::u64(..))?;
+    } = recover(config, &directory, fastrand::u64(..), on_read)?;
 
     notes.extend(recovery_notes);
     notes.extend(foreign_dump(&directory).map(|dump| dump.to_string()));

@@ -1,12 +1,13 @@
 //! The state of the links to other sites, without sockets. `replication` moves the bytes.
 //!
-//! - `state.rs`: one link. `keepalive.rs`: keepalives during long work.
+//! - `state.rs`: one link. `keepalive.rs`: keepalives during long work. `refusals.rs`: the refusals worth a warning.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 
 mod chunks;
 pub(crate) mod fuzzing;
 pub(crate) mod keepalive;
 mod queues;
+mod refusals;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use crate::clock::monotonic;
 use crate::logging::Logger;
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::Pressure;
+use refusals::Refusals;
 use state::{EndedLink, Link};
 
 const STALLED: &str =
@@ -31,6 +33,7 @@ const STALLED: &str =
 /// The links of one shard.
 #[derive(Default)]
 pub(crate) struct Links {
+    pub(crate) refusals: Refusals,
     active: BTreeMap<NodeName, Link>,
     /// The state that is kept for members without a link.
     ended: BTreeMap<NodeName, EndedLink>,

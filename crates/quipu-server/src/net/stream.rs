@@ -23,12 +23,14 @@ const HANDSHAKE: u8 = 0x16;
 /// The timeout of the TLS handshake, and of the alert that closes a connection.
 const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A client's connection before its first byte.
+/// A client's connection before the server reads it.
 pub(crate) enum Accepted {
     Tcp(TcpStream),
     /// A connection to a port that accepts only TLS.
     Tls(TcpStream),
     Unix(UnixStream),
+    /// A connection that has begun while the server loaded its data, and is between two commands.
+    Open(Box<(ReadEnd, WriteEnd)>),
 }
 
 impl Accepted {
@@ -41,6 +43,7 @@ impl Accepted {
         let (socket, requires_tls) = match self {
             Self::Tcp(socket) => (socket, false),
             Self::Tls(socket) => (socket, true),
+            Self::Open(ends) => return Ok(*ends),
             Self::Unix(socket) => {
                 let (reader, writer) = socket.into_split();
                 return Ok((ReadEnd::Unix(reader), WriteEnd::Unix(writer)));

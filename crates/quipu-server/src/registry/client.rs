@@ -4,7 +4,6 @@ use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -88,13 +87,10 @@ pub(crate) enum Block {
 impl Client {
     /// Creates the client of a TCP connection. Registration gives it its id, and the memory budget that all clients
     /// share.
-    pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
+    pub(crate) fn new(local: Option<SocketAddr>, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
             address: peer.to_string(),
-            local: socket
-                .local_addr()
-                .map(|local| local.to_string())
-                .unwrap_or_default(),
+            local: local.map(|local| local.to_string()).unwrap_or_default(),
             ip: Some(peer.ip()),
             ..Self::over_unix_socket("", user, now)
         }

@@ -218,8 +218,13 @@ async fn authenticate(
 /// Returns true if a connection ends after the hellos, without an error: it is between two sites that are
 /// bootstrapping their cluster, or from a site to its own address in a list of all sites.
 fn ends_after_hellos(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
+    // A snapshot gives a site a new incarnation, which can happen between its two hellos.
+    let is_same_site = ours.incarnation == theirs.incarnation
+        || ours.directory != 0
+            && (&ours.site, ours.directory, &ours.address)
+                == (&theirs.site, theirs.directory, &theirs.address);
     ours.bootstrap != 0 && ours.bootstrap == theirs.bootstrap
-        || ours.incarnation == theirs.incarnation && shard.global().config.peers.len() > 1
+        || is_same_site && shard.global().config.peers.len() > 1
 }
 
 /// Connects to a site, with TLS if `tls-cluster` enables it. If TLS is optional and the handshake fails, it connects
@@ -313,7 +318,17 @@ async fn run(
             shard.with(|shard, global| shard.end_link(global, name))?;
             result
         }
-        Err(reason) => Err(link_error(reason)),
+        Err(reason) => {
+            let Shard { host, links, .. } = &mut *shard.get()?;
+            let has_link = links.get(name).is_some();
+            if !links
+                .refusals
+                .record(&host.site, theirs, has_link, clock::monotonic())
+            {
+                return Ok(());
+            }
+            Err(link_error(reason))
+        }
     };
 
     let Err(error) = result else { return Ok(()) };

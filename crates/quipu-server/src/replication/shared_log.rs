@@ -163,7 +163,7 @@ async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result
     }
 }
 
-/// Executes one request, and passes the reply to the site. While the WAL is unwritable, only replies to appends are
+/// Executes one request, and passes the reply to the site. While the disk takes no frames, only replies to appends are
 /// passed on.
 async fn execute(
     shard: ShardHandle,
@@ -173,7 +173,7 @@ async fn execute(
     let is_append = matches!(request, EngineRequest::Append(..));
     let answer = session.engine.execute(request).await?;
     // Other sites would consider frames durable that are only in memory. Appends continue, so that a home can move.
-    while shard.get()?.host.wal.disk().has_error() && !is_append {
+    while !shard.get()?.host.accepts_frames() && !is_append {
         sleep(TICK).await;
     }
     Ok(notify_site(&shard, answer.as_reply()).await?)

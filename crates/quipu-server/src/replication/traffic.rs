@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Input, Peer};
+use quipu_site::{Input, Intake, Peer};
 use tokio::io::{AsyncRead, AsyncWriteExt, BufReader};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -114,7 +114,7 @@ pub(crate) async fn write_all(
 
 /// Receives messages, and passes them to the site or to subscribers. Returns only with an error.
 ///
-/// While the WAL is unwritable, it stops at the next message for the site, and reads nothing more.
+/// While the disk is full or failing, the host [decides](Intake) about each message for the site.
 pub(crate) async fn read_all(
     shard: &ShardHandle,
     reader: &mut (impl AsyncRead + Unpin),
@@ -139,17 +139,16 @@ pub(crate) async fn read_all(
         if let Received::Message(message) =
             shard.with(|shard, global| receive(shard, global, name, message))??
         {
-            // Stop reading while the WAL is unwritable, or the other site would count frames as durable that are only
-            // in memory.
-            while shard.get()?.host.wal.disk().has_error() {
+            let mut intake = shard.get()?.host.intake(&message);
+            while intake == Intake::Wait {
                 sleep(RETRY_INTERVAL).await;
-                shard
-                    .get()?
-                    .links
-                    .get_mut(name)
-                    .map_or(Ok(()), Link::take_error)?;
+                let mut shard = shard.get()?;
+                shard.links.get_mut(name).map_or(Ok(()), Link::take_error)?;
+                intake = shard.host.intake(&message);
             }
-            shard.step(Input::Received(name, &message)).await?;
+            if intake == Intake::Deliver {
+                shard.step(Input::Received(name, &message)).await?;
+            }
         }
 
         if let Some(link) = shard.get()?.links.get_mut(name) {

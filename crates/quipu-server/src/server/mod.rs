@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use quipu_site::{Site, TopicKind};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio::sync::{Notify, mpsc};
 
 use crate::acl::{Acl, Catalog, DEFAULT};
@@ -242,10 +242,10 @@ impl Server {
     /// Registers a client. Fails if there are too many.
     pub(crate) fn admit(
         &mut self,
-        socket: &TcpStream,
+        local: Option<SocketAddr>,
         peer: SocketAddr,
     ) -> Result<Rc<Client>, AdmitError> {
-        let client = Client::new(socket, peer, DEFAULT, self.now());
+        let client = Client::new(local, peer, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
 

@@ -118,6 +118,21 @@ const STORAGE: &[Setting] = &[
         .default("everysec")
         .see("[Durability](durability.md)")
         .field(fixed!(config.fsync, parse::<Fsync>)),
+
+    setting("disk-reserve", "SIZE")
+        .help("Disk space that only deletions, elections, replication and snapshots may use; 0 keeps none")
+        .default("auto, room for a snapshot and up to 64mb")
+        .see("[A full disk](durability.md#a-full-or-failing-disk)")
+        .field(live!(config.disk_reserve, values::bytes_or_auto))
+        .get(|server| values::show_or_auto(server.global.config.disk_reserve)),
+
+    setting("wal-retention", "SIZE")
+        .help("Maximum size of the write-ahead log that is kept for unreachable sites, which then need a snapshot")
+        .details("With sharding, it applies to each range.")
+        .default("auto, by the size of the data and the free disk space")
+        .see("[Unreachable sites](monitoring.md#unreachable-sites)")
+        .field(live!(config.wal_retention, values::bytes_or_auto))
+        .get(|server| values::show_or_auto(server.global.config.wal_retention)),
 ];
 
 #[rustfmt::skip]

@@ -50,7 +50,14 @@ fn with_server(name: &str, mut config: Config, test: impl FnOnce(&mut Server)) {
     config.data.clone_from(&data);
 
     let logger = Logger::new(Rc::new(|_, _| {}), config.level);
-    let opened = start::open_all(&config, config.port, &logger, &mut Vec::new());
+    let opened = start::open_all(
+        &config,
+        config.port,
+        &[0],
+        &logger,
+        &mut Vec::new(),
+        &|_| {},
+    );
     let (shards, _) = opened.unwrap().unwrap();
     let certificates = Certificates::load(&config.tls).unwrap();
     let startup = Startup {

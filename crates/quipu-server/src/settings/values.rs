@@ -103,6 +103,17 @@ pub(super) fn permissions(text: &str) -> Result<u32, SettingError> {
     }
 }
 
+/// Parses a size, or `auto` as `None`.
+pub(super) fn bytes_or_auto(text: &str) -> Result<Option<u64>, SettingError> {
+    let is_auto = text.eq_ignore_ascii_case("auto");
+    (!is_auto).then(|| bytes(text)).transpose()
+}
+
+/// Formats the result of [`bytes_or_auto`].
+pub(super) fn show_or_auto(bytes: Option<u64>) -> String {
+    bytes.map_or_else(|| "auto".to_owned(), |bytes| bytes.to_string())
+}
+
 /// Parses a size such as `100mb`.
 pub(super) fn bytes(text: &str) -> Result<u64, SettingError> {
     size(text).ok_or(SettingError::NotSize)

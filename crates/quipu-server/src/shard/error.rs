@@ -17,6 +17,9 @@ pub(crate) enum Unavailable {
     /// Only commands that need more memory fail.
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,
+    /// The same commands fail.
+    #[error("{}", quipu_site::DISK_FULL)]
+    DiskFull,
     /// Only writes fail, here and in the variants below.
     #[error("READONLY You can't write against a read only replica.")]
     ReadOnly,

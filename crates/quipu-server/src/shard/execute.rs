@@ -255,7 +255,8 @@ impl Shard {
             }
             Some(Rejection::Loading) => Unavailable::Loading,
             Some(Rejection::Full) => Unavailable::OutOfMemory,
-            None if self.host.site.is_read_replica() => Unavailable::ReadOnly,
+            _ if self.host.site.is_read_replica() => Unavailable::ReadOnly,
+            Some(Rejection::DiskFull) => Unavailable::DiskFull,
             None if self.host.lacks_shared_log() => Unavailable::SharedLogUnreachable,
             None => match self.host.wal.disk().error() {
                 Some(error) => Unavailable::WalUnwritable(error),

@@ -8,13 +8,16 @@
 //! - `publish.rs`: published messages to and from other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //! - `election.rs`: the same for an elected home, and the changes of its leader. `lag.rs`: the sites that are ahead.
+//! - `disk_space.rs`: a disk that fills. `join.rs`: the progress of a snapshot from the cluster.
 
+mod disk_space;
 pub(crate) mod election;
 mod error;
 pub(crate) mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
 mod home_health;
+mod join;
 mod lag;
 mod publish;
 mod requests;
@@ -44,11 +47,13 @@ use crate::pubsub::held::HeldMessages;
 use crate::pubsub::unreported::UnreportedMark;
 use crate::registry::Outgoing;
 use crate::storage::wal::FileWal;
+use disk_space::SpaceReports;
 use election::ElectionWatch;
 pub(crate) use error::Unavailable;
 use eviction::Eviction;
 pub(crate) use global::Global;
 use home_health::HomeHealth;
+use join::Join;
 use lag::Lag;
 use publish::Stamp;
 use requests::WaitingClients;
@@ -76,6 +81,9 @@ pub(crate) struct Shard {
     /// The lock that keeps other servers out of the directory.
     _lock: File,
     eviction: Eviction,
+    space_reports: SpaceReports,
+    /// The snapshot from the cluster that is being loaded.
+    join: Option<Join>,
     dials: UnboundedSender<String>,
     engine_requests: UnboundedSender<EngineRequest>,
     nats: Weak<NatsSession>,
@@ -133,6 +141,8 @@ impl Shard {
             directory,
             _lock: lock,
             eviction: Eviction::default(),
+            space_reports: SpaceReports::default(),
+            join: None,
             dials,
             engine_requests,
             nats: Weak::new(),

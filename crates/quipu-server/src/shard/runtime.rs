@@ -21,6 +21,7 @@ impl Shard {
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let end = self.host.wal.end();
         self.drive(global, |host, cx| host.step(input, cx));
+        self.record_join_input(input);
 
         if matches!(input, Input::Received(..))
             && self.host.wal.end() != end

@@ -58,7 +58,7 @@ impl Shard {
         global.broker.tick();
     }
 
-    /// Frees what is no longer needed, and passes the limits of memory to the site.
+    /// Frees what is no longer needed, and passes the limits of memory and disk space to the site.
     fn apply_limits(&mut self, global: &mut Global) {
         self.expire_messages(global);
         self.track_unlinked_members();
@@ -69,11 +69,14 @@ impl Shard {
         let reply_limit = global.clients.ordinary_reply_limit(max_memory);
         self.host.site.limit_replies(reply_limit);
         self.update_script_limit_and_log(&global.config);
+        self.apply_space_settings(global);
     }
 
     /// Updates the state that operators and readiness probes see, and logs its changes.
     fn update_status(&mut self, global: &mut Global) {
         self.log_disk_errors();
+        self.log_disk_space();
+        self.log_join();
         self.log_clock_events();
 
         let site = &self.host.site;

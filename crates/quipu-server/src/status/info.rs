@@ -4,7 +4,7 @@ use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
 use quipu_crdt::NodeName;
-use quipu_site::{DatabaseStats, TopicKind, Wal};
+use quipu_site::{DatabaseStats, SpaceLevel, TopicKind, Wal};
 use quipu_store::{DATABASES, Output, RaceKind};
 
 use super::election::{awaits_voters, elections, role_name};
@@ -19,6 +19,7 @@ use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards};
 use crate::shard::{Shard, ShardHost};
+use crate::storage::loading::LoadStatus;
 
 /// The version of Redis whose commands and errors the server imitates.
 const REDIS: &str = "7.4.0";
@@ -322,13 +323,21 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
     let wal_size = shards.sum(|shard| shard.host.wal.end().since(shard.host.wal.begin()));
     let unwritten = shards.sum(|shard| shard.host.wal.disk().sent() - shard.host.wal.written().0);
-    let error = shards
-        .iter()
-        .find_map(|shard| shard.host.wal.disk().error());
+    let error = shards.iter().find_map(Shard::disk_problem);
     let status = |has_failed| if has_failed { "err" } else { "ok" };
 
     // Clients wait while this is set, so a range that is moving here does not count.
     info.add_flag("loading", shards.first().awaits_snapshot());
+    let join = shards.iter().find_map(Shard::join_status);
+    info.add_flag(
+        "async_loading",
+        join.is_some() && !shards.first().awaits_snapshot(),
+    );
+    if let Some(status) = join {
+        load_progress(status, info);
+    }
+
+    disk_space(shards, info);
     info.add("log_bytes", wal_size);
     info.add("log_bytes_not_written", unwritten);
     info.add(
@@ -377,7 +386,7 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
         status(any(|shard| shard.saves.error().is_some())),
     );
 
-    info.add_zeros(&["async_loading", "rdb_last_cow_size", "aof_last_cow_size"]);
+    info.add_zeros(&["rdb_last_cow_size", "aof_last_cow_size"]);
     info.add_zeros(&[
         "aof_pending_rewrite",
         "current_cow_size",
@@ -395,10 +404,40 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     ] {
         info.add(&format!("{name}_time_sec"), -1_i64);
     }
-    info.add(
-        "log_problem",
-        error.map(|error| error.to_string()).unwrap_or_default(),
-    );
+    info.add("log_problem", error.unwrap_or_default());
+}
+
+fn disk_space(shards: &Shards, info: &mut Info) {
+    let space = super::disk_space(shards);
+    let status = match space.level {
+        SpaceLevel::Ok => "ok",
+        SpaceLevel::Low => "low",
+        SpaceLevel::Full => "full",
+    };
+    info.add("disk_status", status);
+    info.add("disk_size_bytes", space.capacity);
+    info.add("disk_free_bytes", space.spare());
+    info.add("disk_reserve_bytes", space.reserve);
+}
+
+/// Writes the progress of a start or a join, in the fields of Redis.
+fn load_progress(status: LoadStatus, info: &mut Info) {
+    info.add("loading_start_time", status.start_time());
+    info.add("loading_total_bytes", status.total);
+    info.add_zeros(&["loading_rdb_used_mem"]);
+    info.add("loading_loaded_bytes", status.loaded);
+    info.add("loading_loaded_perc", format!("{:.2}", status.percentage()));
+    info.add("loading_eta_seconds", status.remaining_seconds());
+}
+
+/// Returns the text of `INFO` while the server reads its data directory. No client has logged in yet, so it has only
+/// the progress.
+pub(crate) fn text_at_start(status: LoadStatus) -> String {
+    let mut info = Info("# Persistence\r\n".to_owned());
+    info.add_flag("loading", true);
+    info.add_flag("async_loading", false);
+    load_progress(status, &mut info);
+    info.0
 }
 
 fn stats(server: &Server, info: &mut Info) {
@@ -537,6 +576,9 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("site", site.name());
     info.add("site_role", role_name(global.config.role()));
     info.add("format", site.format());
+    if let Some([first, second]) = site.stream_id_collision() {
+        info.add("stream_id_collision", format!("{first},{second}"));
+    }
 
     // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
     info.add("master_replid", run_id(server));

@@ -10,10 +10,11 @@ pub(crate) mod prometheus;
 pub(crate) mod races;
 pub(crate) mod readiness;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_site::IN_SYNC;
+use quipu_site::{IN_SYNC, SpaceStatus};
 use quipu_store::Lookups;
 
 use crate::server::{Server, Shards};
@@ -25,6 +26,13 @@ pub(crate) const SHARED_LOG: &str = "log";
 /// Returns one counter of the keyspace statistics, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
     shards.sum(|shard| count(shard.host.site.keyspace_stats().lookups))
+}
+
+/// Returns the state of the disk, as seen by the range that has the least space.
+fn disk_space(shards: &Shards) -> SpaceStatus {
+    let all = shards.iter().map(|shard| shard.host.space_status());
+    all.max_by_key(|status| (status.level, Reverse(status.spare())))
+        .unwrap_or_default()
 }
 
 /// Returns the status of each home. If its ranges differ, a status with a problem wins.

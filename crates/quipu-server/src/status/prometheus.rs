@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
-use quipu_site::{Peer, Wal, WalOffset};
+use quipu_site::{Peer, SpaceLevel, Wal, WalOffset};
 use quipu_store::RaceKind;
 
 use super::election::{ShardElection, awaits_voters, elections};
 use super::{
-    clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state,
+    clock_error, disk_space, home_statuses, lacks_home, lookups, peer_clocks, races,
+    shared_log_state,
 };
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
@@ -53,6 +54,7 @@ pub(crate) fn text(server: &mut Server) -> String {
 
     let mut page = Page::default();
     totals(server, &mut page);
+    disk(&server.shards, &mut page);
     pubsub(&server.global.broker, &mut page);
     cpu_time(&mut page);
     calls(&server.command_stats, &mut page);
@@ -120,9 +122,7 @@ fn totals(server: &Server, page: &mut Page) {
         .iter()
         .map(|shard| shard.host.site.keyspace_stats().starts)
         .max();
-    let is_writable = shards
-        .iter()
-        .all(|shard| shard.host.wal.disk().error().is_none());
+    let is_writable = shards.iter().all(|shard| shard.disk_problem().is_none());
     let is_ready = !shards.iter().any(Shard::awaits_snapshot);
     let evicts = shards.first().host.site.has_eviction_policy();
 
@@ -246,6 +246,24 @@ fn totals(server: &Server, page: &mut Page) {
     ] {
         page.metric(name, help).value(value);
     }
+}
+
+fn disk(shards: &Shards, page: &mut Page) {
+    let space = disk_space(shards);
+    page.metric("quipu_disk_size_bytes", "Size of the data directory's disk")
+        .value(space.capacity);
+    page.metric(
+        "quipu_disk_free_bytes",
+        "Free disk space outside the reserve",
+    )
+    .value(space.spare());
+    page.metric(
+        "quipu_disk_reserve_bytes",
+        "Disk space kept for snapshots and deletions",
+    )
+    .value(space.reserve);
+    page.metric("quipu_disk_low", "1 if the disk is full or nearly full")
+        .value(u8::from(space.level != SpaceLevel::Ok));
 }
 
 fn pubsub(broker: &Broker, page: &mut Page) {

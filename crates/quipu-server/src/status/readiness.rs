@@ -59,6 +59,9 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     // A range that is moving here has another holder meanwhile.
     let serving = || shards.iter().filter(|shard| !shard.host.site.is_loading());
     serving().try_for_each(Shard::check_can_write)?;
+    if serving().any(Shard::is_disk_full) {
+        return Err(Unavailable::DiskFull.into());
+    }
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
         return Err(NotReady::BehindSite(name));
     }

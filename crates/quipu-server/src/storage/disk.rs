@@ -7,6 +7,7 @@
 //! thread therefore appends to the WAL itself while the WAL thread is idle and no sync is running.
 
 mod compactor;
+mod gauge;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,12 +17,13 @@ use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
 use quipu_site::data_dir::{Synced, WalWriter};
-use quipu_site::{Durability, SnapshotStep};
+use quipu_site::{DiskSpace, Durability, SnapshotStep, SpacePlan, WalOffset};
 use quipu_store::Rope;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use self::compactor::{Compactor, CompactorJob};
+use self::gauge::SpaceGauge;
 use crate::clock::{delay, instant};
 use crate::config::Fsync;
 use crate::storage::files::Directory;
@@ -94,6 +96,7 @@ struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
     /// The file that records the position of the latest sync, so that a truncated WAL is detected.
     watermark: Watermark,
+    gauge: SpaceGauge,
     progress: watch::Sender<DiskProgress>,
     /// The positions up to which the WAL was passed to [`Disk::append`], written to the operating system, and synced.
     sent: AtomicU64,
@@ -178,6 +181,7 @@ impl Disk {
         let (sender, progress) = watch::channel(DiskProgress::default());
         let state = Arc::new(DiskState {
             watermark: Watermark::create(&directory.0, writer.synced()),
+            gauge: SpaceGauge::new(&directory.0, snapshot, writer.written()),
             progress: sender,
             sent: writer.end().into(),
             written: writer.written().into(),
@@ -319,6 +323,18 @@ impl Disk {
         lock(&self.state.status).segments.clone()
     }
 
+    /// Returns the space that is left when the WAL is written up to `end`.
+    pub(super) fn space(&self, end: WalOffset) -> Option<DiskSpace> {
+        let last_segment = lock(&self.state.status).segments.last().copied();
+        self.state
+            .gauge
+            .space(end, WalOffset(last_segment.unwrap_or(0)))
+    }
+
+    pub(super) fn set_space_plan(&self, plan: SpacePlan) {
+        self.state.gauge.set_plan(plan);
+    }
+
     pub(crate) fn snapshots(&self) -> SnapshotResults {
         lock(&self.state.status).snapshots
     }
@@ -434,6 +450,7 @@ impl WalThread {
                 let _ = done.send(());
             }
             self.state.busy_count.fetch_sub(jobs, Ordering::Release);
+            self.state.gauge.refresh(self.written());
         }
     }
 
@@ -469,7 +486,15 @@ impl WalThread {
     /// Starts one background sync when the current segment becomes full. The sync that ends the segment, which clients
     /// wait for, is then short.
     fn prepare_next_file(&mut self) {
-        let is_full = self.state.with_writer(|writer| writer.is_file_full());
+        let size = self
+            .state
+            .gauge
+            .plan()
+            .map_or(u64::MAX, |plan| plan.segment_size);
+        let is_full = self.state.with_writer(|writer| {
+            writer.limit_segment_size(size);
+            writer.is_file_full()
+        });
         if is_full && !self.was_full && self.fsync != Fsync::Always {
             self.sync_in_background();
         }
@@ -559,6 +584,7 @@ impl WalThread {
             lock(&self.state.status).errors += 1;
             self.state.set_error(Some(error));
             self.state.progress.send_modify(|_| {});
+            self.state.gauge.refresh(self.written());
             std::thread::sleep(delay(RETRY_DELAY));
         }
 

@@ -3,19 +3,21 @@
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use quipu_site::data_dir::{File, Files};
 
-/// A directory of the operating system.
+use super::reserve::with_reserve;
+
+/// A directory of the operating system. On a full disk, its writes take the [preallocated space](super::reserve).
 #[derive(Clone, Debug)]
 pub(crate) struct Directory(pub(crate) PathBuf);
 
-/// An open file. Clones share the errors of its syncs.
+/// An open file, and its directory. Clones share the errors of its syncs.
 #[derive(Clone, Debug)]
-pub(crate) struct OpenFile(Arc<fs::File>);
+pub(crate) struct OpenFile(Arc<fs::File>, Arc<Path>);
 
 impl Files for Directory {
     type File = OpenFile;
@@ -33,22 +35,20 @@ impl Files for Directory {
             .append(true)
             .open(&path)
             .or_else(|_| fs::File::open(&path));
-        Ok(OpenFile(Arc::new(file?)))
+        Ok(OpenFile(Arc::new(file?), self.0.as_path().into()))
     }
 
     fn create(&self, name: &str) -> io::Result<OpenFile> {
         // A new file does not inherit the sync errors of the old one.
         self.remove(name)?;
-        let file = OpenOptions::new()
-            .read(true)
-            .append(true)
-            .create_new(true)
-            .open(self.0.join(name))?;
-        Ok(OpenFile(Arc::new(file)))
+        let mut options = OpenOptions::new();
+        options.read(true).append(true).create_new(true);
+        let file = with_reserve(&self.0, || options.open(self.0.join(name)))?;
+        Ok(OpenFile(Arc::new(file), self.0.as_path().into()))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.0.join(from), self.0.join(to))
+        with_reserve(&self.0, || fs::rename(self.0.join(from), self.0.join(to)))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -68,8 +68,16 @@ impl File for OpenFile {
         self.0.read_at(into, at)
     }
 
-    fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        (&*self.0).write_all(bytes)
+    fn append(&self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match with_reserve(&self.1, || (&*self.0).write(bytes)) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(written) => bytes = &bytes[written..],
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     fn cut(&self, length: u64) -> io::Result<()> {

@@ -4,9 +4,12 @@
 //! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
 //! - `recovery.rs`: opening, repairing and copying a directory. `files.rs`: the real file system.
 //! - `watermark.rs`: the position of the latest sync, which reveals a truncated WAL.
+//! - `reserve.rs`: preallocated space. `disk/gauge.rs`: the free space. `loading.rs`: the progress of a start.
 
 pub(crate) mod disk;
 pub(crate) mod files;
+pub(crate) mod loading;
 pub(crate) mod recovery;
+mod reserve;
 pub(crate) mod wal;
 mod watermark;

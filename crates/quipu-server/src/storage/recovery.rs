@@ -16,6 +16,7 @@ use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
+use crate::storage::loading::MeteredDirectory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
@@ -44,7 +45,7 @@ pub(crate) struct Recovered {
     pub(crate) notes: Vec<String>,
 }
 
-/// Locks and reads a data directory, or creates it, and starts its disk threads.
+/// Locks and reads a data directory, or creates it, and starts its disk threads. `on_read` gets the size of each read.
 ///
 /// Also writes to it: saves the site's name, and truncates a torn tail of the WAL. A directory whose WAL has lost
 /// synced bytes gets a new id, and the site thereby loses its vote until a leader adds it again.
@@ -54,6 +55,7 @@ pub(crate) fn recover(
     config: &Config,
     dir: &Path,
     incarnation: u64,
+    on_read: &dyn Fn(u64),
 ) -> Result<Recovered, StartError> {
     fs::create_dir_all(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
@@ -68,13 +70,17 @@ pub(crate) fn recover(
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
 
+    let metered = MeteredDirectory {
+        directory: &files,
+        on_read,
+    };
     let Found {
         mut content,
         tail,
         lacks_snapshot,
         is_torn,
         mut notes,
-    } = open(&files, me, incarnation).map_err(unreadable)?;
+    } = open(&metered, me, incarnation).map_err(unreadable)?;
     if lacks_snapshot && config.peers.is_empty() {
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }

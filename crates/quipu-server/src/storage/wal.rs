@@ -11,7 +11,9 @@ use quipu_site::data_dir::{
     Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, read_record, records,
     skim_record,
 };
-use quipu_site::{Disk as _, Durability, Entry, MonotonicTime, Wal, WalOffset};
+use quipu_site::{
+    Disk as _, DiskSpace, Durability, Entry, MonotonicTime, SpacePlan, Wal, WalOffset,
+};
 use quipu_store::{Frame, Rope, SharedBytes, keys_of};
 
 use crate::clock::instant;
@@ -138,6 +140,8 @@ impl FileWal {
             .count();
         if count > 0 {
             self.segments.drain(..count);
+            // A deleted file keeps its space while it is open.
+            self.open_segment = None;
             self.disk.drop_before(until.0);
         }
     }
@@ -376,6 +380,14 @@ impl quipu_site::Disk for FileWal {
 
         let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
         is_new.then_some((WalOffset(ended), size))
+    }
+
+    fn space(&self) -> Option<DiskSpace> {
+        self.disk.space(self.end)
+    }
+
+    fn set_space_plan(&mut self, plan: SpacePlan) {
+        self.disk.set_space_plan(plan);
     }
 
     fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {

@@ -114,7 +114,13 @@ impl<F: Files> DataDirWriter<F> {
         self.error.take()
     }
 
-    fn abort_snapshot(&mut self, error: io::Error) {
+    /// Returns the size of the unfinished snapshot in bytes, if there is one.
+    pub fn unfinished_size(&self) -> Option<u64> {
+        self.snapshot.as_ref().map(|(_, size)| *size)
+    }
+
+    /// Deletes the unfinished snapshot. Its further parts are ignored.
+    pub fn abort_snapshot(&mut self, error: io::Error) {
         self.snapshot = None;
         self.error = Some(error);
         // The next snapshot replaces it.

@@ -36,6 +36,8 @@ pub struct WalWriter<F: Files> {
     is_torn: bool,
     /// The position up to which the running sync makes the WAL durable.
     syncing: Option<u64>,
+    /// The size in bytes after which a new file begins.
+    segment_size: u64,
 }
 
 /// A sync that can run while the WAL is written.
@@ -66,6 +68,7 @@ impl<F: Files> WalWriter<F> {
     pub fn new(files: F, tail: Tail) -> Self {
         let written = tail.synced;
         Self {
+            segment_size: files.segment_size(),
             files,
             tail,
             file: None,
@@ -112,7 +115,12 @@ impl<F: Files> WalWriter<F> {
 
     /// True if the next [`write`](Self::write) syncs the file and begins a new one, unless a sync is running.
     pub fn is_file_full(&self) -> bool {
-        self.file.is_some() && self.written - self.base() >= self.files.segment_size()
+        self.file.is_some() && self.written - self.base() >= self.segment_size
+    }
+
+    /// Sets the size in bytes after which a new file begins, up to [`Files::segment_size`].
+    pub fn limit_segment_size(&mut self, bytes: u64) {
+        self.segment_size = bytes.min(self.files.segment_size());
     }
 
     /// Adds records, which the next [`write`](Self::write) writes.

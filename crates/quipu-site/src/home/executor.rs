@@ -22,8 +22,13 @@ use super::routing::CommandCall;
 use super::script_reads::ReadList;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch, is_list_reads};
-use crate::replica::Replica;
+use crate::replica::{Rejection, Replica};
 use crate::replication::Peers;
+
+const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory' of the home.";
+
+const DISK_FULL: &str = "MISCONF the disk of the home is full except for its reserve: delete keys, free space \
+    there, or move the home with `quipu home`";
 
 /// The error in place of a reply beyond the limit.
 const TOO_LARGE: &str =
@@ -434,8 +439,7 @@ impl Caller for TaskCaller<'_> {
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
         let grows = command.grows && !self.scope.store.scripts.allows_oom();
         if self.scope.replica.rejection(grows).is_some() {
-            return out
-                .error("OOM command not allowed when used memory > 'maxmemory' of the home.");
+            return out.error(self.full_error().unwrap_or(OUT_OF_MEMORY));
         }
         if let Err(error) = self.admit(args) {
             return out.error(error.as_str());
@@ -503,6 +507,10 @@ impl Caller for TaskCaller<'_> {
 
     fn is_full(&self) -> bool {
         self.scope.replica.rejection(true).is_some()
+    }
+
+    fn full_error(&mut self) -> Option<&'static str> {
+        (self.scope.replica.rejection(true) == Some(Rejection::DiskFull)).then_some(DISK_FULL)
     }
 
     fn is_remote(&self) -> bool {

@@ -53,8 +53,11 @@ impl<D: Disk, C> Host<D, C> {
             self.wal.request_sync();
         }
 
+        self.check_space_after_growth(cx);
+        let waits_for_space = self.space.delays_writes() && !self.wal.has_error();
+
         let was_backlogged = self.is_backlogged;
-        self.is_backlogged = waits_for_disk || self.has_large_commit();
+        self.is_backlogged = waits_for_disk || waits_for_space || self.has_large_commit();
         if was_backlogged && !self.is_backlogged {
             self.actions.push_back(Action::ResumeWrites);
         }

@@ -24,6 +24,32 @@ impl Durability {
     }
 }
 
+/// A measurement of the disk that holds a data directory. Sizes are in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskSpace {
+    /// The size of the disk.
+    pub capacity: u64,
+    /// The free space once the whole WAL is written. Preallocated space and an unfinished snapshot count as free.
+    pub free: u64,
+    /// The size of the newest snapshot.
+    pub snapshot: u64,
+    /// The position at which the newest segment of the WAL begins.
+    pub last_segment: WalOffset,
+}
+
+/// The host's decisions about the use of a disk. Sizes are in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct SpacePlan {
+    /// The result of [`Wal::free_space`]: this WAL's share of the free space outside the reserve.
+    pub spare: u64,
+    /// The part of the reserve that a file should occupy, so that other programs cannot take it.
+    pub preallocated: u64,
+    /// The free space that a large snapshot must leave to the WAL.
+    pub snapshot_floor: u64,
+    /// The largest size after which a new segment of the WAL begins.
+    pub segment_size: u64,
+}
+
 /// A WAL in a data directory. The disk works in the background, and the runtime reports its progress with
 /// [`Host::on_disk_progress`](super::Host::on_disk_progress).
 pub trait Disk: Wal {
@@ -51,6 +77,14 @@ pub trait Disk: Wal {
     /// Takes the result of a snapshot that has ended since the last call: the position up to which it covers the WAL,
     /// and its size in bytes unless it has failed.
     fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)>;
+
+    /// Returns the latest measurement of the disk. With `None`, the host keeps no reserve.
+    fn space(&self) -> Option<DiskSpace> {
+        None
+    }
+
+    /// Applies the decisions that follow from [`Disk::space`].
+    fn set_space_plan(&mut self, _plan: SpacePlan) {}
 
     /// Creates or removes the directory's [marker file](crate::data_dir::mark_behind).
     ///

@@ -15,12 +15,15 @@
 //! - `disk.rs`: the interface to the disk. `replies.rs`: the replies that wait for it.
 //! - `barrier.rs`: `WAIT` and `WAITAOF`. `backpressure.rs`: the limits of unsynced changes.
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
+//! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
 
 mod backpressure;
 mod barrier;
 mod behind;
 mod disk;
+mod intake;
 mod replies;
+mod space;
 #[cfg(test)]
 mod tests;
 mod tick;
@@ -34,9 +37,12 @@ use crate::replication::Backlog;
 use crate::site::Site;
 pub use barrier::Barrier;
 use behind::BehindMark;
-pub use disk::{Disk, Durability};
+pub use disk::{Disk, DiskSpace, Durability, SpacePlan};
+pub use intake::Intake;
 pub use replies::Dependency;
 use replies::HeldReply;
+use space::Space;
+pub use space::{SpaceLevel, SpaceSettings, SpaceStatus};
 use tick::DueSync;
 
 /// A site, its WAL, and the clients whose replies wait for that WAL. `C` is the runtime's handle of a client.
@@ -50,6 +56,7 @@ pub struct Host<D, C> {
     is_backlogged: bool,
     behind_mark: BehindMark,
     due_sync: Option<DueSync>,
+    space: Space,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     actions: VecDeque<Action<C>>,
@@ -94,6 +101,7 @@ impl<D: Disk, C> Host<D, C> {
     /// Creates the host of a site that was recovered from this WAL. Call [`Host::tick`] before serving clients.
     pub fn new(site: Site, wal: D) -> Self {
         Self {
+            space: Space::new(site.replica.settings().snapshot_every),
             site,
             wal,
             held: Vec::new(),

@@ -1,11 +1,13 @@
-//! The rules of the host that need large values or a paused script. The simulator checks the others.
+//! The rules of the host that need large values, a paused script or a small disk. The simulator checks the others.
 
 use quipu_store::{CommandSpec, Database, Frame, Replies};
 
-use super::{Action, Dependency, Disk, Durability, Host, HostContext};
+use super::{
+    Action, Dependency, Disk, DiskSpace, Durability, Host, HostContext, Intake, SpaceLevel,
+};
 use crate::protocol::{MonotonicTime, Now, WalOffset, WallTime};
 use crate::testing::{call, store};
-use crate::{Entry, Settings, Site, Wal};
+use crate::{Entry, Message, Rejection, Settings, Site, Wal};
 
 const IDLE: HostContext = HostContext {
     now: Now {
@@ -23,6 +25,7 @@ struct TestDisk {
     written: WalOffset,
     synced: WalOffset,
     has_sync_request: bool,
+    space: Option<DiskSpace>,
 }
 
 impl Wal for TestDisk {
@@ -80,6 +83,10 @@ impl Disk for TestDisk {
 
     fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)> {
         None
+    }
+
+    fn space(&self) -> Option<DiskSpace> {
+        self.space
     }
 
     fn mark_behind(&mut self, _: bool) -> std::io::Result<()> {
@@ -205,4 +212,58 @@ fn writes_wait_for_a_sync_if_too_much_is_unsynced() {
     host.wal.sync_blocking();
     host.on_disk_progress(cx);
     assert_eq!(actions(&mut host), [Action::ResumeWrites]);
+}
+
+/// Runs a tick at a time, with this many megabytes free. The reserve has 10 MB for the snapshot, and a margin of 16 MB.
+fn tick_with_free(host: &mut TestHost, megabytes: u64, millis: u64) -> SpaceLevel {
+    host.wal.space = Some(DiskSpace {
+        capacity: 256 << 20,
+        free: megabytes << 20,
+        snapshot: 10 << 20,
+        last_segment: WalOffset::ZERO,
+    });
+    let now = Now {
+        wall: WallTime(millis),
+        monotonic: MonotonicTime(millis),
+    };
+    host.tick(false, HostContext { now, ..IDLE });
+    host.space_status().level
+}
+
+#[test]
+fn writes_wait_for_a_snapshot_before_a_full_disk_refuses_them() {
+    let mut host = host();
+    assert_eq!(tick_with_free(&mut host, 100, 100), SpaceLevel::Ok);
+    assert_eq!(tick_with_free(&mut host, 27, 200), SpaceLevel::Low);
+    assert!(!host.is_backlogged() && !host.site.is_snapshot_in_progress());
+
+    assert_eq!(tick_with_free(&mut host, 25, 300), SpaceLevel::Low);
+    assert!(host.is_backlogged() && host.site.is_snapshot_in_progress());
+
+    assert_eq!(tick_with_free(&mut host, 25, 2300), SpaceLevel::Full);
+    let rejections = [true, false].map(|grows| host.site.rejection(grows));
+    assert_eq!(rejections, [Some(Rejection::DiskFull), None]);
+    assert!(!host.is_backlogged() && !host.refuses_writes());
+
+    assert_eq!(tick_with_free(&mut host, 27, 2400), SpaceLevel::Full);
+    assert_eq!(tick_with_free(&mut host, 31, 2500), SpaceLevel::Low);
+    assert_eq!(host.site.rejection(true), None);
+}
+
+#[test]
+fn frames_take_neither_the_room_of_a_running_snapshot_nor_the_last_space() {
+    let mut host = host();
+    let frame = Message::Frame(serde_bytes::Bytes::new(b"")).encode();
+    let intake = |host: &mut TestHost, megabytes| {
+        tick_with_free(host, megabytes, 100);
+        assert_eq!(host.intake(&Message::Stuck.encode()), Intake::Deliver);
+        host.intake(&frame)
+    };
+    assert_eq!(intake(&mut host, 20), Intake::Deliver);
+    assert_eq!(intake(&mut host, 15), Intake::Discard);
+
+    // If no snapshot fits, only the deletions of other sites can help.
+    host.space.on_snapshot_ended(true);
+    assert_eq!(intake(&mut host, 15), Intake::Deliver);
+    assert_eq!(intake(&mut host, 7), Intake::Discard);
 }

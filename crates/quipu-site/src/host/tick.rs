@@ -27,9 +27,12 @@ impl<D: Disk, C> Host<D, C> {
 
         if let Some((position, size)) = self.wal.take_saved_snapshot() {
             self.step(Input::SnapshotSaved(position, size), cx);
+            self.space.on_snapshot_ended(size.is_none());
         }
+        self.tick_space(cx);
+
         // A site with a stuck disk does not lead, campaign, vote or accept Raft entries.
-        let is_stuck = self.is_disk_stuck(cx.now.monotonic);
+        let is_stuck = self.is_disk_stuck(cx.now.monotonic) || self.space.refuses_entries();
         self.site.election.set_unwritable(is_stuck);
 
         self.step(Input::Tick, cx);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store};
+use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, stream_ids_collide};
 
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
@@ -37,6 +37,16 @@ pub(crate) fn others(store: &Store) -> Vec<NodeName> {
         .into_iter()
         .filter(|name| *name != store.id().node)
         .collect()
+}
+
+/// Returns one of `sites`, or the elected home, that can generate the same stream ids as the site `name`.
+pub(crate) fn colliding_with(
+    name: NodeName,
+    sites: impl Iterator<Item = NodeName>,
+) -> Option<NodeName> {
+    sites
+        .chain([NodeName::new(ELECTED)])
+        .find(|other| stream_ids_collide(name, *other))
 }
 
 /// Returns the members that use a shared log.

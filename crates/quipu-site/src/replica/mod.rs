@@ -32,6 +32,10 @@ use holdback::Holdback;
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;
 
+/// The error reply for [`Rejection::DiskFull`].
+pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
+    refused: delete keys, free disk space, or remove a lost site with `quipu forget`";
+
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
@@ -39,6 +43,8 @@ pub enum Rejection {
     Loading,
     /// More memory is used than allowed.
     Full,
+    /// The disk has no space outside its reserve.
+    DiskFull,
 }
 
 /// The state that every layer needs besides the store: the settings, the clock, the causal buffer, and whether clients
@@ -53,6 +59,7 @@ pub(crate) struct Replica {
     uses_shared_log: bool,
     is_read_only: bool,
     rejection: Option<Rejection>,
+    is_disk_full: bool,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<VersionVector>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
@@ -77,6 +84,7 @@ impl Replica {
             uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
             is_read_only: settings.address == ON_SHARED_LOG,
             rejection: None,
+            is_disk_full: false,
             target: None,
             next_snapshot_request: MonotonicTime::ZERO,
             settings,
@@ -124,6 +132,16 @@ impl Replica {
         }
     }
 
+    /// Records whether the disk has no space outside its reserve.
+    pub(crate) const fn set_disk_full(&mut self, is_full: bool) {
+        self.is_disk_full = is_full;
+    }
+
+    /// Changes [`Settings::snapshot_every`], from the next snapshot on.
+    pub(crate) const fn set_snapshot_interval(&mut self, millis: u64) {
+        self.settings.snapshot_every = millis;
+    }
+
     /// Returns true if the site should now request a snapshot from a peer with the version `theirs`, because that peer
     /// has applied the flush that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
     pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &VersionVector, now: Now) -> bool {
@@ -168,6 +186,7 @@ impl Replica {
     pub(crate) fn rejection(&self, grows: bool) -> Option<Rejection> {
         self.rejection
             .filter(|rejection| *rejection == Rejection::Loading || grows)
+            .or((self.is_disk_full && grows).then_some(Rejection::DiskFull))
     }
 
     #[inline]

@@ -69,8 +69,8 @@ impl Peers {
 
     /// Begins a link, unless there is one. Returns true if it is new.
     ///
-    /// Fails if the other site's name is in use, if it belongs to another cluster or cannot read this cluster's
-    /// format, or if both sites are waiting for a snapshot.
+    /// Fails if the other site's name is in use or collides with another, if it belongs to another cluster or cannot
+    /// read this cluster's format, or if both sites are waiting for a snapshot.
     pub(crate) fn link(
         &mut self,
         theirs: &Hello,
@@ -114,6 +114,17 @@ impl Peers {
         }
         if self.is_linked(name) {
             return Ok(false);
+        }
+
+        // A member, or a site with the cluster's data, is never refused for this, because that would split the cluster.
+        let names = members::names(store);
+        if theirs.cluster == 0
+            && !names.contains(&name)
+            && let Some(other) = members::colliding_with(name, self.with_joining(&names))
+        {
+            return refused(&format!(
+                "{name} and {other} would generate the same stream IDs: give {name} another name with --site"
+            ));
         }
 
         self.forgotten.remove(&name);

@@ -7,6 +7,7 @@ use quipu_store::{
 };
 
 use super::Site;
+use crate::replica::{DISK_FULL, Rejection};
 
 /// The runtime's side of a running script: it checks and executes the commands that the script calls.
 pub trait ScriptHost: Sized {
@@ -78,6 +79,10 @@ impl<H: ScriptHost> Caller for HostCaller<'_, H> {
 
     fn is_full(&self) -> bool {
         self.0.is_full()
+    }
+
+    fn full_error(&mut self) -> Option<&'static str> {
+        (self.0.site().rejection(true) == Some(Rejection::DiskFull)).then_some(DISK_FULL)
     }
 
     fn gauges(&self) -> Option<Gauges> {

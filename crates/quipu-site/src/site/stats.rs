@@ -1,8 +1,10 @@
 //! The statistics of the content, for `INFO`, `MEMORY` and metrics.
 
+use quipu_crdt::NodeName;
 use quipu_store::{Lookups, RaceTally};
 
 use super::Site;
+use crate::replica::members;
 
 /// Statistics of the whole keyspace. Reading them takes constant time.
 #[derive(Clone, Copy, Debug)]
@@ -93,6 +95,18 @@ impl Site {
     /// Sets the counts of hits, misses and removals to 0.
     pub fn reset_lookups(&mut self) {
         self.store.reset_lookups();
+    }
+
+    /// Returns two members that can generate the same stream ids, if there are any.
+    pub fn stream_id_collision(&self) -> Option<[NodeName; 2]> {
+        let names = members::names(&self.store);
+        let pair = |name: &NodeName| {
+            Some([
+                *name,
+                members::colliding_with(*name, names.iter().copied())?,
+            ])
+        };
+        names.iter().find_map(pair)
     }
 
     /// Returns the races between writes of this site and of others.

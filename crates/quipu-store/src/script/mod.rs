@@ -108,6 +108,11 @@ pub trait Caller {
         false
     }
 
+    /// Returns the error for a script that [may not run](Self::is_full), if the cause is not a lack of memory.
+    fn full_error(&mut self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns true if the reply goes to another site.
     fn is_remote(&self) -> bool {
         false
@@ -288,7 +293,7 @@ impl Script {
         let steps = self.engine.machine.steps();
         let flags = self.state.flags;
         if steps == 0 && flags.is_writer() && !flags.allows_oom() && caller.is_full() {
-            out.error(OUT_OF_MEMORY);
+            out.error(caller.full_error().unwrap_or(OUT_OF_MEMORY));
             return true;
         }
 

@@ -14,7 +14,7 @@ use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::tree;
 
 /// The names that may follow `needs`, each with the tools that provide it.
-const NEEDS: [(&str, &[Tool]); 15] = [
+const NEEDS: [(&str, &[Tool]); 16] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
     ("faketime", &[Tool::Debian("faketime", "faketime")]),
@@ -36,11 +36,12 @@ const NEEDS: [(&str, &[Tool]); 15] = [
         "redis-server-7.4",
         &[Tool::CondaVersion("redis-server", "7.4")],
     ),
+    ("unshare", &[Tool::Debian("unshare", "util-linux")]),
     ("valgrind", &[Tool::Debian("valgrind", "valgrind")]),
 ];
 
 /// The names in [`NEEDS`] whose tests are compiled only for Linux. Other systems do not need these tools.
-const LINUX_ONLY: [&str; 3] = ["faketime", "redis-server-7.4", "valgrind"];
+const LINUX_ONLY: [&str; 4] = ["faketime", "redis-server-7.4", "unshare", "valgrind"];
 
 /// A test with the attribute `ignore`.
 #[derive(Debug, PartialEq)]

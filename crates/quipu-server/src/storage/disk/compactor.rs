@@ -1,5 +1,6 @@
 //! The thread that writes snapshots, keeps the manifest up to date, and deletes old segments.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -7,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use quipu_site::SnapshotStep;
 use quipu_site::data_dir::DataDirWriter;
+use quipu_store::Rope;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Disk, DiskJob, DiskState};
@@ -81,50 +83,89 @@ impl Compactor {
         match job {
             CompactorJob::Snapshot(SnapshotStep::Begin) => self.dir_writer.begin_snapshot(),
             CompactorJob::Snapshot(SnapshotStep::Part(part)) => {
-                self.dir_writer.add_part(&part);
+                self.add_part(&part);
                 lock(&self.state.status).queued_snapshot_bytes -= part.len();
                 // The queue has room again, so wake the task that makes the next part.
                 self.state.progress.send_modify(|_| {});
             }
-            CompactorJob::Snapshot(SnapshotStep::End(position)) => {
-                self.sync_wal();
-                if let Some(size) = self.while_busy(|dir_writer| dir_writer.end_snapshot(position))
-                {
-                    lock(&self.state.status).snapshots.size = size;
-                    lock(&self.state.status).snapshots.completed = Some(position);
-                    self.update_manifest();
-                }
-
-                if let Some(error) = self.dir_writer.take_error() {
-                    self.state.warn(format!(
-                        "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
-                    ));
-                }
-                lock(&self.state.status).snapshots.ended = Some(position);
-            }
+            CompactorJob::Snapshot(SnapshotStep::End(position)) => self.end_snapshot(position),
             CompactorJob::DropBefore(position) => {
                 self.state
                     .with_writer(|writer| writer.drop_before(position));
                 self.state.publish_segments();
                 self.update_manifest();
+                self.state.gauge.on_wal_trimmed();
             }
             CompactorJob::Finish(done) => {
-                self.sync_wal();
+                _ = self.request_sync().recv();
                 self.update_manifest();
                 // The receiver is gone if `Disk::finish` has given up.
                 let _ = done.send(());
             }
         }
+
+        let unfinished = self.dir_writer.unfinished_size();
+        self.state
+            .gauge
+            .set_unfinished_size(unfinished.unwrap_or(0));
     }
 
-    /// Waits until everything that was handed over is synced.
-    fn sync_wal(&self) {
-        let (done, wait) = channel();
+    /// Appends a part to the snapshot, or aborts that if it would leave no space for the WAL.
+    fn add_part(&mut self, part: &Rope) {
+        let Some(size) = self.dir_writer.unfinished_size() else {
+            return;
+        };
+
+        if self
+            .state
+            .gauge
+            .has_room_for_snapshot(size, part.len() as u64)
+        {
+            self.state
+                .gauge
+                .set_unfinished_size(size + part.len() as u64);
+            self.dir_writer.add_part(part);
+        } else {
+            self.dir_writer
+                .abort_snapshot(io::ErrorKind::StorageFull.into());
+        }
+    }
+
+    /// Completes the snapshot, and deletes the previous one. Aborts it if the WAL cannot be written, because the WAL
+    /// may need its space, or that of the segments which the next jobs delete.
+    fn end_snapshot(&mut self, position: u64) {
+        let synced = self.request_sync();
+        while synced.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let error = lock(&self.state.status).error.clone();
+            if let Some(error) = error {
+                self.dir_writer.abort_snapshot(io::Error::other(error));
+                break;
+            }
+        }
+
+        if let Some(size) = self.while_busy(|dir_writer| dir_writer.end_snapshot(position)) {
+            lock(&self.state.status).snapshots.size = size;
+            lock(&self.state.status).snapshots.completed = Some(position);
+            self.update_manifest();
+            self.state.gauge.set_snapshot_size(size);
+        }
+
+        if let Some(error) = self.dir_writer.take_error() {
+            self.state.warn(format!(
+                "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
+            ));
+        }
+        lock(&self.state.status).snapshots.ended = Some(position);
+    }
+
+    /// Asks the WAL thread to sync everything that was handed over. Returns the receiver of its confirmation.
+    fn request_sync(&self) -> Receiver<()> {
+        let (done, synced) = channel();
         // The WAL thread decrements this when the job is done.
         self.state.busy_count.fetch_add(1, Ordering::Relaxed);
-        if self.wal_jobs.send(DiskJob::Sync(done)).is_ok() {
-            let _ = wait.recv();
-        }
+        // That thread runs as long as this sender exists.
+        _ = self.wal_jobs.send(DiskJob::Sync(done));
+        synced
     }
 
     /// Writes the list of files that must exist. If that fails, the next check retries it.

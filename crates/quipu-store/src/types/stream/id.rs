@@ -34,6 +34,11 @@ pub(crate) fn site_suffix(site: NodeName) -> u64 {
     MIN_SUFFIX | u64::from(author_hash(ReplicaId::new(site, 0))) & (MIN_SUFFIX - 1)
 }
 
+/// Returns true if two different sites can generate the same stream id.
+pub fn stream_ids_collide(first: NodeName, second: NodeName) -> bool {
+    first != second && site_suffix(first) == site_suffix(second)
+}
+
 impl Id {
     pub(crate) const MIN: Self = Self { ms: 0, count: 0 };
     pub(crate) const MAX: Self = Self {

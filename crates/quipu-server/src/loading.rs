@@ -1,0 +1,150 @@
+//! The time in which the server reads its data directory. It logs the progress, and answers clients with `LOADING`.
+//!
+//! The main thread reads the data, because it will own it. Meanwhile another thread runs the event loop, so the server
+//! can take over its connections afterwards.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+use tokio::task::LocalSet;
+use tokio_rustls::TlsAcceptor;
+
+use crate::client::listen::{Arrival, Listener};
+use crate::logging::{Logger, megabytes};
+use crate::net::stream::accept;
+use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
+use crate::tasks::{Boxed, lock, poll_until, spawn};
+use crate::{client, http};
+
+/// Less data than this many bytes loads in a moment. Clients then wait for the server, and get no error.
+const MIN_BYTES: u64 = 4 << 20;
+
+/// The time for which the loaded server waits for connections that are in the middle of a request or a handshake.
+const LINGER: Duration = Duration::from_millis(200);
+
+/// The sockets on which clients connect.
+pub(crate) struct Ports<'a> {
+    pub(crate) clients: &'a [Listener],
+    pub(crate) http: Vec<&'a TcpListener>,
+    pub(crate) acceptor: Option<TlsAcceptor>,
+    pub(crate) has_only_tls: bool,
+    pub(crate) max_clients: usize,
+}
+
+/// Calls `load`, which reads about `total` bytes and reports the size of each read. Returns its result, and the
+/// connections that the server must take over.
+pub(crate) fn run<T, E>(
+    runtime: &Runtime,
+    ports: &Ports<'_>,
+    logger: &Logger,
+    total: u64,
+    load: impl FnOnce(&dyn Fn(u64)) -> Result<T, E>,
+) -> Result<(T, Vec<Arrival>), E> {
+    if total < MIN_BYTES {
+        return Ok((load(&|_| {})?, Vec::new()));
+    }
+
+    logger.notice(format!(
+        "loading {} from the data directory",
+        megabytes(total)
+    ));
+    let status = Arc::new(Mutex::new(LoadStatus::begin(total)));
+    let next_report = Cell::new(REPORT_INTERVAL);
+    let on_read = |bytes| {
+        let mut current = *lock(&status);
+        current.loaded = total.min(current.loaded + bytes);
+        *lock(&status) = current;
+
+        if current.elapsed() >= next_report.get() {
+            next_report.set(current.elapsed() + REPORT_INTERVAL);
+            logger.notice(format!(
+                "loaded {:.0} %, about {} s left",
+                current.percentage(),
+                current.remaining_seconds()
+            ));
+        }
+    };
+
+    let (result, arrivals) = std::thread::scope(|scope| {
+        // A panic drops the sender, which ends the thread too.
+        let (sender, is_loaded) = watch::channel(false);
+        let thread = scope
+            .spawn(|| LocalSet::new().block_on(runtime, answer_all(ports, &status, is_loaded)));
+        let result = load(&on_read);
+        sender.send_replace(true);
+        (result, thread.join().unwrap_or_default())
+    });
+
+    let loaded = result?;
+    let seconds = lock(&status).elapsed() as f64 / 1000.0;
+    logger.notice(format!("loaded the data directory in {seconds:.1} s"));
+    Ok((loaded, arrivals))
+}
+
+/// Answers all connections until `is_loaded` becomes true. Closes those beyond the maximum number of clients.
+async fn answer_all(
+    ports: &Ports<'_>,
+    status: &Arc<Mutex<LoadStatus>>,
+    is_loaded: watch::Receiver<bool>,
+) -> Vec<Arrival> {
+    // The task of each connection holds a reference.
+    let kept = Rc::new(RefCell::new(Vec::new()));
+    let connections = || Rc::strong_count(&kept) - 1;
+    let begin = |connection: Boxed<'static, Option<Arrival>>| {
+        if connections() < ports.max_clients {
+            let kept = Rc::clone(&kept);
+            spawn(async move {
+                let arrival = connection.await;
+                kept.borrow_mut().extend(arrival);
+            });
+        }
+    };
+
+    let mut tasks: Vec<Boxed<'_, ()>> = Vec::new();
+    let (begin, is_loaded) = (&begin, &is_loaded);
+    tasks.push(Box::pin(
+        async move { _ = is_loaded.clone().changed().await },
+    ));
+    for listener in ports.clients {
+        tasks.push(Box::pin(async move {
+            loop {
+                let arrival = listener.accept().await;
+                let (acceptor, status, is_loaded) = (
+                    ports.acceptor.clone(),
+                    Arc::clone(status),
+                    is_loaded.clone(),
+                );
+                begin(Box::pin(async move {
+                    client::loading::serve(arrival, acceptor, &status, is_loaded).await
+                }));
+            }
+        }));
+    }
+    for listener in &ports.http {
+        tasks.push(Box::pin(async move {
+            loop {
+                let (socket, _) = accept(listener).await;
+                let connection =
+                    http::loading::serve(socket, ports.acceptor.clone(), ports.has_only_tls);
+                begin(Box::pin(connection.map(|()| None)));
+            }
+        }));
+    }
+
+    // Only the first task ever ends.
+    poll_fn(|cx| {
+        let mut polls = tasks.iter_mut().map(|task| task.as_mut().poll(cx));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await;
+    poll_until(LINGER, &mut || connections() == 0).await;
+    kept.take()
+}

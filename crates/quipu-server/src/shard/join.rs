@@ -1,0 +1,76 @@
+//! The progress of a snapshot that arrives from another site or from the shared log, for the log and `INFO`.
+
+use quipu_site::{Class, EngineReply, Input};
+
+use super::Shard;
+use crate::logging::megabytes;
+use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
+
+/// A snapshot that is being received, or whose site still catches up and saves it. Its size is unknown until its end.
+pub(super) struct Join {
+    status: LoadStatus,
+    /// The elapsed time and the loaded bytes at the latest message.
+    reported: (u64, u64),
+    /// True if the site has had to refuse clients. A snapshot that it drops does not interrupt them.
+    was_loading: bool,
+}
+
+impl Shard {
+    pub(crate) fn join_status(&self) -> Option<LoadStatus> {
+        self.join.as_ref().map(|join| join.status)
+    }
+
+    /// Counts an input that the site has handled, if it is part of a snapshot.
+    #[inline]
+    pub(super) fn record_join_input(&mut self, input: Input<'_>) {
+        match input {
+            Input::Received(name, message)
+                if self.host.site.is_receiving_snapshot() && Class::of(message) == Class::Data =>
+            {
+                self.record_join_bytes(name.as_str(), message.len());
+            }
+            Input::SharedLog(EngineReply::Part(Some(part))) if self.awaits_snapshot() => {
+                self.record_join_bytes("the shared log", part.len());
+            }
+            _ => {}
+        }
+    }
+
+    fn record_join_bytes(&mut self, source: &str, bytes: usize) {
+        let join = self.join.get_or_insert_with(|| {
+            self.logger
+                .notice(format!("loading a snapshot from {source}"));
+            Join {
+                status: LoadStatus::begin(0),
+                reported: (0, 0),
+                was_loading: self.host.site.is_loading(),
+            }
+        });
+        join.status.loaded += bytes as u64;
+    }
+
+    /// Logs the progress of a snapshot, or its end.
+    pub(super) fn log_join(&mut self) {
+        let Some(join) = &mut self.join else {
+            return;
+        };
+        let site = &self.host.site;
+        let (elapsed, loaded) = (join.status.elapsed(), join.status.loaded);
+        join.was_loading |= site.is_loading();
+
+        if !site.is_loading() && !site.is_receiving_snapshot() {
+            if join.was_loading {
+                let keys = site.keyspace_stats().keys;
+                let seconds = elapsed as f64 / 1000.0;
+                self.logger.notice(format!(
+                    "loaded the snapshot in {seconds:.1} s (keys: {keys})"
+                ));
+            }
+            self.join = None;
+        } else if elapsed >= join.reported.0 + REPORT_INTERVAL && loaded > join.reported.1 {
+            join.reported = (elapsed, loaded);
+            self.logger
+                .notice(format!("received {} of the snapshot", megabytes(loaded)));
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! A site that starts or joins answers its clients, shows its progress, and gives no false advice.
+
+use std::fs;
+use std::process::Command;
+
+use quipu_testkit::{Client, Proxy, Run, Signal, Site, free_ports, wait_for};
+
+use crate::readiness::{probe, until_probe};
+use crate::{run_quipu, spawn_server};
+
+/// Writes this many values of 50 kB.
+fn fill(site: &Site, keys: usize) {
+    let mut client = site.client();
+    for key in 0..keys {
+        client.expect(&[(&format!("SET {key} {}", "v".repeat(50_000)), "+OK")]);
+    }
+}
+
+#[test]
+fn clients_get_loading_and_the_progress_while_a_site_reads_its_directory() {
+    let mut site = Site::start("paris", "");
+    fill(&site, 100);
+    site.stop();
+
+    // The start reads this file after the data, and waits there until the test writes to it.
+    let gate = site.dir.path().join("data/synced-gate");
+    assert!(Command::new("mkfifo").arg(&gate).run().status.success());
+    let port = free_ports(2);
+    let options = format!("--data data --port {port} --metrics 127.0.0.1:{}", port + 1);
+    let server = spawn_server(&site.dir, &options);
+    server.until_logged("loading 5.0 MB from the data directory");
+
+    let [mut plain, mut selecting] = [port; 2].map(Client::connect);
+    for line in ["PING", "SET k v"] {
+        assert!(plain.call(line).starts_with("-LOADING "), "{line}");
+    }
+    assert!(selecting.call("SELECT 1").starts_with("-LOADING "));
+    let info = plain.until("INFO", |info| info.contains("loading_loaded_perc:100.00"));
+    assert!(info.contains("\\nloading:1\\r"), "{info}");
+
+    assert!(probe(port + 1, "/health").contains(" 200 "));
+    assert!(probe(port + 1, "/ready").contains(" 503 "));
+    let (_, report) = run_quipu(&site.dir, &format!("doctor --server 127.0.0.1:{port}"));
+    assert!(report.contains("the server is starting"), "{report}");
+    assert!(!server.log().contains("listens on"));
+
+    fs::write(gate, "0").unwrap();
+    server.until_logged("listens on");
+    plain.expect(&[("DBSIZE", ":100")]);
+    assert_eq!(selecting.read_until_closed(), "");
+    until_probe(port + 1, "/ready", " 200 ");
+}
+
+#[test]
+fn the_first_client_of_a_small_directory_gets_no_error() {
+    let mut site = Site::start("paris", "");
+    fill(&site, 10);
+    site.stop();
+
+    let port = free_ports(1);
+    let server = spawn_server(&site.dir, &format!("--data data --port {port}"));
+    server.client(port).expect(&[("DBSIZE", ":10")]);
+    assert!(!server.log().contains("loading"));
+}
+
+#[test]
+fn a_joining_site_shows_its_progress_and_does_not_warn_of_another_new_site() {
+    let paris = Site::start("paris", "");
+    fill(&paris, 100);
+    let proxy = Proxy::slow(paris.port, 0, 200_000);
+    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", proxy.port));
+
+    tokyo.until_reported("loading a snapshot from paris");
+    let oslo = Site::start("oslo", &format!("--peer 127.0.0.1:{}", tokyo.port));
+    let first = tokyo.info("loading_loaded_bytes");
+    wait_for("progress", || {
+        (tokyo.info("loading_loaded_bytes") > first).then_some(())
+    });
+    tokyo.process.until_logged(" MB of the snapshot");
+
+    proxy.shape(0, None);
+    tokyo.until_reported("(keys: 100)");
+    oslo.until_member();
+    assert_eq!(
+        tokyo.client().info("persistence", "loading_loaded_bytes"),
+        None
+    );
+    assert!(!tokyo.log().contains("both sites"), "{}", tokyo.log());
+}
+
+#[test]
+fn a_site_that_replaces_a_dead_machine_is_not_taken_for_a_second_site() {
+    let paris = Site::start("paris", "");
+    let lost = Site::join("tokyo", &paris);
+    lost.until_member();
+
+    // Its link stays open until it times out.
+    lost.process.signal(Signal::STOP);
+    let tokyo = Site::join("tokyo", &paris);
+    for log in [paris.log(), tokyo.log()] {
+        assert!(!log.contains("two sites have the name"), "{log}");
+    }
+}
+
+#[test]
+fn new_sites_that_wait_for_each_other_say_so() {
+    let paris = Site::start("paris", &format!("--peer 127.0.0.1:{}", free_ports(1)));
+    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
+    tokyo
+        .process
+        .until_logged("both sites are waiting for a snapshot");
+}
