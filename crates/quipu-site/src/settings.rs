@@ -22,7 +22,7 @@ pub struct Settings {
     pub cluster: Option<NonZeroU64>,
     /// The modes of prefixes in a cluster that the site creates.
     pub initial_modes: Vec<(Vec<u8>, Mode)>,
-    /// The modes of prefixes that the site sets once after its start, as soon as its cluster can store them.
+    /// The modes of prefixes that the site sets as soon as its cluster can store them, unless its previous start had them.
     pub modes: Vec<(Vec<u8>, Mode)>,
     /// True if a cluster that the site creates elects its home, as soon as it has enough voters.
     pub elects: bool,

@@ -127,6 +127,33 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
 }
 
 #[test]
+fn a_start_sets_only_the_modes_that_have_changed_in_its_settings() {
+    const FLAG: &str = "--consistency a:=strong,b:=strong";
+    let modes = |site: &Site| ["a:", "b:"].map(|prefix| mode_and_home(site, prefix));
+    let mut paris = Site::start("paris", FLAG);
+    paris
+        .client()
+        .expect(&[("QUIPU.CONSISTENCY a: DECISIONS", "+OK")]);
+    paris.kill();
+    paris.restart();
+    assert_eq!(modes(&paris), ["decisions paris", "strong paris"]);
+
+    // A site that joins with the same settings changes nothing either.
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("{FLAG},c:=strong --peer 127.0.0.1:{}", paris.port),
+    );
+    paris.until_reported("the consistency of c:* is now strong");
+    assert_eq!(modes(&paris), ["decisions paris", "strong paris"]);
+
+    tokyo.stop();
+    "--consistency a:=strong,b:=decisions".clone_into(&mut tokyo.options);
+    tokyo.restart();
+    paris.until_reported("the consistency of b:* is now decisions");
+    assert_eq!(modes(&paris), ["decisions paris", "decisions paris"]);
+}
+
+#[test]
 fn the_longest_prefix_applies_whether_it_sets_a_mode_or_a_home() {
     let paris = Site::start("paris", "--consistency local");
     let mut client = paris.client();

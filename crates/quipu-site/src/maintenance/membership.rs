@@ -4,7 +4,7 @@ use quipu_crdt::NodeName;
 use quipu_store::OLDEST;
 
 use crate::protocol::{Effect, MonotonicTime};
-use crate::replica::{Cx, members};
+use crate::replica::{Cx, configured_modes, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
 /// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because
@@ -19,15 +19,17 @@ pub(crate) struct Membership {
     outdated: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
     next_dial: MonotonicTime,
-    /// True once the modes of the settings are set. Later changes by operators stay until the next start.
+    /// True once the modes of the settings are applied.
     has_set_modes: bool,
+    /// True if the site has lacked its cluster's data since its start.
+    has_joined: bool,
 }
 
 impl Membership {
     /// Records the other members, and switches to the newest format that every site can read. Until that switch, each
     /// site can be rolled back to the previous release. An unlinked member may have been rolled back already.
     ///
-    /// Also applies the configured modes, once after each start. The format and the modes wait while the site loads.
+    /// Also applies the configured modes that have changed. The format and the modes wait while the site loads.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
@@ -45,9 +47,17 @@ impl Membership {
                     .map(format_of)
                     .fold(newest, u8::min),
             );
-            if !self.has_set_modes {
-                self.has_set_modes = members::set_modes(cx.store, &cx.replica.settings().modes);
-            }
+            self.apply_modes(cx);
+        }
+        self.has_joined |= cx.replica.is_loading();
+    }
+
+    fn apply_modes(&mut self, cx: &mut Cx<'_>) {
+        let modes = &cx.replica.settings().modes;
+        if self.has_set_modes || configured_modes::apply(cx.store, modes, self.has_joined) {
+            self.has_set_modes = true;
+            // The other sites remove the record if they forget this site while it is away.
+            configured_modes::record(cx.store, modes);
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::NodeName;
 use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, stream_ids_collide};
 
+use super::configured_modes;
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
 
@@ -123,17 +124,16 @@ pub(crate) fn record_site_of_witness(store: &mut Store, site: &Hello) {
     }
 }
 
-/// Sets the modes of the prefixes whose current mode differs. Returns false if the format has no modes.
-pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
+/// Sets the modes of the prefixes whose current mode differs. Does nothing if the format has no modes.
+fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) {
     if store.format() < MODES {
-        return false;
+        return;
     }
     for (prefix, mode) in modes {
         if store.homes.chosen_mode(prefix) != Some(*mode) {
             store.set_mode(prefix, Some(*mode));
         }
     }
-    true
 }
 
 /// Turns this site into a cluster of its own with a new number. Removes all other members and witnesses, and moves
@@ -154,6 +154,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
 pub(crate) fn remove(store: &mut Store, name: &str) {
     take_homes_of(store, name);
     store.remove_reserved(name.as_bytes());
+    configured_modes::forget(store, name);
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.

@@ -2,12 +2,13 @@
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
-//! - `time.rs`: the site's clock, and its effects on the store.
+//! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
 //! no longer keeps in memory.
 
 mod causal_buffer;
+pub(crate) mod configured_modes;
 mod confirmed;
 mod holdback;
 pub(crate) mod members;
