@@ -4,6 +4,7 @@ use std::process::Command;
 
 use quipu_testkit::{Client, Run, Site, free_port, temp_dir};
 
+use crate::check_concurrently;
 use crate::nats::Nats;
 use crate::ranges::Machine;
 use crate::tls::create_certificates;
@@ -137,6 +138,44 @@ fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
     until_named(&tokyo, &paris);
     paris.kill();
     tokyo.client().until(GET_MASTER, |reply| reply == "*-1");
+}
+
+#[test]
+fn one_of_two_sites_stands_in_for_the_home_only_without_strong_keys() {
+    check_concurrently(
+        [("local", true), ("local,ids:=strong", false)],
+        |(modes, stands_in)| {
+            let mut paris = Site::start("paris", &format!("--consistency {modes}"));
+            let tokyo = Site::join("tokyo", &paris);
+            until_named(&tokyo, &paris);
+            paris.kill();
+
+            let answer = tokyo
+                .client()
+                .until(GET_MASTER, |reply| reply != address(paris.port));
+            assert_eq!(answer == address(tokyo.port), stands_in, "{answer}");
+        },
+    );
+}
+
+#[test]
+fn a_client_cannot_announce_another_master() {
+    let site = Site::start("paris", "");
+    let mut subscriber = subscribe_like_go_redis(&site);
+    let mut client = site.client();
+    assert!(
+        client
+            .call("PUBLISH +switch-master x")
+            .starts_with("-ERR only the server")
+    );
+    client.expect(&[
+        ("QUIPU.RELAY +switch-master x", ":0"),
+        (
+            "EVAL return(redis.call(unpack(ARGV))) 0 PUBLISH +switch-master x",
+            ":0",
+        ),
+    ]);
+    subscriber.expect(&[("PING", "*[\"pong\" \"\"]")]);
 }
 
 /// The commands are those with which `StackExchange.Redis` begins its two kinds of connections.

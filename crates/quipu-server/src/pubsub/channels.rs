@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Publication, TopicKind};
+use quipu_site::{Publication, SWITCH_MASTER, TopicKind};
 use quipu_store::glob_matches;
 
 use crate::clock::monotonic;
@@ -69,6 +69,10 @@ impl Channels {
             channel,
             payload,
         } = message;
+        if kind == TopicKind::Channel && channel == SWITCH_MASTER {
+            // Sentinel clients would connect to the address in the message. The server uses `publish_each`.
+            return 0;
+        }
 
         // The channel and the payload are copied once, and only if somebody subscribes.
         let mut shared = None::<[Rc<[u8]>; 2]>;

@@ -131,18 +131,21 @@ fn choose_master(server: &mut Server) -> Option<Member> {
 }
 
 /// Returns true if a site may take over the clients of a lost fixed home: some commands work without the home, and
-/// this site reaches at least half of the members. Otherwise the home probably works, and this site is cut off.
+/// this site reaches a majority. Otherwise the home may work, and clients that stayed here would lose its strong keys.
+/// Without strong keys, half of the members are enough.
 fn can_stand_in(site: &Site) -> bool {
     let members = site.members();
     let reached = members
         .keys()
         .filter(|name| site.is_reachable(name))
         .count();
-    2 * reached >= members.len()
-        && site
-            .home_map()
-            .modes()
-            .any(|(_, mode)| mode != Mode::Strong)
+    let modes = || site.home_map().modes().map(|(_, mode)| mode);
+    let needed = if modes().any(|mode| mode == Mode::Strong) {
+        members.len() / 2 + 1
+    } else {
+        members.len().div_ceil(2)
+    };
+    reached >= needed && modes().any(|mode| mode != Mode::Strong)
 }
 
 /// Returns true if the named master is a home that this site cannot use.

@@ -1,7 +1,7 @@
 //! `SUBSCRIBE`, `PUBLISH` and related commands.
 
 use quipu_crdt::wire;
-use quipu_site::{Publication, TopicKind};
+use quipu_site::{Publication, SWITCH_MASTER, TopicKind};
 
 use super::{Response, Result, SYNTAX, wrong_subcommand};
 use crate::client::session::Session;
@@ -53,6 +53,10 @@ pub(super) fn publish<const IS_SHARDED: bool>(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
+    if !IS_SHARDED && args[0] == SWITCH_MASTER {
+        return Err("ERR only the server publishes on +switch-master: move the master with `quipu home SITE`".into());
+    }
+
     let (shard, global) = server.shard_mut(range)?;
     let kind = if IS_SHARDED {
         TopicKind::ShardChannel
