@@ -10,6 +10,7 @@ fn a_pause_delays_writes_until_it_ends() {
     worker.expect(&[("MULTI", "+OK"), ("SET k v", "+QUEUED")]);
     admin.expect(&[("CLIENT PAUSE 1000000 WRITE", "+OK")]);
     worker.send(b"EXEC\r\nGET k\r\n");
+    admin.until("INFO clients", |info| info.contains("blocked_clients:1"));
     admin.expect(&[
         ("GET k", "$-1"),
         ("CLIENT PAUSE 1 ALL", "+OK"),

@@ -22,8 +22,8 @@ use std::path::{Path, PathBuf};
 
 use quipu_testkit::{Site, TIMEOUT, accept, root, temp_dir, wait_for};
 
-use crate::check_concurrently;
 use crate::nats::Nats;
+use crate::{check_concurrently, run_quipu};
 use link::{replay_accepted, replay_dialled};
 
 /// Announces an address that nobody can connect to, so that sites started from a fixture dial no recorded peer.
@@ -155,6 +155,18 @@ fn check_backup(set: &Path) {
         &start_from_fixture(&set.join("backup"), ""),
         &set.join("backup-replies"),
     );
+
+    let dir = temp_dir();
+    copy_directory(&set.join("backup"), &dir.path().join("backup"));
+    for line in [
+        "backup --verify backup",
+        "restore backup --data data --new-cluster --rename tokyo",
+    ] {
+        let (code, output) = run_quipu(&dir, line);
+        assert_eq!(code, Some(0), "{output}");
+    }
+    let restored = Site::start_in(dir, "tokyo", KEEP_IDS);
+    expect_replies(&restored, &set.join("backup-replies"));
 }
 
 fn check_ranges(set: &Path) {

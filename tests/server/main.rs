@@ -9,6 +9,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod arguments;
+mod backups;
 mod blocking;
 mod buffers;
 mod certificates;
@@ -43,6 +44,7 @@ mod migration;
 mod nats;
 mod nats_setups;
 mod pairwise;
+mod procedures;
 mod prometheus;
 mod protocol;
 mod pubsub;
@@ -51,7 +53,9 @@ mod readiness;
 mod redis;
 mod redis_conf;
 mod repair;
+mod restore;
 mod scripts;
+mod secrets;
 mod sentinel;
 mod settings;
 mod sharded_http;

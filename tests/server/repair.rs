@@ -1,5 +1,6 @@
 //! `quipu repair` on corrupt data directories, and starts from copied or renamed ones.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
 
@@ -131,8 +132,90 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
         .expect(&[("GET fourth", "\"v\""), ("GET third", "\"v\"")]);
 }
 
+/// Returns the keys in a list of the JSON report.
+fn listed(report: &str, list: &str) -> BTreeSet<String> {
+    let report: serde_json::Value = serde_json::from_str(report).unwrap();
+    serde_json::from_value(report[list].clone()).unwrap()
+}
+
+/// Runs a command for each of `count` counters, and returns the counters whose reply is not `expected`.
+fn counters_without(site: &Site, command: &str, count: usize, expected: &str) -> BTreeSet<String> {
+    let keys: Vec<_> = (0..count).map(|key| format!("likes:{key}")).collect();
+    let mut client = site.client();
+    let replies = keys.chunks(1000).flat_map(|keys| {
+        let lines: Vec<_> = keys.iter().map(|key| format!("{command} {key}")).collect();
+        client.pipeline(&lines)
+    });
+    let wrong = keys
+        .iter()
+        .zip(replies)
+        .filter(|(_, reply)| reply != expected);
+    wrong.map(|(key, _)| key.clone()).collect()
+}
+
+#[test]
+fn a_bad_sector_in_the_wal_lists_every_counter_that_is_too_low() {
+    let mut site = Site::start("paris", "");
+    for reply in [":1", ":2"] {
+        assert!(counters_without(&site, "INCR", 3000, reply).is_empty());
+    }
+    site.stop();
+    let log = site.open_newest("log-");
+    log.write_all_at(&[0xff; 512], log.metadata().unwrap().len() * 3 / 4)
+        .unwrap();
+
+    let report = repair(&site, "--alone --json");
+    site.restart();
+    let wrong = counters_without(&site, "GET", 3000, "\"2\"");
+    assert!(!wrong.is_empty() && wrong.is_subset(&listed(&report, "keys")));
+}
+
+#[test]
+fn a_bad_sector_in_a_snapshot_loses_only_its_records_and_lists_their_keys() {
+    const COUNT: usize = 30_000;
+    let paris = Site::start("paris", "");
+    assert!(counters_without(&paris, "INCR", COUNT, ":1").is_empty());
+
+    // The first record is the head, the second a delimiter, and the third a chunk.
+    for record in [0, 2] {
+        // The WAL of a site that has joined lacks the data of its snapshot.
+        let mut site = Site::join(&format!("site{record}"), &paris);
+        wait_for("a snapshot", || {
+            site.files().find(|name| name.starts_with("copy-0"))
+        });
+        site.stop();
+
+        let snapshot = site.open_newest("copy-");
+        let at = (0..record).fold(0, |at, _| {
+            let mut length = [0; 4];
+            snapshot.read_exact_at(&mut length, at).unwrap();
+            at + 8 + u64::from(u32::from_le_bytes(length))
+        });
+        snapshot.write_all_at(&[0xff; 512], at).unwrap();
+
+        let report = repair(&site, "--alone --json");
+        site.options.clear();
+        site.restart();
+        let lost = counters_without(&site, "GET", COUNT, "\"1\"");
+        let unlisted = lost.difference(&listed(&report, "damaged_keys")).count();
+        assert!(
+            lost.len() < COUNT / 2 && unlisted < 50,
+            "{} lost, {unlisted} unlisted",
+            lost.len()
+        );
+
+        // The recovered keys can be changed, and the site is its own home.
+        assert_eq!(counters_without(&site, "DEL", COUNT, ":1"), lost);
+        site.client()
+            .until("SET lock me NX", |reply| reply == "+OK");
+        site.kill();
+        site.restart();
+        site.client().expect(&[("DBSIZE", ":1")]);
+    }
+}
+
 /// Copies the directory of a stopped site, and starts the copy under a name and with options.
-fn start_copy(original: &Site, name: &str, options: &str) -> Site {
+pub(crate) fn start_copy(original: &Site, name: &str, options: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
 
@@ -150,7 +233,7 @@ fn start_copy(original: &Site, name: &str, options: &str) -> Site {
 }
 
 /// Returns those of paris, tokyo and rome that the site lists as members, separated by spaces.
-fn members(site: &Site) -> String {
+pub(crate) fn members(site: &Site) -> String {
     let reply = site.client().call("QUIPU.MEMBERS");
     ["paris", "tokyo", "rome"]
         .into_iter()

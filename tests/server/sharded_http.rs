@@ -369,6 +369,33 @@ fn a_holder_serves_only_servers_with_its_password_or_secret() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
+fn a_holder_serves_a_server_that_is_at_another_step_of_a_rotation() {
+    let nats = Nats::start();
+    let dir = temp_dir();
+    let machines = [("0", "old\nnew"), ("1", "new\nold")].map(|(range, secrets)| {
+        let file = dir.path().join(range);
+        std::fs::write(&file, secrets).unwrap();
+        start(
+            1,
+            &format!(
+                "--ranges 2 --hold {range} --secret-file {} {}",
+                file.display(),
+                nats.option()
+            ),
+        )
+    });
+
+    for (machine, key) in machines.iter().zip(["foo", "bar"]) {
+        let line = format!("POST /v1/counters/{key}");
+        assert_eq!(
+            Page::at(machine, 0).call_with_retries(&line, &json!({})),
+            json!({ "value": 1 })
+        );
+    }
+}
+
+#[test]
 #[ignore = "needs openssl"]
 fn servers_use_tls_for_each_other() {
     let dir = temp_dir();

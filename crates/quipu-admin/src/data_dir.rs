@@ -1,8 +1,10 @@
-//! Backup and repair of a data directory on this machine. The code that reads its files is that of the server.
+//! Backup, restore and repair of a data directory on this machine. The code that reads its files is that of the server.
 
 use std::path::{Path, PathBuf};
 
-pub use quipu_server::{Repaired, backup, repair};
+pub use quipu_server::offline::{
+    CopyStep, Repaired, RestorePlan, Restored, RestoredSite, backup, repair, restore, verify,
+};
 
 /// Returns the default data directory: `$QUIPU_DEFAULT_DATA`, which a container image sets, or `quipu-data`.
 pub fn default_data() -> PathBuf {

@@ -22,6 +22,10 @@ pub enum StartError {
     Directory(PathBuf, OpenError),
     /// The repaired directory lacks content that another site must send, and no site is given.
     LacksSnapshot(PathBuf),
+    /// A backup, a restore or a repair has not finished writing the directory.
+    Unfinished(PathBuf),
+    /// `--alone` may be left over from an earlier start of the directory.
+    Alone(PathBuf),
     /// The server cannot listen on an address.
     Listen(SocketAddr, io::Error),
     /// Other machines can reach the client address, and the password or the cluster's secret is missing.
@@ -68,6 +72,18 @@ impl fmt::Display for StartError {
                 f,
                 "the repair of `{}` found no complete snapshot: give the address of another site with --peer, or \
                  repair the damaged directory with --alone",
+                path.display()
+            ),
+            Self::Unfinished(path) => write!(
+                f,
+                "`{}` is incomplete, because the backup, restore or repair that wrote it has not finished: repeat \
+                 that command, or use another backup",
+                path.display()
+            ),
+            Self::Alone(path) => write!(
+                f,
+                "--alone may be left over from an earlier start, and would split the cluster: remove it; to leave \
+                 the cluster, first run `quipu restore --new-cluster --data {}`",
                 path.display()
             ),
             Self::Listen(address, error) => write!(f, "cannot listen on {address}: {error}"),

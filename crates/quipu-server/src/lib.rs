@@ -34,7 +34,7 @@
 //! | `link`, `cluster` | the state of links; the servers that hold each range |
 //! | `pubsub` | channels, keyspace events, tracking, `MONITOR` |
 //! | `registry` | connected clients, their buffers and their replies |
-//! | `nats`, `migration` | the client of JetStream; import from Redis |
+//! | `nats`, `migration`, `offline` | the client of JetStream; import from Redis; backup, restore and repair |
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
 //! | `config`, and the other files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
 //!
@@ -59,6 +59,7 @@ mod metrics;
 pub mod migration;
 mod nats;
 mod net;
+pub mod offline;
 mod pubsub;
 mod registry;
 mod replication;
@@ -108,14 +109,12 @@ pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
-pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{
     ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, glob_matches, prefix_of, prefix_warning,
     presets,
 };
 use server::Server;
 pub use slots::{Range, numbers, slot};
-pub use storage::recovery::{backup, repair};
 use tasks::{essential, spawn};
 
 /// Information about a server that has started listening.
@@ -172,6 +171,7 @@ fn run(
     ready: Box<dyn FnOnce(&Ready) + '_>,
     logger: Logger,
 ) -> Result<(), StartError> {
+    config.read_secret_file()?;
     let lacks_secret = config.is_single_without_secret();
     if lacks_secret {
         // Nobody knows a random secret, so no other site can link.

@@ -35,6 +35,7 @@ stand_ins! {
     ServeCommand: "serve", "Run a Redis-compatible server";
     ImportCommand: "import", "Import RDB or AOF files";
     BackupCommand: "backup", "Back up a data directory";
+    RestoreCommand: "restore", "Restore a data directory";
     RepairCommand: "repair", "Recover a corrupt data directory";
     TokenCommand: "token", "Sign a token for HTTP clients";
     MembersCommand: "members", "List the sites of a cluster";

@@ -4,6 +4,7 @@ use quipu_testkit::{Client, Proxy, Site};
 
 use super::until_waiting;
 use crate::nats::Nats;
+use crate::repair::start_copy;
 
 /// Starts paris, the home, and tokyo, which reaches it through a proxy.
 fn start_proxied_sites() -> (Site, Site, Proxy) {
@@ -165,6 +166,28 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     assert_eq!(tokyo.stop(), Some(0));
     producer.expect(&[("LLEN jobs", ":2")]);
     assert!(tokyo.files().all(|name| name != "open-requests"));
+}
+
+#[test]
+fn a_copy_of_a_directory_does_not_return_the_jobs_of_its_original() {
+    let (paris, mut tokyo, proxy) = start_proxied_sites();
+    let _worker = connect_and_send(&tokyo, "BLPOP jobs 0");
+    until_waiting(&paris, 1);
+
+    proxy.drop_replies();
+    let mut producer = paris.client();
+    producer.expect(&[("RPUSH jobs a b", ":2"), ("LLEN jobs", ":1")]);
+    proxy.cut();
+    assert_eq!(tokyo.stop(), Some(0));
+    proxy.heal();
+
+    let mut rome = start_copy(&tokyo, "rome", "--beside");
+    rome.client().until("LPOP none", |reply| reply == "$-1");
+    assert_eq!(rome.stop(), Some(0));
+    producer.expect(&[("LLEN jobs", ":1")]);
+
+    let _moved = start_copy(&tokyo, "tokyo", "--moved");
+    producer.until("LRANGE jobs 0 -1", |jobs| jobs == "*[\"a\" \"b\"]");
 }
 
 #[test]

@@ -3,12 +3,13 @@
 //!
 //! `network.rs` configures TLS, HTTP and the shared log, and `holding.rs` each process's ranges. `failover.rs`
 //! configures elections, and `service.rs` the processes. `url.rs` reads the addresses of other servers.
-//! `files.rs` replaces the files in which a server saves its configuration.
+//! `files.rs` replaces the files in which a server saves its configuration. `secrets.rs` reads the cluster's secrets.
 
 pub(crate) mod failover;
 pub(crate) mod files;
 pub(crate) mod holding;
 pub(crate) mod network;
+pub(crate) mod secrets;
 pub(crate) mod service;
 pub(crate) mod url;
 
@@ -49,7 +50,7 @@ pub struct Config {
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
-    /// The consistency modes of key prefixes that the site sets in its cluster when it starts.
+    /// The consistency modes of key prefixes that the site sets in its cluster, unless its previous start had them.
     pub modes: Vec<(Vec<u8>, Mode)>,
     /// The site's part in electing the home.
     pub failover: Failover,
@@ -69,6 +70,10 @@ pub struct Config {
     pub password: Option<String>,
     /// Secret of the cluster, which all its sites share.
     pub secret: Option<String>,
+    /// A file with secrets of the cluster, which can change while the server runs.
+    pub secret_file: Option<PathBuf>,
+    /// The latest valid content of that file.
+    pub file_secrets: Vec<String>,
     /// Maximum number of clients at a time.
     pub max_clients: usize,
     /// Maximum number of clients from one address at a time. 0 means no limit.
@@ -135,6 +140,8 @@ impl Default for Config {
             wal_retention: None,
             password: None,
             secret: None,
+            secret_file: None,
+            file_secrets: Vec::new(),
             max_clients: 10_000,
             max_clients_per_address: 0,
             max_commands: 0,
@@ -249,6 +256,40 @@ impl Config {
         self.bind.iter().all(IpAddr::is_loopback)
     }
 
+    /// Returns the secrets that this server accepts. It uses the first one when it must prove one before the other end.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = &str> {
+        self.secret
+            .iter()
+            .chain(&self.file_secrets)
+            .map(String::as_str)
+            .filter(|secret| !secret.is_empty())
+    }
+
+    pub(crate) fn has_secret(&self) -> bool {
+        self.secrets().next().is_some()
+    }
+
+    /// Returns the [ids](secrets::id) of the secrets, separated by commas.
+    pub(crate) fn secret_ids(&self) -> String {
+        self.secrets()
+            .map(secrets::id)
+            .collect::<Vec<_>>()
+            .join(",")
+    }
+
+    /// Reads the file of secrets, if there is one. Returns true if they have changed. After an error, they stay.
+    pub(crate) fn read_secret_file(&mut self) -> Result<bool, StartError> {
+        let Some(path) = &self.secret_file else {
+            return Ok(false);
+        };
+
+        let secrets = secrets::read(path)
+            .map_err(|error| StartError::Value("secret-file".to_owned(), error.into()))?;
+        let has_changed = secrets != self.file_secrets;
+        self.file_secrets = secrets;
+        Ok(has_changed)
+    }
+
     /// Returns a range by its number, if the keys are sharded.
     pub(crate) fn range(&self, number: u16) -> Option<Range> {
         self.ranges.as_ref().map(|holding| Range {
@@ -262,7 +303,7 @@ impl Config {
         // Users are replicated data, which a witness lacks.
         let has_users = (self.acl_file.is_some() || !self.users.is_empty()) && !self.is_witness();
         let has_login = !is_missing(self.password.as_deref()) || has_users;
-        let is_protected = has_login && !is_missing(self.secret.as_deref());
+        let is_protected = has_login && self.has_secret();
         if !self.is_local() && !is_protected {
             return Err(StartError::Open);
         }
@@ -333,7 +374,7 @@ impl Config {
     /// log or ranges.
     pub(crate) fn is_single_without_secret(&self) -> bool {
         let is_single = self.peers.is_empty() && self.shared_log.is_none() && self.ranges.is_none();
-        is_single && !self.is_local() && is_missing(self.secret.as_deref())
+        is_single && !self.is_local() && !self.has_secret()
     }
 
     /// Returns true if the server has no TCP port for clients. As in Redis, the port is then 0.

@@ -39,12 +39,13 @@ const BYTES_PER_MICROSECOND: u128 = 256;
 /// The interval at which a task retries while eviction is held back.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The interval at which the certificate files are checked for changes.
-const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which the files of certificates and secrets are checked for changes.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Spawns all background tasks of a server that has just started.
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
+    spawn(essential(reload_secrets(Rc::clone(server))));
 
     if server.borrow().ranges.is_none() {
         for opened in opened {
@@ -218,7 +219,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
 async fn reload_certificates(server: ServerHandle) {
     let mut seen = modification_times(&server.borrow().global.config.tls);
     loop {
-        sleep(delay(CERTIFICATE_INTERVAL)).await;
+        sleep(delay(RELOAD_INTERVAL)).await;
         let mut server = server.borrow_mut();
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. If only some of the files were replaced so far, the next one causes another attempt.
@@ -230,6 +231,35 @@ async fn reload_certificates(server: ServerHandle) {
                 .logger
                 .notice("TLS: the certificates were reloaded");
         }
+    }
+}
+
+/// Keeps reading the file of secrets. New secrets apply to new connections, and established ones stay.
+async fn reload_secrets(server: ServerHandle) {
+    let mut reported = None;
+    loop {
+        sleep(delay(RELOAD_INTERVAL)).await;
+        let global = &mut server.borrow_mut().global;
+        let result = global
+            .config
+            .read_secret_file()
+            .map_err(|error| error.to_string());
+
+        match &result {
+            Ok(true) => {
+                let ids = global.config.secret_ids();
+                global
+                    .logger
+                    .notice(format!("the secrets were reloaded, and have the ids {ids}"));
+            }
+            Err(error) if reported.as_ref() != Some(error) => {
+                global
+                    .logger
+                    .warn(format!("{error}; the previous secrets stay in use"));
+            }
+            _ => {}
+        }
+        reported = result.err();
     }
 }
 

@@ -12,11 +12,13 @@ use crate::clock;
 use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
 use crate::logging::Logger;
+use crate::offline::check_finished;
 use crate::server::{ServerHandle, ShardHandle, Shards};
 use crate::shard::saves::foreign_dump;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
-use crate::storage::recovery::{Recovered, recover, save_name};
+use crate::storage::recovery::{Recovered, WITNESS, recover, save_name};
+use crate::storage::start_flags::StartFlags;
 
 /// The minimum growth of the WAL, in bytes, after which a snapshot is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
@@ -27,16 +29,14 @@ const SNAPSHOT_EVERY: u64 = 10_000;
 /// The size of the chunks in which a snapshot is saved to the shared log; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
-/// The field of the reserved key that marks the directory of a witness. A site would otherwise mistake that directory
-/// for an empty cluster.
-const WITNESS: &[u8] = b"\0only votes";
-
 /// The results of opening a shard, other than the shard itself.
 pub(crate) struct OpenedShard {
     pub(crate) range: u16,
     pub(crate) effects: NetworkEffects,
     /// True if the site replaces the directory's previous site (`--rename`). [`prepare`] then saves the new name.
     is_renamed: bool,
+    /// The flags that [`prepare`] must record once the site has durably left its cluster (`--alone`).
+    unrecorded: Option<StartFlags>,
     /// True if the client port serves Prometheus metrics to other machines.
     pub(crate) has_open_metrics: bool,
 }
@@ -59,6 +59,8 @@ pub(crate) fn open_all(
     notes: &mut Vec<String>,
     on_read: &dyn Fn(u64),
 ) -> Result<Option<(Shards, Vec<OpenedShard>)>, StartError> {
+    check_finished(&config.data)?;
+
     let all = ranges
         .iter()
         .map(|range| open(config, port, *range, logger, notes, on_read));
@@ -77,6 +79,8 @@ pub(crate) fn open(
     on_read: &dyn Fn(u64),
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
+    check_finished(&directory)?;
+    let flags = StartFlags::read(&directory);
     let Recovered {
         mut content,
         wal,
@@ -110,9 +114,13 @@ pub(crate) fn open(
 
     // A restored backup may list no other members although sites have joined since, so `--alone` applies to it too.
     let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
-    let leaves = config.alone && (is_restored || site.members().len() > 1);
+    let has_others = site.members().len() > 1;
+    let leaves = (is_restored || has_others) && flags.leaves(config, has_others)?;
+    notes.extend(flags.warnings(config));
     if leaves {
         site.leave(fastrand::u64(1..));
+    } else {
+        flags.record(config)?;
     }
 
     if let Some(previous_name) = &previous_name {
@@ -147,6 +155,7 @@ pub(crate) fn open(
         range,
         effects,
         is_renamed: renamed.is_some(),
+        unrecorded: leaves.then_some(flags),
         has_open_metrics,
     };
     Ok((shard, opened))
@@ -173,6 +182,10 @@ fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), Sta
 /// tick, and loads the configured users.
 pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
     let shard = ShardHandle::new(server, opened.range);
+    if let Some(flags) = &opened.unrecorded {
+        stop::sync_wal(&shard).await?;
+        flags.record(&shard.global().config)?;
+    }
     if opened.is_renamed {
         stop::sync_wal(&shard).await?;
         if let Ok(shard) = shard.get() {

@@ -21,6 +21,7 @@ use crate::replication::{discovery, shared_log};
 use crate::server::{Server, ServerHandle, ShardHandle, ShardMoved};
 use crate::shard::{Global, Shard, ShardHost};
 use crate::storage::files::Directory;
+use crate::storage::recovery::ORPHANS;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 
 /// The longest time that a stop waits for the results of its requests.
@@ -43,9 +44,6 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time without a command after which all clients are assumed to have left.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
-
-/// The file in a data directory with the *orphans*: the requests that a stop could not drain.
-const ORPHANS: &str = "open-requests";
 
 /// The number of cells of the keyspace that are searched for stocks between two yields.
 const CELLS_PER_TURN: u32 = 10_000;

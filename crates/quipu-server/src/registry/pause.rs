@@ -45,6 +45,15 @@ impl Pause {
         self.is_final && self.is_for_all
     }
 
+    /// Returns the number of clients that [wait](Self::wait_until_over). Each holds a copy of the pause.
+    pub(crate) fn waiting_clients(&self) -> usize {
+        if self.is_active() {
+            Rc::strong_count(&self.ended) - 1
+        } else {
+            0
+        }
+    }
+
     /// Forgets a pause that is over.
     pub(crate) fn tick(&mut self) {
         self.end.take_if(|end| *end <= monotonic());

@@ -2,6 +2,9 @@
 //!
 //! The dialing site sends `QUIPU.LINK` with its hello to the other site's client port. Each end then answers the
 //! other's challenge with an HMAC, which proves that it has the cluster's secret without revealing it.
+//!
+//! During a rotation, a site has several secrets. The accepting site proves its first one, and the dialing site answers
+//! with the same, if it has it. The messages do not differ from those of a site with one secret.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -20,7 +23,6 @@ use tokio_rustls::rustls;
 use super::traffic::{WriteBatch, read_all, write_all};
 use super::tunnel;
 use crate::clock::{self, instant};
-use crate::config::Config;
 use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
@@ -107,7 +109,7 @@ pub(crate) async fn accept(
     }
 
     let binding = transport.binding();
-    let secret = secret(&shard, &theirs);
+    let secret = secrets(&shard, &theirs).into_iter().next();
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     let ours = shard.get()?.host.site.hello(fastrand::u128(..), answer);
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
@@ -192,8 +194,10 @@ async fn authenticate(
     let theirs = read_hello(&theirs)?;
     shard.get()?.host.site.on_hello(&theirs, clock::now());
 
-    let secret = secret(&shard, &theirs);
-    if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
+    let is_proven =
+        |secret: &String| theirs.proof == proof(Some(secret), ours.challenge, &ours.site, &binding);
+    let secret = secrets(&shard, &theirs).into_iter().find(is_proven);
+    if secret.is_none() {
         let error = "the site does not have the cluster's secret";
         return Err(io::Error::new(ErrorKind::PermissionDenied, error));
     }
@@ -268,15 +272,16 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
     })
 }
 
-/// Returns the secret for the handshake with a site. The first release parses a settings file differently, so it gets
-/// the [legacy secret](crate::config::LegacyCredentials) if there is one.
-fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
-    let Config { secret, legacy, .. } = &shard.global().config;
+/// Returns the secrets for the handshake with a site: at least one, which is empty in a cluster without a secret. The
+/// first release parses a settings file differently, so it gets the [legacy secret](crate::config::LegacyCredentials)
+/// if there is one.
+fn secrets(shard: &ShardHandle, theirs: &Hello) -> Vec<String> {
+    let config = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
-    if is_first_release && legacy.secret.is_some() {
-        legacy.secret.clone()
-    } else {
-        secret.clone()
+    match &config.legacy.secret {
+        Some(legacy) if is_first_release => vec![legacy.clone()],
+        _ if config.has_secret() => config.secrets().map(str::to_owned).collect(),
+        _ => vec![String::new()],
     }
 }
 

@@ -98,6 +98,9 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     warnings.extend(layers.value("maxmemory").and_then(memory_warning));
     let prefixes = config.modes.iter().map(|(prefix, _)| prefix);
     warnings.extend(prefixes.filter_map(|prefix| prefix_warning(prefix)));
+    if config.secret.is_some() && config.secret_file.is_some() {
+        warnings.push("`secret` stays in use, whatever `secret-file` has: remove it once all sites have the file".to_owned());
+    }
     if config.max_clients == 0 {
         warnings.push("`maxclients` is 0, so the server refuses every client".to_owned());
     }

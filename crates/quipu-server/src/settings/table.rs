@@ -145,15 +145,15 @@ const REPLICATION: &[Setting] = &[
     setting("peer", "HOST:PORT").arity(List).privacy(Redacted)
         .help("Address of any site in the cluster to join, or its `redis://` or `rediss://` URL; repeatable")
         .details("New sites that all have the same list of all their addresses form one cluster.")
-        .see("[Add a site](README.md#add-a-site)")
+        .see("[Add a site](procedures.md#add-a-site)")
         .at_start(|config, text| values::peer(text).map(|url| config.peers.push(url.location.to_string())))
         .get(|server| config(server).peers.show()),
 
     setting("consistency", "MODE").arity(List)
         .help("Commands that run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong \
                (all, as on one Redis)")
-        .details("PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. Each start sets these \
-                  modes for the whole cluster. `quipu home` shows and changes them while it runs.")
+        .details("PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. A start sets the new \
+                  and changed entries for the whole cluster. `quipu home` shows and changes the modes while it runs.")
         .default("decisions")
         .see("[Consistency modes](consistency.md#consistency-modes)")
         .at_start(|config, text| values::prefix_mode(text).map(|mode| config.modes.push(mode)))
@@ -454,6 +454,12 @@ const SECURITY: &[Setting] = &[
     setting("secret", "SECRET").privacy(Credential)
         .help("Shared secret with which the sites of a cluster authenticate each other")
         .at_start(|config, text| any_text(text).map(|secret| config.secret = Some(secret))),
+
+    setting("secret-file", "FILE").in_dir()
+        .help("File with the cluster's secrets, one per line: the site sends proof of the first, and accepts all")
+        .details("The server reloads it within a second, so a secret can be replaced without a restart.")
+        .see("[Rotate the secret](procedures.md#rotate-the-secret)")
+        .field(fixed!(config.secret_file, path)),
 
     setting("masteruser", "NAME").arity(Words).privacy(Credential)
         .help("User as which REPLICAOF logs in to Redis")

@@ -193,7 +193,8 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     info.add("maxclients", global.config.max_clients);
     info.add(
         "blocked_clients",
-        shards.sum(|shard| shard.requests.blocked_clients() as u64),
+        shards.sum(|shard| shard.requests.blocked_clients() as u64)
+            + global.pause.waiting_clients() as u64,
     );
     info.add(
         "clients_waiting_at_home",
@@ -755,13 +756,8 @@ fn safety(server: &Server, info: &mut Info) {
     info.add_flag("public_address", !config.is_local() || is_forwarded);
     info.add_flag("public_http", !config.http.is_local());
     info.add("users_without_password", server.acl.users().count_open());
-    info.add_flag(
-        "cluster_secret",
-        config
-            .secret
-            .as_ref()
-            .is_some_and(|secret| !secret.is_empty()),
-    );
+    info.add_flag("cluster_secret", config.has_secret());
+    info.add("cluster_secret_ids", config.secret_ids());
     info.add_flag("tls_certificate", config.tls.cert_file.is_some());
     info.add("fsync", config.fsync);
 }

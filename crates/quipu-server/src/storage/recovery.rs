@@ -1,13 +1,12 @@
-//! Opening a data directory, and copying one by a repair or a backup.
+//! Opening a data directory.
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    self, DataDirWriter, Files, Found, OpenError, Repaired, WalWriter, open, read_name, write_name,
+    self, DataDirWriter, Files, Found, OpenError, WalWriter, open, read_name, write_name,
 };
 use quipu_site::{Opened, WalOffset};
 use rustix::fs::{FlockOperation, flock};
@@ -17,6 +16,7 @@ use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::loading::MeteredDirectory;
+use crate::storage::start_flags::StartFlags;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
@@ -27,6 +27,13 @@ const OPEN_METRICS: &str = "open-metrics";
 /// The warning of a server that shows its metrics to other machines, as the first release did.
 const OPEN_METRICS_WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
     a separate address";
+
+/// The file with the *orphans*: the requests that a stop could not drain.
+pub(crate) const ORPHANS: &str = "open-requests";
+
+/// The field of the reserved key that marks the directory of a witness. A site would otherwise mistake that directory
+/// for an empty cluster.
+pub(crate) const WITNESS: &[u8] = b"\0only votes";
 
 /// The recovered state.
 pub(crate) struct Recovered {
@@ -161,11 +168,25 @@ fn identify(
             .write_manifest(writer.segments(), writer.synced())?;
     }
 
-    let ids = data_dir::identify(files, new, config.has_moved)?;
+    let has_moved = StartFlags::read(&files.0).has_moved(config);
+    if !has_moved {
+        drop_copied_orphans(files)?;
+    }
+
+    let ids = data_dir::identify(files, new, has_moved)?;
     if config.previous_site == PreviousSite::Stays {
         data_dir::forget_original(files)?;
     }
     Ok(ids)
+}
+
+/// Removes the [`ORPHANS`] of a copy that has no id of its own yet. The original puts their elements back.
+pub(crate) fn drop_copied_orphans(files: &Directory) -> io::Result<()> {
+    if files.0.join(ORPHANS).exists() && !data_dir::is_original(files)? {
+        files.remove(ORPHANS)?;
+        files.sync()?;
+    }
+    Ok(())
 }
 
 /// Returns true if the release with format 4 created the directory, and records that in the file [`OPEN_METRICS`]. That
@@ -191,120 +212,13 @@ fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
     |error| StartError::Data(path.to_path_buf(), error)
 }
 
-fn not_a_data_directory(dir: &Path) -> StartError {
-    unusable(dir)(io::Error::other(
-        "this is not a data directory of `quipu serve`",
-    ))
-}
-
-/// Returns true if a file with this name shows that its directory is a data directory.
-fn is_data_file(name: &str) -> bool {
-    matches!(name, "lock" | "site" | "folder")
-        || name.starts_with("log-")
-        || name.starts_with("copy-")
-}
-
-fn check_empty(dir: &Path) -> io::Result<()> {
-    if fs::read_dir(dir)?.next().is_some() {
-        return Err(io::Error::other("the directory is not empty"));
-    }
-    Ok(())
-}
-
 /// Locks a directory, so that no other program uses it.
-fn lock(dir: &Path) -> Result<File, StartError> {
+pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
     let path = dir.join("lock");
     let lock = File::create(&path).map_err(unusable(&path))?;
     flock(&lock, FlockOperation::NonBlockingLockExclusive)
         .map_err(|_| StartError::InUse(dir.to_path_buf()))?;
     Ok(lock)
-}
-
-/// Writes what is valid in a corrupt data directory into a new one, and calls `progress` with the name of
-/// each file. `site` replaces the stored name of the site. With `alone`, the site continues without the others of its
-/// cluster.
-///
-/// # Errors
-/// [`StartError`] if the corrupt directory is in use or is not a data directory, the new one is not empty, or a file
-/// access fails.
-pub fn repair(
-    corrupt: &Path,
-    new: &Path,
-    site: Option<&str>,
-    alone: bool,
-    progress: impl FnMut(&str),
-) -> Result<Repaired, StartError> {
-    let from = Directory(corrupt.to_path_buf());
-    let names = from.list().map_err(unusable(corrupt))?;
-    if !names.iter().any(|name| is_data_file(name)) {
-        return Err(not_a_data_directory(corrupt));
-    }
-
-    // A backup that was never served has no lock file. None is created, because the backup can be read-only.
-    let has_lock = corrupt.join("lock").exists();
-    let _lock = has_lock.then(|| lock(corrupt)).transpose()?;
-
-    fs::create_dir_all(new)
-        .and_then(|()| check_empty(new))
-        .map_err(unusable(new))?;
-
-    let name = site
-        .map(str::to_owned)
-        .or_else(|| read_name(&from).ok().flatten())
-        .unwrap_or_default();
-    let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
-    let unreadable = |error| StartError::Directory(corrupt.to_path_buf(), error);
-    data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
-}
-
-/// Copies a site's directory, even while it runs. `progress` gets the bytes so far. Returns the total.
-///
-/// # Errors
-/// [`StartError`] if `data` is not a data directory, `to` is not empty, or a file access fails.
-pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u64, StartError> {
-    let names = Directory(data.to_path_buf())
-        .list()
-        .map_err(unusable(data))?;
-    let files = |prefix| names.iter().filter(move |name| name.starts_with(prefix));
-    let is_sharded = files("range-").next().is_some();
-    if !is_sharded && !data.join("site").exists() {
-        return Err(not_a_data_directory(data));
-    }
-
-    let mut size = 0;
-    let mut copy = || {
-        // Only the owner may read the copy: it has all data, and the users.
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(to)?;
-        check_empty(to)?;
-
-        if !is_sharded {
-            return data_dir::backup(
-                &Directory(data.into()),
-                &Directory(to.into()),
-                &mut progress,
-            );
-        }
-
-        for range in files("range-") {
-            fs::create_dir(to.join(range))?;
-            let progress = |bytes| progress(size + bytes);
-            size += data_dir::backup(
-                &Directory(data.join(range)),
-                &Directory(to.join(range)),
-                progress,
-            )?;
-        }
-
-        for held in files("held-") {
-            fs::copy(data.join(held), to.join(held))?;
-            File::open(to.join(held))?.sync_all()?;
-        }
-        Directory(to.into()).sync().map(|()| size)
-    };
-    copy().map_err(unusable(to))
 }
 
 /// Writes the site's name to its data directory. A new directory first gets an empty manifest, because a crash must not
@@ -353,23 +267,6 @@ fn resolve_site_name(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_backup_that_was_never_served_can_be_repaired() {
-        let root = std::env::temp_dir().join(format!("quipu-unserved-{}", std::process::id()));
-        let [data, copy, repaired] = ["data", "copy", "repaired"].map(|name| root.join(name));
-        fs::create_dir_all(&data).unwrap();
-        assert!(repair(&data, &repaired, Some("paris"), false, |_| {}).is_err());
-
-        save_name(&data, "paris").unwrap();
-        fs::write(data.join(data_dir::file_name("log", 0)), "").unwrap();
-        backup(&data, &copy, |_| {}).unwrap();
-        repair(&copy, &repaired, None, false, |_| {}).unwrap();
-
-        assert_eq!(fs::read(repaired.join("site")).unwrap(), b"paris");
-        assert!(!copy.join("lock").exists());
-        fs::remove_dir_all(&root).unwrap();
-    }
 
     #[test]
     fn an_interrupted_first_start_does_not_open_the_metrics() {

@@ -21,7 +21,7 @@ const PREFIX: &str = "synced-";
 const RENAME_INTERVAL: u64 = 50;
 
 /// The open file. Without it, as on a full disk, only the manifest reveals a truncation.
-pub(super) struct Watermark {
+pub(crate) struct Watermark {
     file: Option<File>,
     /// The file's path, and the monotonic time of its latest rename.
     path: Mutex<(PathBuf, u64)>,
@@ -30,7 +30,7 @@ pub(super) struct Watermark {
 
 impl Watermark {
     /// Returns the position up to which the WAL of a directory was certainly synced.
-    pub(super) fn read(dir: &Path) -> u64 {
+    pub(crate) fn read(dir: &Path) -> u64 {
         let position = |path: PathBuf| fs::read_to_string(path).ok()?.trim_end().parse().ok();
         files_in(dir).filter_map(position).max().unwrap_or(0)
     }

@@ -2,76 +2,122 @@
 
 use std::io;
 
-use super::manifest::{Manifest, file_name};
-use super::{File, Files, READ_SIZE, identity, read_name, replace, write_name};
+use super::manifest::file_name;
+use super::verify::{needed_files, site_name, unreadable, verify_records};
+use super::{File, Files, OpenError, READ_SIZE, identity, replace, write_name};
 
-/// Maximum number of attempts. An attempt fails if the running site replaces a file during the copy.
+/// Maximum number of attempts if a file is missing. The running site may have replaced it during the copy.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and returns the number of bytes copied. Calls `progress` with the number so
-/// far. The copy holds the data as of some moment during the call.
-pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::Result<u64> {
-    for _ in 1..ATTEMPTS {
-        match copy(from, to, &mut progress) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                for name in to.list()? {
-                    to.remove(&name)?;
-                }
-            }
-            other => return other,
-        }
-    }
-    copy(from, to, &mut progress)
+/// The reason why a directory cannot be copied or changed.
+#[derive(Debug)]
+pub enum CopyError {
+    /// The source is damaged or cannot be read.
+    Source(OpenError),
+    /// The target cannot be written.
+    Target(io::Error),
 }
 
-fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
-    let name = read_name(from)
-        .map_err(io::Error::other)?
-        .ok_or(io::ErrorKind::NotFound)?;
-    let expected = Manifest::read(from)?;
-    let mut found = Manifest::from_files(from)?;
-    // The site may have begun a new WAL segment since it wrote the manifest.
-    found.segments.retain(|segment| {
-        expected
-            .segments
-            .first()
-            .is_none_or(|first| segment >= first)
-    });
-    let manifest = Manifest {
-        snapshot: found.snapshot,
-        segments: found.segments,
-        ..expected
-    };
+impl From<OpenError> for CopyError {
+    fn from(error: OpenError) -> Self {
+        Self::Source(error)
+    }
+}
+
+impl From<io::Error> for CopyError {
+    fn from(error: io::Error) -> Self {
+        Self::Target(error)
+    }
+}
+
+/// The current step of the work on a directory. Numbers are the bytes of that step so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyStep {
+    /// Files are copied.
+    Copying(u64),
+    /// The checksums of records are verified.
+    Verifying(u64),
+    /// The checksums of whole files are computed.
+    Hashing(u64),
+    /// The data is loaded into memory.
+    Loading,
+}
+
+/// Copies a directory into one without data, [verifies](super::verify()) the copy, and returns its size in bytes. The
+/// copy holds the data as of some moment during the call. The WAL must reach at least the position `synced`.
+pub fn backup<F: Files>(
+    from: &F,
+    to: &F,
+    synced: u64,
+    mut progress: impl FnMut(CopyStep),
+) -> Result<u64, CopyError> {
+    let other_files = to.list()?;
+    for attempt in 1..ATTEMPTS {
+        match copy(from, to, synced, &mut progress) {
+            Err(CopyError::Source(OpenError::Missing(_))) => {}
+            // After a failed write or a restart, the site moves the end of its WAL to a new file.
+            Err(CopyError::Source(OpenError::Corrupt(..))) if attempt == 1 => {}
+            other => return other,
+        }
+
+        for name in to.list()?.iter().filter(|name| !other_files.contains(name)) {
+            to.remove(name)?;
+        }
+    }
+    copy(from, to, synced, &mut progress)
+}
+
+fn copy<F: Files>(
+    from: &F,
+    to: &F,
+    synced: u64,
+    progress: &mut impl FnMut(CopyStep),
+) -> Result<u64, CopyError> {
+    let site = site_name(from)?;
+    let mut manifest = needed_files(from, synced)?;
 
     let mut size = 0;
-    let snapshot = manifest
-        .snapshot
-        .map(|snapshot| file_name("copy", snapshot));
-    let segments = manifest
-        .segments
-        .iter()
-        .map(|segment| file_name("log", *segment));
+    let mut part = vec![0; 16 * READ_SIZE];
+    let snapshot = manifest.snapshot.map(|at| file_name("copy", at));
+    let segments = manifest.segments.iter().map(|at| file_name("log", *at));
     // Copy the snapshot first, because it needs the WAL up to the point at which it was finished.
     for name in snapshot.into_iter().chain(segments) {
-        let source = from.open(&name)?;
+        let failed = unreadable(&name);
+        let source = from.open(&name).map_err(failed)?;
         let target = to.create(&name)?;
         let begin = size;
-        let mut part = vec![0; 16 * READ_SIZE];
-        while let read @ 1.. = source.read(size - begin, &mut part)? {
+        while let read @ 1.. = source.read(size - begin, &mut part).map_err(failed)? {
             target.append(&part[..read])?;
             size += read as u64;
-            progress(size);
+            progress(CopyStep::Copying(size));
         }
         target.sync()?;
     }
 
-    // The backup records the id of its source directory, but does not inherit that id.
-    match from.open(identity::NAME) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        file => replace(to, identity::NAME, &identity::for_backup(&file?)?)?,
+    // The manifest gets the exact end of the WAL, so that any later truncation is detected.
+    let verified = verify_records(to, &manifest, &mut |size| {
+        progress(CopyStep::Verifying(size))
+    })?;
+    manifest.synced = verified.end;
+    if let Some(base) = manifest.segments.last().filter(|_| verified.is_torn) {
+        let newest = to.open(&file_name("log", *base))?;
+        newest.cut(verified.end - base)?;
+        newest.sync()?;
     }
 
-    write_name(to, &name)?;
+    // The backup records the id of its source directory, but does not inherit that id.
+    let failed = unreadable(identity::NAME);
+    match from
+        .open(identity::NAME)
+        .and_then(|file| identity::for_backup(&file))
+    {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        ids => replace(to, identity::NAME, &ids.map_err(failed)?)?,
+    }
+    let is_behind = identity::is_behind(from).map_err(failed)?;
+    identity::mark_behind(to, is_behind || verified.is_torn)?;
+
+    write_name(to, &site)?;
     manifest.write(to)?;
-    Ok(size)
+    Ok(verified.size)
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quipu_store::Rope;
+use quipu_store::{Cursor, Rope, Store};
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, append_record};
@@ -14,6 +14,9 @@ const UNFINISHED: &str = "copy-unfinished";
 
 /// A snapshot is synced whenever it has grown by this many bytes. One long sync at its end would delay the WAL.
 const SYNC_EVERY: u64 = 4 << 20;
+
+/// Size of the chunks of a snapshot that is saved at once, in bytes.
+const CHUNK: usize = 256 << 10;
 
 /// Writes the snapshots and the manifest of a data directory, and deletes obsolete files. A
 /// [`WalWriter`](super::WalWriter) writes the WAL.
@@ -107,6 +110,21 @@ impl<F: Files> DataDirWriter<F> {
         self.manifest.snapshot = Some(position);
         self.manifest.lacks_snapshot = false;
         Some(size)
+    }
+
+    /// Saves a whole store as the snapshot that covers the WAL before `position`. Its frames must have been taken.
+    pub(super) fn save_store(&mut self, store: &Store, position: u64) -> io::Result<()> {
+        self.begin_snapshot();
+        self.add_part(&store.snapshot_head().into());
+        let mut from = Some(Cursor::default());
+        while let Some(cursor) = from {
+            let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
+            self.add_part(&chunk);
+            from = next;
+        }
+
+        self.end_snapshot(position);
+        self.take_error().map_or(Ok(()), Err)
     }
 
     /// Takes the reason why the latest snapshot has failed.

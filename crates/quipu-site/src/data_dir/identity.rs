@@ -88,6 +88,19 @@ pub(super) fn for_backup(file: &impl File) -> io::Result<Vec<u8>> {
     Ok(b"backup".iter().chain(numbers).copied().collect())
 }
 
+/// Returns true if the directory has an id of its own, and so is neither new nor a fresh copy.
+pub fn is_original(files: &impl Files) -> io::Result<bool> {
+    match files.open(NAME) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        file => Ok(read(&file?)?.1),
+    }
+}
+
+/// Drops all ids, so that [`identify`] gives the directory a new one.
+pub(super) fn discard(files: &impl Files) -> io::Result<()> {
+    write(files, &Identity::default())
+}
+
 /// Returns true if the directory is marked as behind.
 pub fn is_behind(files: &impl Files) -> io::Result<bool> {
     Ok(files.list()?.iter().any(|name| name == BEHIND))

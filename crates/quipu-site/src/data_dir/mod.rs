@@ -17,10 +17,12 @@
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `dir_writer.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records, and `snapshot_end.rs` detects a truncated snapshot. `identity.rs`
-//! recognizes a restored directory. `backup.rs` copies one, and `repair.rs` salvages a corrupt one.
+//! recognizes a restored directory. `verify.rs` checks one, `backup.rs` copies one, and `restore.rs` prepares a copy
+//! for its start. `repair.rs` salvages a corrupt one: `damage.rs` reads past the damage, and
 //! `intact_keys.rs` finds the keys that a damaged snapshot still has in full.
 
 mod backup;
+mod damage;
 mod dir_writer;
 mod identity;
 mod intact_keys;
@@ -28,22 +30,26 @@ mod manifest;
 mod open;
 mod record;
 mod repair;
+mod restore;
 mod snapshot_end;
+mod verify;
 mod writer;
 
 use std::io;
 
 use quipu_store::Rope;
 
-pub use backup::backup;
+pub use backup::{CopyError, CopyStep, backup};
 pub use dir_writer::DataDirWriter;
-pub use identity::{forget_original, identify, is_behind, mark_behind, renumber};
+pub use identity::{forget_original, identify, is_behind, is_original, mark_behind, renumber};
 pub use manifest::{file_name, has_manifest};
 pub use open::{
     Found, OpenError, SkimmedRecord, open, read_name, read_record, skim_record, write_name,
 };
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
+pub use restore::{Restore, RestorePlan, RestoredSite};
+pub use verify::{Verified, verify};
 pub use writer::{PendingSync, Synced, Tail, WalWriter};
 
 /// The files of one directory. All names are those of files directly in it.
@@ -130,7 +136,7 @@ fn append_rope(file: &impl File, rope: &Rope, offset: usize) -> io::Result<()> {
 const READ_SIZE: usize = 64 << 10;
 
 /// Writes a small file. A power cut leaves the old content or the new one.
-fn replace(files: &impl Files, name: &str, content: &[u8]) -> io::Result<()> {
+pub fn replace(files: &impl Files, name: &str, content: &[u8]) -> io::Result<()> {
     replace_with(files, name, |_| Ok(content.to_vec()))
 }
 

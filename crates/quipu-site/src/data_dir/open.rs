@@ -259,7 +259,7 @@ fn load_snapshot(
 }
 
 /// Reads the bytes from a position on: several short records, or one long one. The last record can be incomplete.
-fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
+pub(super) fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
     let mut bytes = vec![0; READ_SIZE];
     let read = fill(file, at, &mut bytes)?;
     bytes.truncate(read);

@@ -5,15 +5,14 @@ use std::io;
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Lattice, ReplicaId, VersionVector};
-use quipu_store::{Cursor, FORMAT, Frame, RESERVED, Receipt, Store, keys_of};
+use quipu_store::{ChunkKeys, FORMAT, Frame, RESERVED, Receipt, Store, keys_of};
 
+use super::damage::{next_chunk, next_frame, read_around_errors};
 use super::intact_keys::IntactKeys;
 use super::manifest::{Manifest, file_name};
-use super::record::{HEAD, first_record, records};
+use super::record::{HEAD, first_record, parse_header};
 use super::snapshot_end::Progress;
-use super::{
-    DataDirWriter, File, Files, OpenError, distance, read_all, read_name, read_record, write_name,
-};
+use super::{DataDirWriter, File, Files, OpenError, distance, read_name, write_name};
 use crate::settings::Settings;
 use crate::site::Site;
 
@@ -30,8 +29,10 @@ pub struct Repaired {
     pub is_snapshot_rebuilt: bool,
     /// True if the manifest is missing or corrupt, so a truncated WAL cannot be detected.
     pub lacks_manifest: bool,
-    /// The keys that may be wrong, as far as they are known. Only for a site that continues alone.
+    /// The keys that are probably wrong or missing. Only for a site that continues alone.
     pub keys: BTreeSet<Vec<u8>>,
+    /// The other recovered keys that lost changes may have affected. A recovered key in neither list is right.
+    pub doubtful_keys: BTreeSet<Vec<u8>>,
 }
 
 /// A part of a file that is lost. Both offsets are 0 for a missing WAL segment.
@@ -76,6 +77,7 @@ pub fn repair<F: Files>(
         found: &found,
         expected: &expected,
         report: Repaired::default(),
+        doubt: Doubt::default(),
     };
     repair.report.lacks_manifest = expected == Manifest::default();
     repair
@@ -107,6 +109,7 @@ struct Repair<'a, F> {
     /// The files that must be there.
     expected: &'a Manifest,
     report: Repaired,
+    doubt: Doubt,
 }
 
 impl<F: Files> Repair<'_, F> {
@@ -176,13 +179,14 @@ impl<F: Files> Repair<'_, F> {
         if self.report.lacks_snapshot {
             match snapshot_version {
                 Some(version) => replayed = self.rebuild_lost_keys(replayed, &version, progress)?,
-                None if replayed.has_gap => self.report.keys.append(&mut replayed.changed_keys),
-                None => {}
+                None => replayed = self.recover_without_head(replayed, progress)?,
             }
         }
 
+        // An earlier repair can have left a gap without damaged bytes.
+        self.doubt.is_unlimited |= replayed.has_gap && self.report.lost.is_empty();
         let store = replayed.store;
-        self.report.keys.remove(RESERVED);
+        self.list_doubtful_keys(&store);
 
         let settings = Settings {
             cluster: NonZeroU64::new(seed),
@@ -191,7 +195,77 @@ impl<F: Files> Repair<'_, F> {
         };
         let mut site = Site::open(store.into(), settings, seed);
         site.leave(seed.max(1));
-        save(self.to, &mut site.store)
+
+        // The snapshot has these changes.
+        site.store.take_frames().for_each(drop);
+        let mut dir_writer = DataDirWriter::new(self.to.clone(), None);
+        dir_writer.save_store(&site.store, 0)?;
+        dir_writer.write_manifest(&[], 0)
+    }
+
+    /// Completes the report's lists of keys.
+    fn list_doubtful_keys(&mut self, store: &Store) {
+        let Self {
+            found, expected, ..
+        } = *self;
+        let ends = expected.segments.iter().copied().skip(1).chain([u64::MAX]);
+        for (base, end) in expected.segments.iter().zip(ends) {
+            self.doubt.is_unlimited |= !found.segments.contains(base) && !self.is_covered(end);
+        }
+
+        let Self { report, doubt, .. } = self;
+        report.keys.remove(RESERVED);
+        let is_doubtful =
+            |key: &Vec<u8>| key != RESERVED && doubt.includes(key) && !report.keys.contains(key);
+        report.doubtful_keys = store.names().into_iter().filter(is_doubtful).collect();
+    }
+
+    /// Returns a repair that reads a damaged snapshot and the WAL again. Their records and losses must count only once.
+    fn again(&self) -> Self {
+        Self {
+            report: Repaired {
+                lacks_snapshot: true,
+                ..Repaired::default()
+            },
+            doubt: Doubt::default(),
+            ..*self
+        }
+    }
+
+    /// Adds the chunks of a snapshot whose head is lost, unless the WAL has all changes. `replayed` has only the WAL.
+    fn recover_without_head(
+        &mut self,
+        mut replayed: Replayed,
+        progress: &mut impl FnMut(&str),
+    ) -> io::Result<Replayed> {
+        if !replayed.has_gap && !replayed.first_changes.is_empty() {
+            return Ok(replayed);
+        }
+        self.report.keys.append(&mut replayed.changed_keys);
+        let Some(position) = self.found.snapshot else {
+            return Ok(replayed);
+        };
+
+        let me = replayed.store.id();
+        drop(replayed);
+        let mut store = Store::new(me, me.incarnation);
+        store.upgrade_format(FORMAT);
+
+        let mut again = self.again();
+        let mut latest = BTreeMap::new();
+        again.read_snapshot(position, |part| match part {
+            Part::Head(_) => {}
+            Part::Chunk(chunk) => _ = store.add_chunk_without_head(chunk, &mut latest),
+            Part::Gap(bytes) => self.report.keys.extend(readable_names(bytes)),
+        })?;
+
+        let mut replayed = again.replay_wal(store, progress)?;
+        replayed.store.assume_known(&latest);
+        // The head had the homes. Without a cluster's number, the site creates a cluster and becomes its home.
+        replayed.store.remove_reserved(b"");
+        // It also had the times of writes, which decide whether a TTL applies to them.
+        self.doubt.is_unlimited = true;
+        Ok(replayed)
     }
 
     /// Rebuilds the keys that a damaged snapshot has lost, as far as the WAL has their changes. `replayed` has skipped
@@ -203,11 +277,7 @@ impl<F: Files> Repair<'_, F> {
         progress: &mut impl FnMut(&str),
     ) -> io::Result<Replayed> {
         let me = replayed.store.id();
-        // The files are read again, but their records and losses count only once.
-        let mut again = Self {
-            report: Repaired::default(),
-            ..*self
-        };
+        let mut again = self.again();
 
         if replayed.first_changes.values().all(|first| *first == 1) {
             let from_wal = again.replay_wal(Store::new(me, me.incarnation), progress)?;
@@ -222,6 +292,7 @@ impl<F: Files> Repair<'_, F> {
             .load_snapshot(me, Some(&mut intact), progress)?
             .ok_or_else(|| io::Error::other("the snapshot has changed during the repair"))?;
         let intact = intact.into_names();
+        let mut keys = std::mem::take(&mut again.report.keys);
         rewound.rewind(&replayed.first_changes);
 
         // An incomplete WAL could set an intact key back to an older value, so only the other keys are adopted.
@@ -231,14 +302,14 @@ impl<F: Files> Repair<'_, F> {
             .adopt_keys(rebuilt, &intact)
             .map_err(io::Error::other)?;
 
-        let mut keys = std::mem::take(&mut replayed.changed_keys);
+        keys.append(&mut replayed.changed_keys);
         keys.extend(store.names());
         self.report.keys.extend(keys.difference(&intact).cloned());
         Ok(replayed)
     }
 
-    /// Restores a store from the valid parts of the snapshot, and collects its `intact` keys on request. Returns `None`
-    /// if there is no snapshot, or its head is lost.
+    /// Restores a store from the valid parts of the snapshot, and on request collects its `intact` keys and reports
+    /// the damaged ones. Returns `None` if there is no snapshot, or its head is lost.
     fn load_snapshot(
         &mut self,
         me: ReplicaId,
@@ -251,6 +322,7 @@ impl<F: Files> Repair<'_, F> {
         progress(&file_name("copy", position));
 
         let mut store = None;
+        let mut damaged = Vec::new();
         let is_whole = self.read_snapshot(position, |part| {
             match (part, &mut store) {
                 (Part::Head(head), _) => store = Store::restore(me, me.incarnation, head).ok(),
@@ -259,11 +331,15 @@ impl<F: Files> Repair<'_, F> {
             }
             match (part, &mut intact) {
                 (Part::Chunk(chunk), Some(intact)) => intact.add_chunk(chunk),
-                (Part::Gap, Some(intact)) => intact.add_gap(),
+                (Part::Gap(bytes), Some(intact)) => {
+                    intact.add_gap();
+                    damaged.extend(readable_names(bytes));
+                }
                 _ => {}
             }
         })?;
         self.report.lacks_snapshot |= !is_whole || store.is_none();
+        self.report.keys.extend(damaged);
         Ok(store)
     }
 
@@ -320,48 +396,50 @@ impl<F: Files> Repair<'_, F> {
     /// Reads the parts of a snapshot. Returns false if some are missing.
     fn read_snapshot(&mut self, position: u64, mut take: impl FnMut(Part<'_>)) -> io::Result<bool> {
         let name = file_name("copy", position);
-        let file = self.from.open(&name)?;
+        let bytes = read_around_errors(&self.from.open(&name)?, F::SECTOR)?;
         let mut at = 0;
         let mut is_whole = true;
         let mut progress = Progress::default();
-        loop {
-            let bytes = read_record(&file, at)?;
-            let next = at + bytes.len() as u64;
-            match records(&bytes).0[..] {
-                [part] => {
-                    if progress.advance(part) {
-                        self.report.records += 1;
-                        take(if at == 0 {
-                            Part::Head(part)
-                        } else {
-                            Part::Chunk(part)
-                        });
-                    }
-                }
-                _ if bytes.is_empty() && progress.can_end() => return Ok(is_whole),
-                _ if bytes.is_empty() => {
-                    take(Part::Gap);
-                    return Ok(false);
-                }
-                _ => {
-                    take(Part::Gap);
-                    is_whole = false;
-                    self.report.lost.push(Lost {
-                        file: name.clone(),
-                        from: at,
-                        until: next,
+        while at < bytes.len() {
+            if let Some(part) = first_record(&bytes[at..]) {
+                if progress.advance(part) {
+                    self.report.records += 1;
+                    take(if at == 0 {
+                        Part::Head(part)
+                    } else {
+                        Part::Chunk(part)
                     });
                 }
+                at += HEAD + part.len();
+            } else {
+                let valid = next_chunk(&bytes, at);
+                take(Part::Gap(&bytes[at..valid]));
+                is_whole = false;
+                self.report.lost.push(Lost {
+                    file: name.clone(),
+                    from: at as u64,
+                    until: valid as u64,
+                });
+                at = valid;
             }
-            at = next;
         }
+
+        if !progress.can_end() {
+            take(Part::Gap(&[]));
+        }
+        Ok(is_whole && progress.can_end())
+    }
+
+    /// Returns true if an intact snapshot has all changes before a position of the WAL.
+    fn is_covered(&self, position: u64) -> bool {
+        !self.report.lacks_snapshot && self.found.snapshot >= Some(position)
     }
 
     /// Reads the valid records of a file of the WAL, up to the position at which the next one begins.
     fn read_wal(&mut self, index: usize) -> io::Result<Salvaged> {
         let base = self.found.segments[index];
         let name = file_name("log", base);
-        let mut bytes = read_all(&self.from.open(&name)?)?;
+        let mut bytes = read_around_errors(&self.from.open(&name)?, F::SECTOR)?;
         let listed = self
             .expected
             .segments
@@ -383,10 +461,15 @@ impl<F: Files> Repair<'_, F> {
                 salvaged.records.push((at as u64, record.to_vec()));
                 at += HEAD + record.len();
             } else {
-                let valid = next_record(&bytes, at);
-                let (keys, has_flush) = keys_of(bytes.get(at + HEAD..valid).unwrap_or_default());
-                salvaged.lost_keys.extend(keys);
-                salvaged.lacks_flush |= has_flush;
+                let valid = next_frame(&bytes, at);
+                if !self.is_covered(base + valid as u64) {
+                    let damaged = &bytes[at..valid];
+                    let (keys, has_flush) = keys_of(damaged.get(HEAD..).unwrap_or_default());
+                    self.doubt.is_unlimited |= !is_one_frame(damaged, keys.len());
+                    self.doubt.name_lengths.extend(keys.iter().map(Vec::len));
+                    salvaged.lost_keys.extend(keys);
+                    salvaged.lacks_flush |= has_flush;
+                }
                 self.report.lost.push(lost(at, valid));
                 at = valid;
             }
@@ -395,34 +478,18 @@ impl<F: Files> Repair<'_, F> {
         // The newest file has at least what was synced.
         let min_length = distance(base, next.unwrap_or(self.expected.synced).max(base));
         if at < min_length {
+            self.doubt.is_unlimited |= !self.is_covered(base + min_length as u64);
             self.report.lost.push(lost(at, min_length));
         }
         Ok(salvaged)
     }
 }
 
-/// Size of the chunks of a snapshot, in bytes.
-const CHUNK: usize = 256 << 10;
-
-/// Saves a store as the only snapshot of a directory, with an empty WAL.
-fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
-    // The snapshot has these changes.
-    store.take_frames().for_each(drop);
-
-    let mut dir_writer = DataDirWriter::new(to.clone(), None);
-    dir_writer.begin_snapshot();
-    dir_writer.add_part(&store.snapshot_head().into());
-    let mut from = Some(Cursor::default());
-    while let Some(cursor) = from {
-        let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
-        dir_writer.add_part(&chunk);
-        from = next;
-    }
-
-    dir_writer
-        .end_snapshot(0)
-        .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
-    dir_writer.write_manifest(&[], 0)
+/// Returns the names of keys that can still be read in the damaged part of a snapshot.
+fn readable_names(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    ChunkKeys::readable_names(bytes)
+        .into_iter()
+        .map(<[u8]>::to_vec)
 }
 
 /// A part of a snapshot file.
@@ -430,8 +497,8 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
 enum Part<'a> {
     Head(&'a [u8]),
     Chunk(&'a [u8]),
-    /// A corrupt record, or the missing end of the file.
-    Gap,
+    /// Corrupt records, or the missing end of the file.
+    Gap(&'a [u8]),
 }
 
 /// The result of applying the WAL to a store.
@@ -457,16 +524,24 @@ struct Salvaged {
     lacks_flush: bool,
 }
 
-/// Returns the beginning of the next valid record after a corrupt one, or the end of the bytes.
-fn next_record(bytes: &[u8], corrupt: usize) -> usize {
-    let is_valid = |at: &usize| {
-        // A frame begins with its format and its author's name length, so few checksums are needed.
-        matches!(
-            bytes.get(at + HEAD..at + HEAD + 2),
-            Some([4..=FORMAT, 1..=16])
-        ) && first_record(&bytes[*at..]).is_some()
-    };
-    (corrupt + 1..bytes.len())
-        .find(is_valid)
-        .unwrap_or(bytes.len())
+/// The extent to which the keys of lost changes are unknown.
+#[derive(Default)]
+struct Doubt {
+    /// True if lost changes name no readable key, and so may affect any.
+    is_unlimited: bool,
+    /// The lengths of the names in damaged frames that still decode. The damage may be in one of these names.
+    name_lengths: BTreeSet<usize>,
+}
+
+impl Doubt {
+    fn includes(&self, key: &[u8]) -> bool {
+        self.is_unlimited || self.name_lengths.contains(&key.len())
+    }
+}
+
+/// Returns true if damaged bytes have the length of one record, and a frame with exactly `count` changes.
+fn is_one_frame(bytes: &[u8], count: usize) -> bool {
+    parse_header(bytes).is_some_and(|(length, _)| HEAD + length == bytes.len())
+        && Frame::from_bytes(bytes[HEAD..].to_vec())
+            .is_ok_and(|frame| frame.last + 1 - frame.first == count as u64)
 }

@@ -3,16 +3,84 @@
 //! A restored store ignores those frames, because its version includes them. So a second store is rewound to receive
 //! them, and the first one adopts the lost keys from it.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
+use serde_bytes::Bytes;
 
 use super::Store;
 use super::flush::RecentFrames;
-use super::snapshot::CHUNK_BYTES;
+use super::snapshot::{CHUNK_BYTES, ChunkKeys};
+use crate::database::key_at;
 use crate::frame::FrameError;
+use crate::keyspace::ObjectSnapshot;
+
+/// The number of consecutive keys that must decode in a damaged chunk. Fewer are likely to be other bytes.
+const MIN_RUN: usize = 3;
+
+impl<'a> ChunkKeys<'a> {
+    /// Returns the names that can still be read in damaged chunks. No checksum confirms them, so a few may be wrong.
+    pub fn readable_names(mut bytes: &'a [u8]) -> Vec<&'a [u8]> {
+        let mut names = Vec::new();
+        while !bytes.is_empty() {
+            let before = names.len();
+            let mut rest = bytes;
+            while let Ok(((name, _), after)) =
+                postcard::take_from_bytes::<(&Bytes, ObjectSnapshot<'_>)>(rest)
+                && looks_like_name(name)
+            {
+                names.push(&name[..]);
+                rest = after;
+            }
+
+            if names.len() - before < MIN_RUN {
+                names.truncate(before);
+                rest = &bytes[1..];
+            }
+            bytes = rest;
+        }
+        names
+    }
+}
+
+/// Returns true if a stored name is text, apart from a database's prefix. A false name would swallow several entries,
+/// which have zeros.
+fn looks_like_name(name: &[u8]) -> bool {
+    let key = key_at(name);
+    !key.is_empty() && !key.iter().any(u8::is_ascii_control)
+}
 
 impl Store {
+    /// Adds a chunk of a snapshot whose head is lost, and with it its version. Raises `latest` to the number of each
+    /// incarnation's latest change in the chunk. Fails as [`Store::add_chunk`] does.
+    pub fn add_chunk_without_head(
+        &mut self,
+        chunk: &[u8],
+        latest: &mut BTreeMap<ReplicaId, u64>,
+    ) -> Result<(), FrameError> {
+        let dots = RefCell::new(Vec::new());
+        self.add_chunk_with(chunk, |dot| dots.borrow_mut().push(dot))?;
+
+        for dot in dots.into_inner() {
+            let number = latest
+                .entry(self.history.id(dot.incarnation()))
+                .or_default();
+            *number = dot.number().max(*number);
+        }
+        Ok(())
+    }
+
+    /// Counts each incarnation's changes up to the number in `latest` as known, so that new writes replace them.
+    pub fn assume_known(&mut self, latest: &BTreeMap<ReplicaId, u64>) {
+        self.seal();
+        for (id, number) in latest {
+            let incarnation = self.history.index_of(*id);
+            self.history.raise_known(incarnation, *number);
+        }
+        self.recent = RecentFrames::restored(self.history.all_known().to_vec(), Vec::new());
+    }
+
     /// Lowers the version of a restored store, so that it applies each incarnation's changes from the number in
     /// `first_changes` on again. The keys keep their content.
     pub fn rewind(&mut self, first_changes: &BTreeMap<ReplicaId, u64>) {

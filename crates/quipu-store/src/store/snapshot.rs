@@ -251,6 +251,15 @@ impl Store {
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Fails and changes nothing if the bytes cannot
     /// be decoded, or if there are too many incarnations. Other corruption goes undetected.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
+        self.add_chunk_with(chunk, |_| {})
+    }
+
+    /// Adds a chunk, and calls `on_dot` with the dot of each of its entries.
+    pub(super) fn add_chunk_with(
+        &mut self,
+        chunk: &[u8],
+        on_dot: impl Fn(Dot),
+    ) -> Result<(), FrameError> {
         let corrupt = FrameError::Malformed { at: 0 };
         let (chunk, more) =
             postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| corrupt)?;
@@ -271,7 +280,9 @@ impl Store {
         // An index out of range comes only from corrupt bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
             let incarnation = names.get(usize::from(dot.incarnation())).copied();
-            Dot::new(incarnation.unwrap_or(0), dot.number().max(1))
+            let dot = Dot::new(incarnation.unwrap_or(0), dot.number().max(1));
+            on_dot(dot);
+            dot
         };
 
         let seed = self.keys.seed();

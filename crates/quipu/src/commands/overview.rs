@@ -19,7 +19,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ),
     (
         "Run the server",
-        &["serve", "import", "backup", "repair", "token"],
+        &["serve", "import", "backup", "restore", "repair", "token"],
     ),
     (
         "Operate a cluster",

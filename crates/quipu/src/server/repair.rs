@@ -1,13 +1,15 @@
 //! `quipu repair`: recovers a corrupt data directory.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use quipu_admin::data_dir::{Repaired, repair, repair_target};
 
+use super::progress::with_messages;
 use crate::exit::Exit;
-use crate::terminal::{ProgressLine, eprint_line, print_line};
+use crate::terminal::{eprint_line, print_line};
 
 /// Recover the valid data from a corrupt data directory.
 ///
@@ -44,16 +46,16 @@ impl RepairCommand {
             .clone()
             .unwrap_or_else(|| repair_target(&self.directory));
 
-        let mut line = ProgressLine::new();
-        let progress = |file: &str| line.update(|| format!("reading {file}"));
-        let result = repair(
-            &self.directory,
-            &target,
-            self.site.as_deref(),
-            self.alone,
-            progress,
-        );
-        line.finish();
+        let result = with_messages(|show| {
+            let progress = &mut |file: &str| show(format!("reading {file}"));
+            repair(
+                &self.directory,
+                &target,
+                self.site.as_deref(),
+                self.alone,
+                progress,
+            )
+        });
 
         let repaired = result.map_err(Exit::usage)?;
         let target = target.display().to_string();
@@ -87,13 +89,13 @@ impl RepairCommand {
             );
         }
 
-        if !repaired.keys.is_empty() {
-            print_line(
-                "These keys may be wrong. Keys that were changed only in the lost part cannot be listed:",
-            );
-            for key in &repaired.keys {
-                print_line(format!("  {}", key.escape_ascii()));
-            }
+        print_keys("These keys may be wrong or missing:", &repaired.keys);
+        print_keys(
+            "These keys show no damage, but the lost part may have changed them too:",
+            &repaired.doubtful_keys,
+        );
+        if !(repaired.keys.is_empty() && repaired.doubtful_keys.is_empty()) {
+            print_line("A missing key is listed only if its name is still readable.");
         }
 
         if !self.alone && (repaired.lacks_snapshot || !repaired.lost.is_empty()) {
@@ -110,6 +112,15 @@ impl RepairCommand {
     }
 }
 
+fn print_keys(heading: &str, keys: &BTreeSet<Vec<u8>>) {
+    if !keys.is_empty() {
+        print_line(heading);
+    }
+    for key in keys {
+        print_line(format!("  {}", key.escape_ascii()));
+    }
+}
+
 fn json(repaired: &Repaired, target: &str) -> String {
     let lost = repaired.lost.iter();
     let lost: Vec<_> = lost
@@ -117,11 +128,13 @@ fn json(repaired: &Repaired, target: &str) -> String {
             |lost| serde_json::json!({ "file": lost.file, "from": lost.from, "until": lost.until }),
         )
         .collect();
-    let keys: Vec<String> = repaired
+    let text = |key: &Vec<u8>| key.escape_ascii().to_string();
+    let keys: Vec<_> = repaired
         .keys
-        .iter()
-        .map(|key| key.escape_ascii().to_string())
+        .union(&repaired.doubtful_keys)
+        .map(text)
         .collect();
+    let damaged_keys: Vec<_> = repaired.keys.iter().map(text).collect();
 
     serde_json::json!({
         "folder": target,
@@ -131,6 +144,7 @@ fn json(repaired: &Repaired, target: &str) -> String {
         "snapshot_rebuilt": repaired.is_snapshot_rebuilt,
         "lacks_manifest": repaired.lacks_manifest,
         "keys": keys,
+        "damaged_keys": damaged_keys,
     })
     .to_string()
 }

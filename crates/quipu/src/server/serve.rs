@@ -23,7 +23,7 @@ use flags::SettingFlags;
 pub(crate) use spelling::respell;
 
 /// The heading of the flags that apply to one start only.
-const RESTORING: &str = "Starting from a backup or a copied data directory";
+const RESTORING: &str = "For one start (deprecated: use `quipu restore`)";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -33,7 +33,6 @@ Examples:
   quipu serve --site tokyo --port 7002 --data ./tokyo --peer 127.0.0.1:6379
   quipu serve --site rome --port 7003 --data ./rome --peer 127.0.0.1:6379 --witness
   quipu serve --site oslo --shared-log nats://127.0.0.1:4222
-  quipu serve --data ./backup --port 7009 --alone
   quipu serve --bind 0.0.0.0 --requirepass PASSWORD --secret SECRET --fsync always
   quipu serve --cores 4 --port 7000
   quipu serve --port 0 --tls-port 6379 --tls-cert-file cert.pem --tls-key-file key.pem

@@ -1,7 +1,8 @@
 //! The messages between a holder and a *proxy*: another server, which forwards the commands of its HTTP clients.
 //!
 //! The proxy connects to the holder's port for clients, and sends [`GREETING`]. Both ends then prove the cluster's
-//! secret, the proxy first. All further messages are [queued](crate::net::frame_queue).
+//! secret, the proxy first. The holder accepts any of its secrets, and proves the same one.
+//! All further messages are [queued](crate::net::frame_queue).
 
 use std::io::{self, ErrorKind};
 
@@ -71,11 +72,15 @@ pub(super) async fn initiate_handshake(
             })?;
 
     let ours = challenge()?;
-    let answer = answer_to(theirs, "proxy", &server.borrow().global.config, reader);
+    let secret = secrets(&server.borrow().global.config)
+        .next()
+        .unwrap_or_default()
+        .to_owned();
+    let answer = answer_to(theirs, "proxy", &secret, reader);
     send(writer, &(answer, ours)).await?;
 
     let answer: ByteBuf = receive(reader, MAX_HANDSHAKE).await?;
-    require_accepted(answer == answer_to(ours, "holder", &server.borrow().global.config, reader))
+    require_accepted(answer == answer_to(ours, "holder", &secret, reader))
 }
 
 /// Performs the holder's side of the handshake, after the greeting: checks the proxy's proof, and then sends its own.
@@ -89,18 +94,20 @@ pub(super) async fn accept_handshake(
     send(writer, &ours).await?;
 
     let (answer, theirs): (ByteBuf, u128) = receive(reader, MAX_HANDSHAKE).await?;
-    let (is_accepted, answer) = {
+    let answer = {
         let config = &server.borrow().global.config;
         let has_certificate = reader
             .session()
             .is_some_and(|session| session.has_certificate);
-        let is_accepted = answer == answer_to(ours, "proxy", config, reader)
-            && (has_certificate || config.tls.cluster != TlsRule::Yes);
-        (is_accepted, answer_to(theirs, "holder", config, reader))
+        secrets(config)
+            .find(|secret| answer == answer_to(ours, "proxy", secret, reader))
+            .filter(|_| has_certificate || config.tls.cluster != TlsRule::Yes)
+            .map(|secret| answer_to(theirs, "holder", secret, reader))
     };
 
     // An unauthenticated peer gets no proof, which would let it test guesses of the secret.
-    send(writer, &if is_accepted { answer } else { ByteBuf::new() }).await?;
+    let is_accepted = answer.is_some();
+    send(writer, &answer.unwrap_or_default()).await?;
     require_accepted(is_accepted)
 }
 
@@ -110,14 +117,16 @@ fn challenge() -> io::Result<u128> {
     Ok(u128::from_le_bytes(bytes))
 }
 
-/// Returns the proof of the secret. A server for one machine may have no secret, and then uses its password.
-fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> ByteBuf {
-    let secret = config
-        .secret
-        .as_deref()
-        .or(config.password.as_deref())
-        .unwrap_or_default();
+/// Returns the accepted secrets. A server for one machine may have none, and then uses its password.
+fn secrets(config: &Config) -> impl Iterator<Item = &str> {
+    let password = config.password.as_deref().unwrap_or_default();
+    config
+        .secrets()
+        .chain((!config.has_secret()).then_some(password))
+}
 
+/// Returns the proof of a secret.
+fn answer_to(challenge: u128, role: &str, secret: &str, reader: &ReadEnd) -> ByteBuf {
     // A site answers any challenge on a link. A separate key keeps such an answer from being replayed here.
     let key = format!("proxy {secret}");
     let binding = reader

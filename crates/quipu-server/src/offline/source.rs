@@ -1,0 +1,147 @@
+//! A data directory or a backup that a command reads.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use quipu_site::data_dir::{self, CopyStep, Files};
+use rustix::fs::{FlockOperation, flock};
+
+use super::error::{OfflineError, unusable};
+use super::target::check_finished;
+use crate::error::StartError;
+use crate::storage::files::Directory;
+use crate::storage::start_flags;
+use crate::storage::watermark::Watermark;
+
+/// An existing data directory.
+pub(super) struct SourceDir<'a> {
+    pub(super) path: &'a Path,
+    /// The names of the subdirectories of its ranges. Empty if the keys are not sharded.
+    pub(super) ranges: Vec<String>,
+}
+
+impl<'a> SourceDir<'a> {
+    pub(super) fn open(path: &'a Path) -> Result<Self, OfflineError> {
+        let mut ranges = list(path)?;
+        let has_data = ranges
+            .iter()
+            .any(|name| is_data_file(name) || name == "lock");
+        ranges.retain(|name| is_range(name));
+
+        if has_data || !ranges.is_empty() {
+            Ok(Self { path, ranges })
+        } else {
+            check_finished(path)?;
+            Err(OfflineError::NoDataDirectory(path.to_owned()))
+        }
+    }
+
+    /// Like [`Self::open`], but refuses what an interrupted command has left.
+    pub(super) fn open_finished(path: &'a Path) -> Result<Self, OfflineError> {
+        check_finished(path)?;
+        Self::open(path)
+    }
+
+    /// Returns the directory of each shard.
+    pub(super) fn shards(&self) -> Vec<PathBuf> {
+        self.shards_in(self.path)
+    }
+
+    /// Returns the directory of each shard in a copy.
+    pub(super) fn shards_in(&self, root: &Path) -> Vec<PathBuf> {
+        if self.ranges.is_empty() {
+            return vec![root.to_owned()];
+        }
+        self.ranges.iter().map(|range| root.join(range)).collect()
+    }
+
+    /// Returns true if a server or a restore has used the directory.
+    pub(super) fn was_served(&self) -> bool {
+        self.shards().iter().any(|dir| dir.join("lock").exists())
+    }
+
+    /// Fails if a server uses the directory, and otherwise keeps servers out until the result is dropped. It creates no
+    /// lock file, because a backup can be read-only.
+    pub(super) fn lock(&self) -> Result<Vec<File>, OfflineError> {
+        let mut locks = Vec::new();
+        for dir in self.shards() {
+            let file = match File::open(dir.join("lock")) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                file => file.map_err(unusable(&dir))?,
+            };
+            flock(&file, FlockOperation::NonBlockingLockShared)
+                .map_err(|_| StartError::InUse(self.path.to_owned()))?;
+            locks.push(file);
+        }
+        Ok(locks)
+    }
+
+    /// Copies all shards, verifies the copies, and returns their size in bytes.
+    pub(super) fn copy_to(
+        &self,
+        root: &Path,
+        progress: &mut dyn FnMut(CopyStep),
+    ) -> Result<u64, OfflineError> {
+        let mut size = 0;
+        for (from, to) in self.shards().iter().zip(&self.shards_in(root)) {
+            fs::create_dir_all(to).map_err(unusable(to))?;
+            let [source, target] = [from, to].map(|dir| Directory(dir.clone()));
+            size += data_dir::backup(&source, &target, Watermark::read(from), &mut *progress)
+                .map_err(|error| OfflineError::of_copy(error, from, to))?;
+            copy_if_present(from, to, start_flags::FILE)?;
+        }
+        if size == 0 {
+            return Err(OfflineError::NoData(self.path.to_owned()));
+        }
+
+        for name in list(self.path)?.iter().filter(|name| is_held(name)) {
+            copy_if_present(self.path, root, name)?;
+        }
+        Ok(size)
+    }
+}
+
+/// Returns the names in a directory, in order.
+pub(super) fn list(dir: &Path) -> Result<Vec<String>, OfflineError> {
+    let mut names = Directory(dir.to_owned()).list().map_err(unusable(dir))?;
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// Copies a small file durably. The copy is writable even if the original is not.
+pub(super) fn copy_if_present(from: &Path, to: &Path, name: &str) -> Result<(), OfflineError> {
+    let path = from.join(name);
+    let content = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        content => content.map_err(unusable(&path))?,
+    };
+    data_dir::replace(&Directory(to.to_owned()), name, &content).map_err(unusable(to))
+}
+
+/// Returns true for the name of a file that belongs in a backup.
+pub(super) fn is_data_file(name: &str) -> bool {
+    let is_numbered = |prefix| name.strip_prefix(prefix).is_some_and(is_number);
+    matches!(
+        name,
+        "site" | "folder" | "identity" | "behind" | start_flags::FILE
+    ) || is_numbered("log-")
+        || is_numbered("copy-")
+        || is_held(name)
+}
+
+/// Returns true for a name such as `range-2-of-16`.
+pub(super) fn is_range(name: &str) -> bool {
+    let numbers = name
+        .strip_prefix("range-")
+        .and_then(|rest| rest.split_once("-of-"));
+    numbers.is_some_and(|(range, count)| is_number(range) && is_number(count))
+}
+
+fn is_held(name: &str) -> bool {
+    name.strip_prefix("held-").is_some_and(is_number)
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u64>().is_ok()
+}

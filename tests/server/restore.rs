@@ -1,0 +1,202 @@
+//! `quipu restore`, and flags for one start that stay in the command line.
+
+use std::fs;
+
+use quipu_testkit::{Site, temp_dir};
+
+use crate::backups::expect_exit;
+use crate::repair::members;
+use crate::settings::startup_error;
+
+/// Starts paris and tokyo with the key `k`, and backs paris up into `saved`.
+fn backed_up_pair(options: &str) -> (Site, Site) {
+    let paris = Site::start("paris", options);
+    paris.client().expect(&[("SET k old", "+OK")]);
+    let tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+    paris.until_member();
+    expect_exit(&paris, "backup saved --data data", 0);
+    (paris, tokyo)
+}
+
+/// Restores the backup of `original` elsewhere, and starts a site from it without further flags.
+fn start_restored(original: &Site, name: &str, options: &str) -> Site {
+    let dir = temp_dir();
+    let line = format!(
+        "restore saved --data {}/data {options}",
+        dir.path().display()
+    );
+    expect_exit(original, &line, 0);
+    Site::start_in(dir, name, "")
+}
+
+fn lose_disk(site: &mut Site) {
+    site.kill();
+    fs::remove_dir_all(site.dir.path().join("data")).unwrap();
+}
+
+/// Replaces the site's directory by its backup, without `quipu restore`.
+fn restore_by_hand(site: &mut Site) {
+    lose_disk(site);
+    fs::rename(site.dir.path().join("saved"), site.dir.path().join("data")).unwrap();
+}
+
+#[test]
+fn a_new_cluster_has_the_old_data_and_higher_fencing_tokens() {
+    let (paris, _tokyo) = backed_up_pair("");
+    let lock = |site: &Site| {
+        let mut client = site.client();
+        client.until("SET lock me NX", |reply| reply == "+OK");
+        client.call("QUIPU.FENCE lock")[1..].parse::<u64>().unwrap()
+    };
+    paris
+        .client()
+        .expect(&[("SET k new", "+OK"), ("QUIPU.HOME * paris FORCE", "+OK")]);
+    let before = lock(&paris);
+
+    for (name, options) in [
+        ("paris", "--new-cluster"),
+        ("tokyo", "--new-cluster --rename tokyo"),
+    ] {
+        let mut copy = start_restored(&paris, name, options);
+        assert_eq!(members(&copy), name);
+        assert!(lock(&copy) > before);
+
+        copy.stop();
+        copy.options = format!("--peer 127.0.0.1:{}", paris.port);
+        copy.restart();
+        copy.process
+            .until_logged("the sites belong to different clusters");
+        copy.client().expect(&[("GET k", "\"old\"")]);
+    }
+}
+
+#[test]
+fn a_new_site_joins_beside_the_original() {
+    let (paris, tokyo) = backed_up_pair("");
+    paris.client().expect(&[("SET k new", "+OK")]);
+    let rome = start_restored(&paris, "rome", "--new-site rome");
+
+    rome.client().until("GET k", |reply| reply == "\"new\"");
+    tokyo
+        .client()
+        .until("QUIPU.MEMBERS", |reply| reply.contains("rome"));
+    assert_eq!(members(&tokyo), "paris tokyo rome");
+}
+
+#[test]
+fn a_renamed_site_replaces_its_old_name_and_keeps_its_home_and_stock() {
+    let (mut paris, tokyo) = backed_up_pair("");
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
+    paris.kill();
+    expect_exit(&paris, "restore --data data --rename rome", 0);
+    "rome".clone_into(&mut paris.name);
+    paris.restart();
+
+    tokyo
+        .client()
+        .until("SET lock me NX", |reply| reply == "+OK");
+    assert_eq!(members(&tokyo), "tokyo rome");
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 1", ":4")]);
+}
+
+#[test]
+fn only_a_moved_directory_keeps_its_stock() {
+    let mut paris = Site::start("paris", "");
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
+    paris.stop();
+    expect_exit(&paris, "backup saved --data data", 0);
+
+    // The second start has a leftover flag.
+    for (restore, serve, reply) in [("--moved", "", ":4"), ("", "--moved", "-SOLDOUT 0 left")] {
+        lose_disk(&mut paris);
+        expect_exit(&paris, &format!("restore saved --data data {restore}"), 0);
+        serve.clone_into(&mut paris.options);
+        paris.restart();
+        paris
+            .client()
+            .expect(&[("QUIPU.STOCK TAKE tickets 1", reply)]);
+    }
+}
+
+#[test]
+fn a_refused_restore_names_its_cause_and_leaves_nothing() {
+    let (paris, _tokyo) = backed_up_pair("");
+    for (arguments, cause) in [
+        ("saved --data data", "not empty"),
+        ("--data data --new-cluster", "another server uses"),
+        ("data --data new --moved", "another server uses"),
+        (
+            "saved --data new --new-site paris",
+            "already has a site named `paris`",
+        ),
+        (
+            "saved --data new --rename tokyo",
+            "already has a site named `tokyo`",
+        ),
+        ("saved --data new --rename (elected)", "invalid value"),
+        (". --data new", "not a data directory"),
+        ("--data data", "required"),
+    ] {
+        let error = expect_exit(&paris, &format!("restore {arguments}"), 254);
+        assert!(error.contains(cause), "{arguments}: {error}");
+        assert_eq!(fs::read_dir(&paris.dir).unwrap().count(), 2);
+    }
+}
+
+#[test]
+fn a_leftover_alone_is_ignored_at_a_restart() {
+    let (mut paris, _) = backed_up_pair("");
+    restore_by_hand(&mut paris);
+    "--alone".clone_into(&mut paris.options);
+    paris.restart();
+    let rome = Site::join("rome", &paris);
+    rome.until_member();
+
+    paris.stop();
+    paris.restart();
+    paris.until_reported("--alone is ignored");
+    assert_eq!(members(&paris), "paris rome");
+    paris.until_member();
+}
+
+#[test]
+fn a_leftover_alone_is_refused_after_the_restore_of_one_site() {
+    let (mut paris, _tokyo) = backed_up_pair("--alone");
+    expect_exit(&paris, "restore saved --data restored", 0);
+    restore_by_hand(&mut paris);
+
+    // A service manager tries again.
+    for data in ["restored", "data", "data"] {
+        let error = startup_error(&paris.dir, &format!("--data {data} --alone"));
+        assert!(error.contains("would split the cluster"), "{error}");
+    }
+    paris.options.clear();
+    paris.restart();
+    assert_eq!(members(&paris), "paris tokyo");
+}
+
+#[test]
+fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
+    let mut paris = Site::start("paris", "--moved");
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 1", ":1")]);
+    expect_exit(&paris, "backup saved --data data", 0);
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 1", ":0")]);
+
+    restore_by_hand(&mut paris);
+    paris.restart();
+    paris.until_reported("--moved is ignored");
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+}
