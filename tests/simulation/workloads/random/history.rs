@@ -108,10 +108,12 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Assigns the uncommitted operations of a frame's author to that frame.
-    pub(super) fn assign_frame(&mut self, frame: &Frame) {
+    /// Assigns the uncommitted operations of a frame's author to that frame. If the commit has a later frame of that
+    /// author, it gets the operations that began after this frame's last change.
+    pub(super) fn assign_frame(&mut self, frame: &Frame, has_later: bool) {
         for op in &mut self.operations {
-            if op.incarnation == frame.incarnation {
+            let is_later = || has_later && op.seen.of(op.incarnation) >= frame.last;
+            if op.incarnation == frame.incarnation && !is_later() {
                 op.frame.get_or_insert(frame.last);
             }
         }

@@ -536,7 +536,10 @@ impl Cluster {
                 } else {
                     self.record_orphaned_expiries(site, &version);
                 }
-                self.history.assign_frame(frame);
+                let is_later =
+                    |other: &Frame| other.incarnation == incarnation && other.last > frame.last;
+                self.history
+                    .assign_frame(frame, frames.iter().any(is_later));
             }
 
             let last = NonZeroU64::new(frame.last).map(|last| Dot::new(frame.incarnation, last));
