@@ -514,6 +514,10 @@ impl Site {
             return shared_log.open_if_caught_up(cx);
         }
 
+        if membership.others() != others {
+            // After a power cut, this site must not act as if a new member had no units, keys or TTLs.
+            self.syncs.request_here(cx.wal.end());
+        }
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
         maintenance::trim_wal(releasable, others, peers, cx);
