@@ -19,7 +19,7 @@ tests:
       - { series: 'quipu_clock_faults_total{instance="paris"}', values: "0x10 1x20" }
       - { series: 'quipu_clock_ok{instance="oslo"}', values: "1x24 0x5" }
       - { series: 'quipu_peer_clock_ok{instance="paris", site="oslo"}', values: "1x24 0x5" }
-      - { series: 'quipu_starts{instance="paris"}', values: "4990+1x30" }
+      - { series: 'quipu_starts{instance="paris"}', values: "49990+1x30" }
       - { series: 'quipu_memory_bytes{instance="paris"}', values: "95x30" }
       - { series: 'quipu_memory_limit_bytes{instance="paris"}', values: "100x30" }
       - { series: 'quipu_evicts{instance="paris"}', values: "0x30" }
@@ -109,8 +109,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: paris }
             exp_annotations:
-              summary: The sites of paris's cluster were started more than 5,000 times
-              description: Each start takes more memory than the last, and none is possible after 65,000. Copy the data to a new cluster.
+              summary: The sites of paris's cluster were started more than 50,000 times
+              description: No start is possible after 65,000. Copy the data to a new cluster.
       - eval_time: 6m
         alertname: QuipuMemoryFull
         exp_alerts:

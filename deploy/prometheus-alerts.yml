@@ -129,11 +129,11 @@ groups:
           summary: "{{ $labels.instance }} has races of the kind {{ $labels.kind }} on the key prefix {{ $labels.prefix }}"
           description: Concurrent writes at two sites got replies that one Redis would not give, so a job may have run twice or never. Run quipu doctor.
       - alert: QuipuManyStarts
-        expr: quipu_starts > 5000
+        expr: quipu_starts > 50000
         labels: { severity: warning }
         annotations:
-          summary: The sites of {{ $labels.instance }}'s cluster were started more than 5,000 times
-          description: Each start takes more memory than the last, and none is possible after 65,000. Copy the data to a new cluster.
+          summary: The sites of {{ $labels.instance }}'s cluster were started more than 50,000 times
+          description: No start is possible after 65,000. Copy the data to a new cluster.
       - alert: QuipuMemoryFull
         expr: quipu_memory_bytes > 0.9 * quipu_memory_limit_bytes and quipu_memory_limit_bytes > 0 and quipu_evicts == 0
         for: 5m

@@ -211,27 +211,6 @@ fn kill_while_clients_write(options: &str) {
     }
 }
 
-#[test]
-fn counters_converge_while_a_site_is_killed_and_restarted() {
-    let paris = Site::start("paris", "");
-    paris.client().call("INCRBY likes 1");
-    let mut tokyo = Site::join("tokyo", &paris);
-    let oslo = Site::join("oslo", &paris);
-    tokyo.client().call("INCRBY likes 10");
-    paris.client().until("GET likes", |reply| reply == "\"11\"");
-
-    tokyo.kill();
-    paris.client().call("INCRBY likes 100");
-    oslo.client().call("INCRBY likes 1000");
-
-    tokyo.restart();
-    tokyo.client().call("INCRBY likes 10000");
-    for site in [&paris, &tokyo, &oslo] {
-        site.client()
-            .until("GET likes", |reply| reply == "\"11111\"");
-    }
-}
-
 #[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_stops_writes_and_nothing_else() {

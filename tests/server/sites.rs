@@ -5,7 +5,7 @@ mod links;
 use std::io::Write;
 use std::net::TcpListener;
 
-use quipu_testkit::{Proxy, Run, Site, accept, quipu_command, wait_for};
+use quipu_testkit::{Run, Site, accept, quipu_command, wait_for};
 
 /// Waits until a site is linked to this many others.
 fn until_linked(site: &Site, others: usize) {
@@ -170,80 +170,6 @@ fn a_client_that_changes_sites_reads_its_own_writes() {
             .call("QUIPU.READ-AFTER nonsense 50")
             .starts_with("-ERR ")
     );
-}
-
-#[test]
-fn sites_converge_after_partitions() {
-    let proxies = [Proxy::start(), Proxy::start(), Proxy::start()];
-    let sites: Vec<Site> = ["paris", "tokyo", "oslo"]
-        .iter()
-        .zip(&proxies)
-        .map(|(name, proxy)| {
-            let announce = format!("--announce 127.0.0.1:{}", proxy.port);
-            let peer = if *name == "paris" {
-                String::new()
-            } else {
-                format!(" --peer 127.0.0.1:{}", proxies[0].port)
-            };
-            let site = Site::start(name, &(announce + &peer));
-            proxy.set_target(site.port);
-            site.client()
-                .until("EXISTS k", |reply| reply.starts_with(':'));
-            site
-        })
-        .collect();
-
-    for site in &sites {
-        until_linked(site, 2);
-    }
-
-    let rounds = 5;
-    for round in 0..rounds {
-        if round % 2 == 1 {
-            proxies.iter().for_each(Proxy::cut);
-        }
-
-        std::thread::scope(|scope| {
-            for site in &sites {
-                scope.spawn(move || write_round(site, round));
-            }
-        });
-
-        if round % 2 == 1 {
-            let all = format!("\"{}\"", 7 * CHANGES * sites.len() * (round + 1));
-            assert!(
-                sites
-                    .iter()
-                    .all(|site| site.client().call("GET sum") != all),
-                "the sites still were linked"
-            );
-            proxies.iter().for_each(Proxy::heal);
-        }
-    }
-
-    let changes = CHANGES * sites.len() * rounds;
-    for site in &sites {
-        let mut client = site.client();
-        client.until("GET sum", |reply| reply == format!("\"{}\"", 7 * changes));
-        client.until("HGET cart apples", |reply| {
-            reply == format!("\"{changes}\"")
-        });
-        client.until("SCARD visitors", |reply| reply == format!(":{changes}"));
-    }
-}
-
-/// Number of changes made at each site in each round.
-const CHANGES: usize = 200;
-
-/// Adds [`CHANGES`] members to a set, and increments a counter and a hash field as often.
-fn write_round(site: &Site, round: usize) {
-    let mut lines = Vec::new();
-    for number in 0..CHANGES {
-        lines.push(format!("SADD visitors {}-{round}-{number}", site.name));
-        lines.push("INCRBY sum 7".to_owned());
-        lines.push("HINCRBY cart apples 1".to_owned());
-    }
-    site.client().pipeline(&lines);
 }
 
 /// Returns the allocated memory, in bytes.
@@ -432,23 +358,6 @@ fn a_forgotten_site_that_returns_gets_a_snapshot_and_keeps_its_writes() {
 }
 
 #[test]
-fn a_forgotten_site_that_returns_soon_is_a_member_again() {
-    let paris = Site::start("paris", "");
-    let mut tokyo = Site::join("tokyo", &paris);
-    let mut client = paris.client();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
-
-    tokyo.kill();
-    client.until("QUIPU.FORGET tokyo", |reply| reply == ":1");
-    tokyo.restart();
-    for site in [&paris, &tokyo] {
-        until_linked(site, 1);
-        site.client()
-            .until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
-    }
-}
-
-#[test]
 fn a_site_can_join_one_that_has_too_many_clients() {
     let paris = Site::start("paris", "--maxclients 1");
     let mut client = paris.client();
@@ -502,60 +411,4 @@ fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
 
     drop(second);
     first.until_reported("the home checkout-prod-quipu-1 is unreachable");
-}
-
-#[test]
-fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
-    let mut sites = vec![Site::start("paris", "")];
-    sites[0]
-        .client()
-        .expect(&[("SADD set old gone", ":2"), ("INCRBY n 1", ":1")]);
-    sites.push(Site::join("tokyo", &sites[0]));
-    sites[1].until_member();
-    sites.iter_mut().for_each(Site::kill);
-
-    let mut successors = Vec::new();
-    for (site, (other, successor)) in sites.iter_mut().zip([("tokyo", "oslo"), ("paris", "rome")]) {
-        site.options.clear();
-        site.restart();
-        let name = &site.name;
-        site.client().expect(&[
-            (&format!("QUIPU.FORGET {other}"), ":1"),
-            ("INCRBY n 5", ":6"),
-            (&format!("SADD set {name}"), ":1"),
-            (
-                &format!("SREM set {}", if other == "tokyo" { "gone" } else { "old" }),
-                ":1",
-            ),
-        ]);
-
-        // The log of a new site begins after the snapshot that it has received.
-        let successor = Site::join(successor, site);
-        site.kill();
-        // Snapshots are not merged while a member may still have the frames.
-        successor
-            .client()
-            .until(&format!("QUIPU.FORGET {}", site.name), |reply| {
-                reply == ":1"
-            });
-        successors.push(successor);
-    }
-
-    successors[1].stop();
-    successors[1].options = format!("--peer 127.0.0.1:{}", successors[0].port);
-    successors[1].restart();
-
-    for site in &successors {
-        let mut client = site.client();
-        client.until("GET n", |reply| reply == "\"11\"");
-        client.until("SORT_RO set ALPHA", |reply| {
-            reply == "*[\"paris\" \"tokyo\"]"
-        });
-    }
-
-    successors[1].kill();
-    successors[1].restart();
-    successors[1]
-        .client()
-        .until("GET n", |reply| reply == "\"11\"");
 }

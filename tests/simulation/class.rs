@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::faults::Fault::{self, *};
 use crate::faults::directories;
 use crate::faults::releases::{self, LAST_PATCH_FORMAT};
-use crate::profile::Profile;
+use crate::profile::{NEVER, Profile};
 use crate::search::search;
 use crate::workloads::Workload;
 use crate::workloads::random::SKEW;
@@ -20,7 +20,7 @@ const FEW_SEEDS: u64 = 20;
 const CUTS_AND_KILLS: &[Fault] = &[Kill, Kill, Kill, CutOff, Heal, Stall, Congest];
 
 /// The default profile, which the others modify.
-const FIXED: Profile = Profile {
+pub(crate) const FIXED: Profile = Profile {
     name: "no faults",
 
     roles: &[Voter; 3],
@@ -33,6 +33,8 @@ const FIXED: Profile = Profile {
     snapshots: &[1000],
     chunk: 100,
     segment: 150,
+    disk: None,
+    min_wal_limit: NEVER,
     forgets_ids: false,
 
     tick: 100,
@@ -240,6 +242,37 @@ fn twins() {
 #[test]
 fn absence() {
     search(SEEDS, &[ABSENCE]);
+}
+
+#[test]
+fn long_outages() {
+    let profile = Profile {
+        name: "a member that writes while it is cut off for longer than the WAL is retained",
+        snapshots: &[250],
+        min_wal_limit: 0,
+        scenario: |cluster| {
+            let at = cluster.rng.usize(..3);
+            cluster.disconnect(&[at]);
+            cluster.run_random_faults()?;
+
+            // The dataset stays small while the WAL of both sides grows.
+            for _ in 0..40 {
+                for at in cluster.serving() {
+                    cluster.call_and_commit(at, &format!("SET filler {:0500}", 0));
+                }
+                cluster.run(50)?;
+            }
+            cluster.heal();
+            cluster.run(4000)
+        },
+        duration: 1000,
+        interval: 100,
+        downtimes: &[20, 300],
+        pause: (200, 2500),
+        faults: &[Kill, Reset],
+        ..FIXED
+    };
+    search(SEEDS, &[profile]);
 }
 
 #[test]

@@ -93,6 +93,8 @@ pub(crate) const USUAL: Profile = Profile {
     durabilities: &[Durability::Written],
     chunk: 500,
     segment: 4096,
+    disk: None,
+    min_wal_limit: NEVER,
     forgets_ids: false,
     tick: TICK,
     timeouts: &[300, 400, 1000],

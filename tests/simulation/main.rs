@@ -8,6 +8,7 @@
 //! ```
 //!
 //! - `class.rs`, `failover.rs`: the tests, for a fixed and for an elected home. Each is a list of profiles.
+//! - `scenarios.rs`: scripted runs with an exact outcome. `ageing.rs`: the costs of an old cluster.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
 //! - `faults/`: what happens to the cluster. `workloads/`: what its clients do, and their checks.
@@ -20,6 +21,7 @@
     reason = "a long search reports its coverage and its waits"
 )]
 
+mod ageing;
 mod class;
 mod cluster;
 mod failover;
@@ -27,5 +29,6 @@ mod faults;
 mod profile;
 mod recovery;
 mod run;
+mod scenarios;
 mod search;
 mod workloads;

@@ -39,6 +39,10 @@ pub(crate) struct Profile {
     /// The size of the WAL's segments, in bytes. Only whole segments are trimmed. But each new one syncs the WAL, so
     /// small ones hide a missing sync.
     pub(crate) segment: u64,
+    /// The size of each disk in bytes, if it has a limit.
+    pub(crate) disk: Option<usize>,
+    /// The lowest limit of the WAL that is retained for absent members, in bytes.
+    pub(crate) min_wal_limit: u64,
     /// True if idempotency ids expire within the run.
     pub(crate) forgets_ids: bool,
 

@@ -90,6 +90,43 @@ impl Cluster {
         }
     }
 
+    /// Waits until all running sites serve, and are linked to each other.
+    pub(crate) fn await_links(&mut self) -> Result<(), String> {
+        self.run_until_goal(|cluster| {
+            let running = cluster.running();
+            let is_linked = |at: &usize| {
+                let peers = cluster.site(*at).peers();
+                peers.filter(|(_, peer)| peer.is_linked()).count() + 1 == running.len()
+                    && cluster.is_serving(*at)
+            };
+            ensure(running.iter().all(is_linked), || {
+                "some sites are never linked".to_owned()
+            })
+        })
+    }
+
+    /// Returns the bytes that the sites send each other during an action.
+    pub(crate) fn traffic_of(
+        &mut self,
+        action: impl FnOnce(&mut Self) -> Result<(), String>,
+    ) -> Result<usize, String> {
+        let before = self.network.traffic;
+        action(self)?;
+        Ok(self.network.traffic - before)
+    }
+
+    /// Returns the bytes that one `INCR` at a site causes on all links, beyond the traffic of an idle cluster.
+    pub(crate) fn traffic_of_write(&mut self, at: usize) -> Result<usize, String> {
+        let idle = self.traffic_of(|cluster| cluster.run(1000))?;
+        let busy = self.traffic_of(|cluster| {
+            (0..200).try_for_each(|_| {
+                cluster.call_and_commit(at, "INCR measured");
+                cluster.run(5)
+            })
+        })?;
+        Ok((busy - idle) / 200)
+    }
+
     /// Returns the sites that have data, which excludes witnesses.
     pub(crate) fn members(&self) -> Vec<usize> {
         (0..self.machines.len())

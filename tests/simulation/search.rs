@@ -60,6 +60,6 @@ pub(crate) fn seeds(count: u64) -> Range<u64> {
     setting("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)
 }
 
-fn setting(name: &str) -> Option<u64> {
+pub(crate) fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }

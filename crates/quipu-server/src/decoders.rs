@@ -3,11 +3,11 @@
 
 use std::iter::successors;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
+use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
 use quipu_site::{CausalBuffer, Hello, Message, MonotonicTime};
-use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store};
+use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, Version};
 use serde_bytes::Bytes;
 
 use crate::link::fuzzing::feed_signals;
@@ -231,7 +231,9 @@ impl FuzzSite {
         match message {
             Message::Frame(frame) => self.receive_frame(frame),
             Message::SnapshotHead(head) => {
-                if let Ok(store) = Store::restore(id("paris"), 7, &with_format(head)) {
+                // The encoding of a head depends on its format.
+                let restore = |head: &[u8]| Store::restore(id("paris"), 7, head);
+                if let Ok(store) = restore(&with_format(head)).or_else(|_| restore(head)) {
                     self.store = store;
                 }
             }
@@ -242,7 +244,7 @@ impl FuzzSite {
             Message::Heartbeat { version, .. }
             | Message::Requests { version, .. }
             | Message::SnapshotEnd(version) => {
-                if let Ok(version) = wire::decode::<VersionVector>(version) {
+                if let Ok(version) = Version::decode(version) {
                     self.store.knows(&version);
                 }
             }
@@ -251,6 +253,7 @@ impl FuzzSite {
                 quipu_store::mark_string_conflicting(&mut self.store, key);
             }
             Message::Published { .. }
+            | Message::DeltaHeartbeat(_)
             | Message::Problem(_)
             | Message::Absent { .. }
             | Message::Script { .. }
@@ -400,7 +403,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         return vec![join(&frames), join(&frames[..1]), segment];
     }
 
-    let version = wire::encode(&store.version());
+    let version = store.version().encode();
     let version = Bytes::new(&version);
     let mut snapshot = Message::SnapshotHead(Bytes::new(&store.snapshot_head())).encode();
     for chunk in snapshot_chunks(&mut store, 100) {

@@ -74,6 +74,7 @@ mod tasks;
 use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 use tokio::task::LocalSet;
 
@@ -219,13 +220,19 @@ fn run(
     let sizes = ranges
         .iter()
         .map(|range| bytes_to_load(&config.directory(*range)));
-    let (loaded, early_clients) =
+    let (loaded, mut early_clients) =
         loading::run(&runtime, &ports, &logger, sizes.sum(), |on_read| {
             start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
         })?;
     let Some((shards, opened)) = loaded else {
         return Ok(());
     };
+
+    let delays = shards.iter().map(|shard| shard.host.site.start_delay());
+    if let Some(millis @ 1..) = delays.max() {
+        early_clients.clear();
+        early_clients = loading::back_off(&runtime, &ports, &logger, Duration::from_millis(millis));
+    }
 
     if lacks_secret {
         if shards.first().host.site.members().len() > 1 {

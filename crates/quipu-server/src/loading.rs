@@ -73,20 +73,46 @@ pub(crate) fn run<T, E>(
         }
     };
 
-    let (result, arrivals) = std::thread::scope(|scope| {
-        // A panic drops the sender, which ends the thread too.
-        let (sender, is_loaded) = watch::channel(false);
-        let thread = scope
-            .spawn(|| LocalSet::new().block_on(runtime, answer_all(ports, &status, is_loaded)));
-        let result = load(&on_read);
-        sender.send_replace(true);
-        (result, thread.join().unwrap_or_default())
-    });
-
+    let (result, arrivals) = answer_during(runtime, ports, &status, || load(&on_read));
     let loaded = result?;
     let seconds = lock(&status).elapsed() as f64 / 1000.0;
     logger.notice(format!("loaded the data directory in {seconds:.1} s"));
     Ok((loaded, arrivals))
+}
+
+/// Delays the start of a site that is in a crash loop. Returns the connections that the server must take over.
+#[expect(clippy::disallowed_methods, reason = "the event loop does not run yet")]
+pub(crate) fn back_off(
+    runtime: &Runtime,
+    ports: &Ports<'_>,
+    logger: &Logger,
+    delay: Duration,
+) -> Vec<Arrival> {
+    logger.warn(format!(
+        "this site restarts so often that it would use up the starts of its cluster, so it waits {} s: find out why it \
+         stops",
+        delay.as_secs()
+    ));
+    let status = Arc::new(Mutex::new(LoadStatus::begin(0)));
+    answer_during(runtime, ports, &status, || std::thread::sleep(delay)).1
+}
+
+/// Answers connections on another thread while `work` runs.
+fn answer_during<T>(
+    runtime: &Runtime,
+    ports: &Ports<'_>,
+    status: &Arc<Mutex<LoadStatus>>,
+    work: impl FnOnce() -> T,
+) -> (T, Vec<Arrival>) {
+    std::thread::scope(|scope| {
+        // A panic drops the sender, which ends the thread too.
+        let (sender, is_loaded) = watch::channel(false);
+        let thread =
+            scope.spawn(|| LocalSet::new().block_on(runtime, answer_all(ports, status, is_loaded)));
+        let result = work();
+        sender.send_replace(true);
+        (result, thread.join().unwrap_or_default())
+    })
 }
 
 /// Answers all connections until `is_loaded` becomes true. Closes those beyond the maximum number of clients.

@@ -96,14 +96,15 @@ pub use home::routing::{Placement, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
 pub use host::{Action, Barrier, Dependency, Disk, Durability, Host, HostContext};
 pub use host::{DiskSpace, Intake, SpaceLevel, SpacePlan, SpaceSettings, SpaceStatus};
+pub use maintenance::WalRetention;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
-    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,
-    Input, MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role,
-    SnapshotStep, StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
+    CLOCKS_DIFFER, Class, DeltaHeartbeat, Divergence, Effect, EngineReply, EngineRequest, Envelope,
+    Hello, IN_SYNC, Input, MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading,
+    Reason, Role, SnapshotStep, StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, DISK_FULL, Rejection};
-pub use replication::{Audience, Backlog, Peer};
+pub use replication::{Absences, Audience, Backlog, Peer};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use site::{
     CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ForgetError, HomeUnreachable,

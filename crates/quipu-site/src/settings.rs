@@ -34,7 +34,13 @@ pub struct Settings {
     pub snapshot_after: u64,
     /// The minimum time between the starts of two snapshots, in milliseconds. It limits the retries on a full disk.
     pub snapshot_every: u64,
-    /// Approximate size of the chunks in which a snapshot is saved to the shared log, in bytes.
+    /// The limit of the WAL that is retained for absent members, in bytes. With `None`, it follows the dataset. The
+    /// free disk space limits it in any case.
+    pub wal_limit: Option<u64>,
+    /// The lowest limit that follows from a small dataset.
+    pub min_wal_limit: u64,
+    /// Approximate size of the chunks in which a snapshot is saved to the shared log, in bytes. A peer that lacks more
+    /// than this catches up from one source.
     pub chunk: usize,
     /// Newest format that the site reads and writes: [`FORMAT`], except when simulating an older release.
     pub format: u8,
@@ -54,6 +60,8 @@ impl Settings {
             failover_after: 1000,
             snapshot_after: u64::MAX,
             snapshot_every: 0,
+            wal_limit: None,
+            min_wal_limit: 256 << 20,
             chunk: 256 << 10,
             format: FORMAT,
         }

@@ -3,11 +3,13 @@
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 
-use quipu_crdt::{ReplicaId, VersionVector, wire};
-use quipu_store::{Database, Frame, Replies, Reply, Store, execute};
+use quipu_crdt::ReplicaId;
+use quipu_store::{Database, Frame, Replies, Reply, Store, Version, execute};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::protocol::{MonotonicTime, WalOffset, WallTime};
+use crate::protocol::{
+    Base, CatchUp, DeltaHeartbeat, LinkStatus, MonotonicTime, WalOffset, WallTime,
+};
 use crate::replica::Cx;
 use crate::{
     Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
@@ -152,12 +154,30 @@ impl TestSite {
     }
 
     /// Begins a link to a site that does not run, and returns its incarnation. Its hello has the id `cluster`.
+    /// With 0, the site is empty and requests a snapshot.
     pub(crate) fn link_to(&mut self, name: &str, cluster: u64) -> ReplicaId {
         let hello = Hello {
             cluster,
             ..Self::new(name).hello(0, Vec::new())
         };
         assert_eq!(self.link(&hello), Ok(true));
+
+        if cluster == 0 {
+            let request = DeltaHeartbeat {
+                incarnation: hello.incarnation,
+                base: Base::Empty,
+                entries: Vec::new(),
+                time: self.now.wall.0,
+                sent: self.now.monotonic,
+                arrived: MonotonicTime::ZERO,
+                lacks_base: false,
+                status: LinkStatus {
+                    request: Some((CatchUp::Snapshot, 1)),
+                    ..LinkStatus::default()
+                },
+            };
+            self.receive(name, &[Message::DeltaHeartbeat(request).encode()]);
+        }
         hello.incarnation
     }
 
@@ -190,6 +210,7 @@ impl TestSite {
 
     /// Offers the link to `to` room for some bytes, and returns the messages that the site sends.
     pub(crate) fn send(&mut self, to: &str, room: usize) -> Vec<Vec<u8>> {
+        self.peers.update(to.into(), crate::Peer::hasten_heartbeat);
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message.into_vec()),
             Effect::Unlink(_, reason) => panic!("{reason:?}"),
@@ -219,10 +240,10 @@ impl TestSite {
     pub(crate) fn receive_heartbeat(
         &mut self,
         incarnation: ReplicaId,
-        version: &VersionVector,
+        version: &Version,
         time: u64,
     ) {
-        let version = wire::encode(version);
+        let version = version.encode();
         let version = Bytes::new(&version);
         let heartbeat = Message::Heartbeat {
             incarnation,

@@ -27,6 +27,11 @@ pub trait Wal {
         self.durable()
     }
 
+    /// Returns the free bytes of the disk outside its reserve, if they are known.
+    fn free_space(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns the entry at a position before the end, or `None` if it cannot be read.
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>>;
 

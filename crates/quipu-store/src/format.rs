@@ -5,7 +5,7 @@
 /// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
 /// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
-pub const FORMAT: u8 = 7;
+pub const FORMAT: u8 = 8;
 
 /// The oldest format that this program reads and writes.
 pub const OLDEST: u8 = 4;
@@ -111,3 +111,7 @@ pub const SCRIPT_READS: u8 = 7;
 
 /// The first format in which the transaction of an outbox's batch stores the errors of its commands.
 pub(crate) const BATCH_ERRORS: u8 = 7;
+
+/// The first format in which snapshots have a sparse matrix clock, and the first frame of an incarnation omits the
+/// dependencies that an earlier first frame implies.
+pub(crate) const BASELINES: u8 = 8;

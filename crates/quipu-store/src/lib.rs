@@ -100,6 +100,7 @@ mod varint;
 
 pub use blocking::{WaitCondition, pin_stream_positions};
 pub use buffer::{Rope, SharedBytes};
+pub use causal::Version;
 pub use collections::LazyFree;
 pub use command::{
     Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Routing, Section,

@@ -6,9 +6,12 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::rc::Rc;
 
 use quipu_site::data_dir::{File, Files};
+
+use crate::profile::Profile;
 
 /// A directory. Clones share it.
 #[derive(Clone)]
@@ -18,15 +21,17 @@ pub(crate) struct Disk(Rc<RefCell<State>>);
 #[derive(Clone)]
 pub(crate) struct OpenFile {
     disk: Disk,
-    /// The file's index in [`State::nodes`].
+    /// The file's key in [`State::nodes`].
     node: usize,
 }
 
 #[derive(Clone)]
 struct State {
     rng: fastrand::Rng,
-    /// The inodes. They are never freed, so an open file outlives its name.
-    nodes: Vec<Node>,
+    /// The inodes. An open file outlives its name, so they are freed only by [`Disk::close_files`].
+    nodes: BTreeMap<usize, Node>,
+    /// The number of inodes that were ever created.
+    created: usize,
     /// The inode of each file name, as processes see it.
     names: BTreeMap<String, usize>,
     /// The inode of each file name, as it is on disk.
@@ -35,6 +40,8 @@ struct State {
     segment_size: u64,
     /// Number of bytes that can still be written.
     room: usize,
+    /// The size of the disk in bytes, if it has a limit. Unlike `room`, removing a file frees space.
+    size: Option<usize>,
     /// Each sync fails with a chance of one in this number. 0 means never.
     failing: usize,
     /// Number of faults so far.
@@ -51,7 +58,7 @@ struct Node {
     bytes: Vec<u8>,
     saved: Vec<u8>,
     /// Sectors that the operating system will write at some time.
-    dirty: BTreeSet<usize>,
+    dirty: Range<usize>,
 }
 
 /// The unit that the disk writes atomically, in bytes. It is tiny, so that short records are torn too.
@@ -61,11 +68,13 @@ impl Disk {
     pub(crate) fn new(seed: u64) -> Self {
         Self(Rc::new(RefCell::new(State {
             rng: fastrand::Rng::with_seed(seed),
-            nodes: Vec::new(),
+            nodes: BTreeMap::new(),
+            created: 0,
             names: BTreeMap::new(),
             saved_names: BTreeMap::new(),
             segment_size: 150,
             room: usize::MAX,
+            size: None,
             failing: 0,
             faults: 0,
             number: 0,
@@ -73,11 +82,38 @@ impl Disk {
         })))
     }
 
-    /// Returns an empty directory whose WAL has segments of this many bytes.
-    pub(crate) fn with_segments(size: u64) -> Self {
+    /// Returns an empty directory with the segments and the size that a profile has.
+    pub(crate) fn of(profile: &Profile) -> Self {
         let disk = Self::new(0);
-        disk.0.borrow_mut().segment_size = size;
+        disk.0.borrow_mut().segment_size = profile.segment;
+        disk.0.borrow_mut().size = profile.disk;
         disk
+    }
+
+    /// Returns the size of all files, in bytes.
+    pub(crate) fn used(&self) -> usize {
+        self.0.borrow().used()
+    }
+
+    /// Returns the free bytes, if the disk has a size.
+    pub(crate) fn free(&self) -> Option<usize> {
+        self.0.borrow().free()
+    }
+
+    /// Frees the files that have no name any more. Call it when no process has them open.
+    pub(crate) fn close_files(&self) {
+        let State {
+            nodes,
+            names,
+            saved_names,
+            ..
+        } = &mut *self.0.borrow_mut();
+        nodes.retain(|node, _| {
+            names
+                .values()
+                .chain(saved_names.values())
+                .any(|named| named == node)
+        });
     }
 
     /// Sets the number of bytes that can still be written.
@@ -98,9 +134,9 @@ impl Disk {
     /// Returns an independent copy of the directory as processes see it, with everything synced.
     pub(crate) fn copy(&self) -> Self {
         let mut state = self.0.borrow().clone();
-        for node in &mut state.nodes {
+        for node in state.nodes.values_mut() {
             node.saved = node.bytes.clone();
-            node.dirty = BTreeSet::new();
+            node.dirty = 0..0;
         }
         state.saved_names = state.names.clone();
         state.copies.set(state.copies.get() + 1);
@@ -121,7 +157,7 @@ impl Disk {
             .filter(|(name, _)| name.starts_with("log-0"))
             .map(|(_, node)| *node)
         {
-            let node = &mut nodes[node];
+            let node = nodes.get_mut(&node).expect("a name has an inode");
             change(&mut node.bytes);
             node.saved.clone_from(&node.bytes);
         }
@@ -137,9 +173,9 @@ impl Disk {
             faults,
             ..
         } = &mut *self.0.borrow_mut();
-        for node in nodes.iter_mut() {
+        for node in nodes.values_mut() {
             let dirty = std::mem::take(&mut node.dirty);
-            *faults += node.save(dirty.into_iter().filter(|_| rng.bool()));
+            *faults += node.save(dirty.filter(|_| rng.bool()));
             node.bytes = node.saved.clone();
         }
 
@@ -158,9 +194,13 @@ impl Disk {
 }
 
 impl OpenFile {
+    fn node_in<'a>(&self, nodes: &'a mut BTreeMap<usize, Node>) -> &'a mut Node {
+        nodes.get_mut(&self.node).expect("the file is open")
+    }
+
     /// Returns the whole content.
     pub(crate) fn bytes(&self) -> Vec<u8> {
-        self.disk.0.borrow().nodes[self.node].bytes.clone()
+        self.disk.0.borrow().nodes[&self.node].bytes.clone()
     }
 }
 
@@ -170,14 +210,21 @@ impl Node {
         let mut count = 0;
         for sector in sectors {
             count += 1;
-            let from = sector * SECTOR;
-            let until = self.bytes.len().min((sector + 1) * SECTOR);
-            if from < until {
-                self.saved.resize(self.saved.len().max(until), 0);
-                self.saved[from..until].copy_from_slice(&self.bytes[from..until]);
-            }
+            self.save_range(sector..sector + 1);
         }
         count
+    }
+
+    fn save_range(&mut self, sectors: Range<usize>) {
+        let from = sectors.start * SECTOR;
+        let until = self.bytes.len().min(sectors.end * SECTOR);
+        if from < until {
+            self.saved.resize(self.saved.len().max(from), 0);
+            let kept = self.saved.split_off(self.saved.len().min(until));
+            self.saved.truncate(from);
+            self.saved.extend_from_slice(&self.bytes[from..until]);
+            self.saved.extend_from_slice(&kept);
+        }
     }
 }
 
@@ -208,8 +255,9 @@ impl Files for Disk {
             state.faults += 1;
             return Err(ErrorKind::StorageFull.into());
         }
-        state.nodes.push(Node::default());
-        let node = state.nodes.len() - 1;
+        let node = state.created;
+        state.created += 1;
+        state.nodes.insert(node, Node::default());
         state.names.insert(name.to_owned(), node);
         Ok(OpenFile {
             disk: self.clone(),
@@ -245,6 +293,17 @@ impl Files for Disk {
 }
 
 impl State {
+    fn used(&self) -> usize {
+        self.names
+            .values()
+            .map(|node| self.nodes[node].bytes.len())
+            .sum()
+    }
+
+    fn free(&self) -> Option<usize> {
+        self.size.map(|size| size.saturating_sub(self.used()))
+    }
+
     /// Draws whether the next sync fails, and counts the fault.
     fn fails(&mut self) -> bool {
         let fails = self.failing > 0 && self.rng.usize(..self.failing) == 0;
@@ -255,7 +314,7 @@ impl State {
 
 impl File for OpenFile {
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
-        let bytes = &self.disk.0.borrow().nodes[self.node].bytes;
+        let bytes = &self.disk.0.borrow().nodes[&self.node].bytes;
         let from = bytes
             .len()
             .min(usize::try_from(at).expect("files are small"));
@@ -266,14 +325,22 @@ impl File for OpenFile {
 
     fn append(&self, bytes: &[u8]) -> io::Result<()> {
         let state = &mut *self.disk.0.borrow_mut();
-        let length = bytes.len().min(state.room);
+        let length = bytes
+            .len()
+            .min(state.room)
+            .min(state.free().unwrap_or(usize::MAX));
         state.room -= length;
 
-        let node = &mut state.nodes[self.node];
+        let node = self.node_in(&mut state.nodes);
         let begin = node.bytes.len();
         node.bytes.extend_from_slice(&bytes[..length]);
-        node.dirty
-            .extend(begin / SECTOR..node.bytes.len().div_ceil(SECTOR));
+        let first = begin / SECTOR;
+        let first = if node.dirty.is_empty() {
+            first
+        } else {
+            first.min(node.dirty.start)
+        };
+        node.dirty = first..node.bytes.len().div_ceil(SECTOR);
         if length < bytes.len() {
             state.faults += 1;
             return Err(ErrorKind::StorageFull.into());
@@ -282,7 +349,8 @@ impl File for OpenFile {
     }
 
     fn cut(&self, length: u64) -> io::Result<()> {
-        let node = &mut self.disk.0.borrow_mut().nodes[self.node];
+        let nodes = &mut self.disk.0.borrow_mut().nodes;
+        let node = self.node_in(nodes);
         node.bytes
             .truncate(usize::try_from(length).expect("files are small"));
         Ok(())
@@ -291,17 +359,17 @@ impl File for OpenFile {
     fn sync(&self) -> io::Result<()> {
         let state = &mut *self.disk.0.borrow_mut();
         let fails = state.fails();
-        let node = &mut state.nodes[self.node];
+        let node = self.node_in(&mut state.nodes);
         let dirty = std::mem::take(&mut node.dirty);
         if !fails {
-            node.save(dirty.into_iter());
+            node.save_range(dirty);
             node.saved.truncate(node.bytes.len());
             return Ok(());
         }
 
         // The operating system drops what it could not write. It may still show it, but will not write it again.
         let rng = &mut state.rng;
-        node.save(dirty.into_iter().filter(|_| rng.bool()));
+        node.save(dirty.filter(|_| rng.bool()));
         if rng.bool() {
             let length = node.bytes.len();
             node.bytes.clone_from(&node.saved);

@@ -44,14 +44,14 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn new(at: usize, role: Role, format: u8, segment: u64) -> Self {
+    pub(super) fn new(at: usize, role: Role, format: u8, disk: Disk) -> Self {
         Self {
             name: NodeName::new(&format!("s{at}")),
             role,
             format,
             is_on_shared_log: false,
             is_read_only: false,
-            disk: Disk::with_segments(segment),
+            disk,
             has_power: true,
             stalled_until: 0,
             clock_offset: 0,

@@ -169,7 +169,7 @@ impl Cluster {
     /// Adds a machine with an empty disk, on which no site runs yet. Returns its index.
     pub(crate) fn add_machine(&mut self, role: Role) -> usize {
         let at = self.machines.len();
-        let mut machine = Machine::new(at, role, self.format, self.profile.segment);
+        let mut machine = Machine::new(at, role, self.format, disk::Disk::of(&self.profile));
         machine.is_on_shared_log = self.profile.uses_shared_log;
 
         self.machines.push(machine);

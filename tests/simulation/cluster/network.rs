@@ -26,6 +26,8 @@ pub(crate) struct Network {
     /// The directions, by sender and receiver.
     routes: Vec<Vec<Route>>,
     connections: u64,
+    /// The size of all messages that were sent over links, in bytes.
+    pub(crate) traffic: usize,
 }
 
 /// One direction between two machines.
@@ -237,6 +239,7 @@ impl Cluster {
             return;
         }
 
+        self.network.traffic += message.len();
         self.check_sent(from, to, &message);
         // A snapshot needs a connection that keeps order and loses nothing.
         if !self.is_lossy() || is_part_of_snapshot(&message) {

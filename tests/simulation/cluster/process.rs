@@ -60,8 +60,9 @@ impl Cluster {
 
         let seed = self.rng.u64(1..);
         let (mut opened, storage) = self.open_directory(at, seed);
-        // The WAL is not kept for a forgotten site, so a flush may need all recent frames.
-        if !self.profile.elects && !self.profile.forgets_sites() {
+        // The WAL is not kept for a forgotten site, so a flush may need all recent frames. They are part of
+        // each snapshot, which must fit on a small disk.
+        if !self.profile.elects && !self.profile.forgets_sites() || self.profile.disk.is_some() {
             opened.store.recent.set_max_bytes(RECENT_FRAME_BYTES);
         }
         if self.profile.forgets_ids {
@@ -97,6 +98,7 @@ impl Cluster {
     pub(crate) fn end_process(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         machine.host = None;
+        machine.disk.close_files();
         machine.repair_disk();
         machine.process += 1;
         machine.paused_until = 0;
@@ -142,6 +144,7 @@ impl Cluster {
             peers: peers.map(|other| other.to_string()).collect(),
             cluster: bootstraps.then_some(NonZeroU64::MIN),
             snapshot_after: self.timing.snapshot_after,
+            min_wal_limit: self.profile.min_wal_limit,
             chunk: self.profile.chunk,
             format: machine.format,
             elects: self.begins_elected,
@@ -173,6 +176,14 @@ impl Cluster {
         let database = site.database(database).expect("the format has databases");
         site.execute(database, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
+    }
+
+    /// Runs a command at the present time and commits it, without a client that waits for the host.
+    pub(crate) fn call_and_commit(&mut self, at: usize, line: &str) -> Reply {
+        self.set_time(at);
+        let reply = self.call(at, line);
+        self.commit(at);
+        reply
     }
 
     /// Ends a write: serves the clients that it has unblocked, and requests a commit.

@@ -9,9 +9,11 @@ use std::io;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
     DataDirWriter, Files, HEAD, OpenError, PendingSync, WalWriter, append_record, file_name,
-    identify, is_behind, mark_behind, open, record, records,
+    identify, is_behind, mark_behind, open, read_absences, record, records, write_absences,
 };
-use quipu_site::{Durability, Entry, MonotonicTime, Opened, SnapshotStep, Wal, WalOffset};
+use quipu_site::{
+    Absences, Durability, Entry, MonotonicTime, Opened, SnapshotStep, Wal, WalOffset,
+};
 use quipu_store::{Frame, Rope};
 
 use super::disk::{Disk, OpenFile};
@@ -227,6 +229,10 @@ impl Wal for Storage {
         WalOffset(self.writer.synced())
     }
 
+    fn free_space(&self) -> Option<u64> {
+        self.disk.free().map(|free| free as u64)
+    }
+
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         let index = self
             .frames
@@ -291,6 +297,14 @@ impl quipu_site::Disk for Storage {
 
     fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)> {
         self.saved_snapshot.take()
+    }
+
+    fn absences(&self) -> Absences {
+        read_absences(&self.disk)
+    }
+
+    fn record_absences(&mut self, absences: &Absences) -> io::Result<()> {
+        write_absences(&self.disk, absences)
     }
 
     fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {

@@ -47,7 +47,7 @@ pub(crate) fn restore_home(cluster: &mut Cluster) -> Result<(), String> {
 
 impl Cluster {
     pub(super) fn empty_disk(&self) -> Disk {
-        Disk::with_segments(self.profile.segment)
+        Disk::of(&self.profile)
     }
 
     pub(super) fn back_up(&mut self, at: usize) {

@@ -54,46 +54,13 @@ impl Sabotage {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
     pub(crate) fn tamper(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
-            (
-                Self::HidesArrivals,
-                Message::Heartbeat {
-                    incarnation,
-                    version,
-                    time,
-                    sent,
-                    ..
-                },
-            ) => Some(
-                Message::Heartbeat {
-                    incarnation,
-                    version,
-                    time,
-                    sent,
-                    arrived: MonotonicTime(0),
-                }
-                .encode(),
-            ),
-            (
-                Self::HidesStarts,
-                Message::Heartbeat {
-                    version,
-                    time,
-                    sent,
-                    arrived,
-                    ..
-                },
-            ) => {
-                let incarnation = ReplicaId::new("any".into(), 1);
-                Some(
-                    Message::Heartbeat {
-                        incarnation,
-                        version,
-                        time,
-                        sent,
-                        arrived,
-                    }
-                    .encode(),
-                )
+            (Self::HidesArrivals, Message::DeltaHeartbeat(mut heartbeat)) => {
+                heartbeat.arrived = MonotonicTime::ZERO;
+                Some(Message::DeltaHeartbeat(heartbeat).encode())
+            }
+            (Self::HidesStarts, Message::DeltaHeartbeat(mut heartbeat)) => {
+                heartbeat.incarnation = ReplicaId::new("any".into(), 1);
+                Some(Message::DeltaHeartbeat(heartbeat).encode())
             }
             (Self::DropsPassedOn, Message::Frame(frame)) => {
                 let (header, _) = postcard::take_from_bytes::<Header>(frame).ok()?;

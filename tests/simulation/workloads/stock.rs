@@ -285,20 +285,6 @@ impl Cluster {
         self.converge()
     }
 
-    /// Waits until all sites are linked to each other. Until then, a buyer may be refused.
-    fn await_links(&mut self) -> Result<(), String> {
-        self.run_until_goal(|cluster| {
-            let count = cluster.machines.len();
-            let is_linked = |at| {
-                let peers = cluster.site(at).peers();
-                peers.filter(|(_, peer)| peer.is_linked()).count() + 1 == count
-            };
-            ensure((0..count).all(is_linked), || {
-                "some sites are never linked".to_owned()
-            })
-        })
-    }
-
     /// Sells everything that is left, and checks the sums.
     pub(crate) fn check_stocks(&mut self) -> Result<(), String> {
         self.await_buyers()?;

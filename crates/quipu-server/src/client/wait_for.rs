@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use quipu_crdt::VersionVector;
 use quipu_site::forwarding::ForwardError;
 use quipu_site::{Barrier, Outcome, WalOffset};
-use quipu_store::{Output, play};
+use quipu_store::{Output, Version, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
@@ -28,7 +27,7 @@ pub(crate) enum WaitFor {
     /// Each WAL has passed a barrier up to its position.
     Barrier(Barrier, Positions),
     /// This site has all changes of a version.
-    Version(VersionVector),
+    Version(Version),
 
     /// The blocking command with this request number, such as `BLPOP`, has its outcome.
     Element(u64),
@@ -127,7 +126,7 @@ impl WaitFor {
 }
 
 /// Returns true if a shard has all changes of a version, and is not loading.
-fn knows(shard: &Shard, version: &VersionVector) -> bool {
+fn knows(shard: &Shard, version: &Version) -> bool {
     !shard.host.site.is_loading() && shard.host.site.knows(version)
 }
 

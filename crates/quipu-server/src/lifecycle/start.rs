@@ -2,10 +2,10 @@
 
 use std::num::NonZeroU64;
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
-use quipu_store::{Mode, Store, presets};
+use quipu_store::{Mode, Store, Version, presets};
 
 use super::stop;
 use crate::clock;
@@ -105,7 +105,7 @@ pub(crate) fn open(
     content.store.set_policy(config.policy, config.samples);
     content.store.set_id_retention(1000 * config.remember_ids);
 
-    let is_new = content.store.version() == VersionVector::default();
+    let is_new = content.store.version() == Version::default();
     check_witness(config, &content.store, is_new)?;
     let mut site = Site::open(content, settings(config, port, &name), fastrand::u64(..));
     if is_new && config.is_witness() {
@@ -230,5 +230,6 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         elects: config.failover.elects,
         role: config.role(),
         failover_after: config.failover.after,
+        ..Settings::new(String::new())
     }
 }

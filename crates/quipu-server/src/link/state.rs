@@ -25,6 +25,9 @@ use crate::pubsub::missed::{Missed, is_published};
 /// The longest time between two heartbeats.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The time after which an acknowledgement is sent without other messages, in milliseconds.
+const ACK_INTERVAL: u64 = 90;
+
 /// The approximate number of bytes that a link is given at a time.
 pub(crate) const BATCH: usize = 256 << 10;
 
@@ -71,6 +74,8 @@ pub(crate) struct Link {
     /// The number of bytes processed since the handshake, and that number in the latest acknowledgement.
     received: u64,
     acknowledged: u64,
+    /// The monotonic time of the latest acknowledgement, and its flags.
+    last_ack: Option<(u64, [bool; 3])>,
     /// The monotonic time at which this site was last asked for messages to send.
     offered: u64,
     /// Wakes the task that writes.
@@ -423,7 +428,9 @@ impl Link {
         }
 
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
-        if self.has_signals {
+        let flags = [is_overloaded, is_busy, may_evict];
+        if self.has_signals && (!bytes.is_empty() || self.is_ack_due(flags, now)) {
+            self.last_ack = Some((now, flags));
             self.acknowledged = self.received;
             let ack = Signal::Ack {
                 received: self.received,
@@ -445,6 +452,13 @@ impl Link {
             AfterBatch::Continue
         };
         Ok((bytes, next))
+    }
+
+    /// Returns true if an acknowledgement is worth a write of its own. Every frame from any site wakes all links.
+    fn is_ack_due(&self, flags: [bool; 3], now: u64) -> bool {
+        let is_current =
+            |(time, sent): (u64, _)| sent == flags && now.saturating_sub(time) < ACK_INTERVAL;
+        self.received - self.acknowledged >= CHUNK as u64 || !self.last_ack.is_some_and(is_current)
     }
 
     /// Returns the message that reports this site as alive but busy, if the peer's release supports it.

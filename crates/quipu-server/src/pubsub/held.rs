@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quipu_crdt::{NodeName, VersionVector, wire};
+use quipu_crdt::NodeName;
+use quipu_store::Version;
 
 use super::channels::Channels;
 use super::congestion::MAX_QUEUE;
@@ -19,7 +20,7 @@ pub(crate) const HOLD_TIMEOUT: u64 = 30_000;
 const OVERHEAD: usize = 48;
 
 /// A predicate that returns true if this site has all changes of a version.
-pub(crate) type Knows<'a> = &'a dyn Fn(&VersionVector) -> bool;
+pub(crate) type Knows<'a> = &'a dyn Fn(&Version) -> bool;
 
 /// The messages that have arrived before their writes, by the site that has sent them.
 #[derive(Default)]
@@ -36,7 +37,7 @@ struct HeldQueue {
 }
 
 enum HeldEntry {
-    Stamp(VersionVector),
+    Stamp(Version),
     /// A published message or a barrier.
     Message(Vec<u8>),
 }
@@ -55,7 +56,7 @@ impl HeldMessages {
         now: u64,
     ) -> Result<Option<Vec<u8>>, Vec<u8>> {
         if let Some(Signal::After { version, .. }) = Signal::decode(&message) {
-            let Ok(version) = wire::decode(version) else {
+            let Ok(version) = Version::decode(version) else {
                 return Err(message);
             };
             if self.queues.contains_key(&from) || !knows(&version) {
@@ -137,7 +138,7 @@ impl HeldMessages {
 }
 
 impl HeldQueue {
-    fn push_stamp(&mut self, version: VersionVector, now: u64) {
+    fn push_stamp(&mut self, version: Version, now: u64) {
         // Replace a stamp that no message follows. If its sender has restarted, its writes may never arrive.
         self.entries
             .pop_back_if(|(_, entry)| matches!(entry, HeldEntry::Stamp(_)));
@@ -171,25 +172,21 @@ impl HeldQueue {
 
 #[cfg(test)]
 mod tests {
-    use std::num::NonZeroU64;
-
-    use quipu_crdt::{Dot, Lattice, ReplicaId};
+    use quipu_crdt::{Lattice, ReplicaId};
     use quipu_site::Publication;
     use serde_bytes::Bytes;
 
     use super::*;
 
-    fn version(changes: u64) -> VersionVector {
+    fn version(changes: u64) -> Version {
         let id = ReplicaId::new("paris".into(), 1);
-        NonZeroU64::new(changes)
-            .map(|last| VersionVector::up_to(Dot::new(id, last)))
-            .unwrap_or_default()
+        Version::up_to(id, changes)
     }
 
     fn stamp(changes: u64) -> Vec<u8> {
         Signal::After {
             range: 0,
-            version: Bytes::new(&wire::encode(&version(changes))),
+            version: Bytes::new(&version(changes).encode()),
         }
         .encode()
     }

@@ -184,7 +184,8 @@ fn next_batch(
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
         let backlog = link.offer(now);
-        shard.fill_link(global, name, BATCH, backlog);
+        let size = BATCH.max(shard.host.site.min_snapshot_chunk());
+        shard.fill_link(global, name, size, backlog);
         shard.stamp_link(name);
     }
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::NodeName;
 use quipu_site::Site;
+use quipu_store::Version;
 
 /// The time within which reported changes must arrive, in milliseconds.
 const MAX_LAG: u64 = 5000;
@@ -30,19 +31,14 @@ pub(crate) struct Lag {
 struct LagSource {
     /// A reported version that has not arrived, with the time of the report. Later reports do not replace it, or a
     /// site that keeps writing would always seem ahead.
-    awaited: Option<(VersionVector, u64)>,
+    awaited: Option<(Version, u64)>,
     /// True if the latest awaited version arrived late or is overdue. `None` until one has arrived or become overdue.
     is_late: Option<bool>,
 }
 
 impl LagSource {
     /// Begins to await the `reported` version unless one is awaited, and checks whether the awaited one is here.
-    fn update(
-        &mut self,
-        reported: &VersionVector,
-        is_received: impl Fn(&VersionVector) -> bool,
-        now: u64,
-    ) {
+    fn update(&mut self, reported: &Version, is_received: impl Fn(&Version) -> bool, now: u64) {
         let (awaited, since) = self.awaited.get_or_insert_with(|| (reported.clone(), now));
         let is_late = now - *since > MAX_LAG;
         if is_received(awaited) {
@@ -136,7 +132,7 @@ mod tests {
             (20_100, false, Some(true)),
             (20_200, true, Some(false)),
         ] {
-            source.update(&VersionVector::default(), |_| has_arrived, now);
+            source.update(&Version::default(), |_| has_arrived, now);
             assert_eq!(source.is_late, is_late, "at {now}");
         }
     }

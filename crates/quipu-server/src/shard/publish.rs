@@ -5,11 +5,11 @@
 
 use std::rc::Rc;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
+use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
     Hello, Input, Placement, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset,
 };
-use quipu_store::ELECTED;
+use quipu_store::{ELECTED, Version};
 use serde_bytes::Bytes;
 use tokio::sync::Notify;
 
@@ -117,7 +117,7 @@ impl Shard {
         self.stamp.take_if(|stamp| stamp.state != state);
 
         let stamp = self.stamp.get_or_insert_with(|| {
-            let version = wire::encode(&self.host.site.frontier());
+            let version = self.host.site.frontier().encode();
             let signal = Signal::After {
                 range: self.range,
                 version: Bytes::new(&version),
@@ -303,6 +303,6 @@ impl Shard {
 }
 
 /// Returns true if the clients of a site can read all changes of a version.
-fn can_read(site: &Site, version: &VersionVector) -> bool {
+fn can_read(site: &Site, version: &Version) -> bool {
     !site.is_loading() && site.knows(version)
 }

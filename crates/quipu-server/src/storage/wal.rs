@@ -8,11 +8,11 @@ use std::io;
 use std::time::Duration;
 
 use quipu_site::data_dir::{
-    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, read_record, records,
-    skim_record,
+    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, read_absences, read_record,
+    records, skim_record, write_absences,
 };
 use quipu_site::{
-    Disk as _, DiskSpace, Durability, Entry, MonotonicTime, SpacePlan, Wal, WalOffset,
+    Absences, Disk as _, DiskSpace, Durability, Entry, MonotonicTime, SpacePlan, Wal, WalOffset,
 };
 use quipu_store::{Frame, Rope, SharedBytes, keys_of};
 
@@ -388,6 +388,14 @@ impl quipu_site::Disk for FileWal {
 
     fn set_space_plan(&mut self, plan: SpacePlan) {
         self.disk.set_space_plan(plan);
+    }
+
+    fn absences(&self) -> Absences {
+        read_absences(&self.directory)
+    }
+
+    fn record_absences(&mut self, absences: &Absences) -> io::Result<()> {
+        write_absences(&self.directory, absences)
     }
 
     fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {

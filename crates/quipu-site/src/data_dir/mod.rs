@@ -21,6 +21,7 @@
 //! for its start. `repair.rs` salvages a corrupt one: `damage.rs` reads past the damage, and
 //! `intact_keys.rs` finds the keys that a damaged snapshot still has in full.
 
+mod absences;
 mod backup;
 mod damage;
 mod dir_writer;
@@ -39,6 +40,7 @@ use std::io;
 
 use quipu_store::Rope;
 
+pub use absences::{read_absences, write_absences};
 pub use backup::{CopyError, CopyStep, backup};
 pub use dir_writer::DataDirWriter;
 pub use identity::{forget_original, identify, is_behind, is_original, mark_behind, renumber};

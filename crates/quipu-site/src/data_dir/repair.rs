@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::num::NonZeroU64;
 
-use quipu_crdt::{Lattice, ReplicaId, VersionVector};
-use quipu_store::{ChunkKeys, FORMAT, Frame, RESERVED, Receipt, Store, keys_of};
+use quipu_crdt::{Lattice, ReplicaId};
+use quipu_store::{ChunkKeys, FORMAT, Frame, RESERVED, Receipt, Store, Version, keys_of};
 
 use super::damage::{next_chunk, next_frame, read_around_errors};
 use super::intact_keys::IntactKeys;
@@ -273,7 +273,7 @@ impl<F: Files> Repair<'_, F> {
     fn rebuild_lost_keys(
         &mut self,
         mut replayed: Replayed,
-        snapshot_version: &VersionVector,
+        snapshot_version: &Version,
         progress: &mut impl FnMut(&str),
     ) -> io::Result<Replayed> {
         let me = replayed.store.id();

@@ -4,10 +4,10 @@
 //! the route, it begins a new session; see `session.rs`. Locks expire by the *group's clock*, which is the leader's
 //! wall clock minus a *lag*.
 
-use quipu_crdt::{NodeName, wire};
+use quipu_crdt::NodeName;
 use quipu_store::{
-    AwaitedElection, ELECTED, Frame, FrameError, Position, RaftGroupReport, Store, Term, Voter,
-    continue_raft_group, draft,
+    AwaitedElection, ELECTED, Frame, FrameError, Position, RaftGroupReport, Store, Term, Version,
+    Voter, continue_raft_group, draft,
 };
 
 use super::host::Environment;
@@ -129,7 +129,7 @@ impl Leader {
                 },
                 rest,
             )) if incarnation.node == site => {
-                let version = wire::decode(version).map_err(Reason::corrupt)?;
+                let version = Version::decode(version).map_err(Reason::corrupt)?;
                 self.homes.receive(
                     incarnation,
                     before,

@@ -12,8 +12,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use quipu_crdt::{NodeName, VersionVector, wire};
-use quipu_store::{SaleError, Store, give_stock, own_stocks, stock_of};
+use quipu_crdt::NodeName;
+use quipu_store::{SaleError, Store, Version, give_stock, own_stocks, stock_of};
 use serde_bytes::Bytes;
 
 use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
@@ -68,7 +68,7 @@ enum Grant {
     Unsent,
     Awaited,
     /// The site has transferred what it could. This version includes its transfers.
-    Given(VersionVector),
+    Given(Version),
 }
 
 /// The result of a round.
@@ -192,7 +192,7 @@ impl Escrow {
         site: NodeName,
         stock: &[u8],
         number: u64,
-        version: VersionVector,
+        version: Version,
     ) {
         let round = self
             .rounds
@@ -251,7 +251,7 @@ pub(crate) fn grant(
         cx.commit();
     }
 
-    let version = wire::encode(&cx.store.frontier());
+    let version = cx.store.frontier().encode();
     let version = Bytes::new(&version);
     cx.send(
         site,
@@ -341,7 +341,7 @@ mod tests {
             panic!("no grant")
         };
         assert!(
-            wire::decode::<VersionVector>(version)
+            Version::decode(version)
                 .unwrap()
                 .includes(&tokyo.store.version())
         );

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quipu_crdt::{ReplicaId, VersionVector};
-use quipu_store::Store;
+use quipu_crdt::ReplicaId;
+use quipu_store::{Store, Version};
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
@@ -52,7 +52,7 @@ pub(super) struct Inbox {
 /// A request of another site.
 pub(super) struct ReceivedRequest {
     /// The version of the asking site. The home must have it before it runs the request.
-    pub(super) version: Arc<VersionVector>,
+    pub(super) version: Arc<Version>,
     /// The position up to which the asking site had confirmed this site's WAL when the request arrived.
     pub(super) known: WalOffset,
     pub(super) to: ReplyTo,

@@ -47,8 +47,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{ELECTED, FORMAT, Store};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{ELECTED, FORMAT, Store, Version};
 
 use crate::protocol::{Now, Task, WalOffset};
 use crate::replica::{Cx, Replica};
@@ -285,7 +285,7 @@ impl Homes {
         &mut self,
         incarnation: ReplicaId,
         before: u64,
-        version: VersionVector,
+        version: Version,
         requests: Vec<(u64, Cow<'_, Task>)>,
         peers: &Peers,
         store: &mut Store,

@@ -15,6 +15,9 @@ use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use crate::wal;
 
+/// The format with which saved orphans are labelled. It is not the newest, so that a downgraded site can read them.
+const ENCODING: u8 = 7;
+
 /// Time after a start within which an elected home can still commit earlier requests, in milliseconds.
 const COMMIT_WINDOW: u64 = 10_000 + MAX_CLOCK_SKEW;
 
@@ -38,7 +41,7 @@ impl Orphans {
                 .insert((incarnation, serial), task.clone());
         }
 
-        let bytes = postcard::to_extend(&all, vec![FORMAT])
+        let bytes = postcard::to_extend(&all, vec![ENCODING])
             .expect("a task has no part that cannot be encoded");
         (!all.is_empty()).then_some(bytes)
     }

@@ -174,12 +174,7 @@ impl Readiness {
         heartbeat: &Heartbeat,
         store: &Store,
     ) {
-        let missing = || {
-            heartbeat
-                .version
-                .iter()
-                .filter(|change| !store.knows_change(*change))
-        };
+        let missing = || heartbeat.version.newer_than(&store.version());
         let has_lost = missing().any(|(author, _)| author.node == store.id().node);
         let is_first = self
             .awaited

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quipu_crdt::{NodeName, ReplicaId, wire};
+use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{ELECTED, PREVIEWS, Store};
 use serde_bytes::Bytes;
 
@@ -257,11 +257,11 @@ impl Requests {
         let needs_full_version = requests
             .iter()
             .any(|(_, task)| versioned_keys(task).next().is_some());
-        let version = wire::encode(&if needs_full_version {
-            cx.store.version()
+        let version = if needs_full_version {
+            cx.store.abridged_version().encode()
         } else {
-            cx.store.frontier()
-        });
+            cx.store.frontier().encode()
+        };
         let version = Bytes::new(&version);
 
         let digests = |(serial, _): &(u64, _)| {

@@ -205,6 +205,10 @@ fn linked() -> [TestSite; 2] {
         ..TestSite::new(name)
     });
     paris.connect(&mut tokyo);
+    // A site sends no frames before the first heartbeat of its peer.
+    let heartbeats = [paris.send("tokyo", 0), tokyo.send("paris", 0)];
+    tokyo.receive("paris", &heartbeats[0]);
+    paris.receive("tokyo", &heartbeats[1]);
     [paris, tokyo]
 }
 

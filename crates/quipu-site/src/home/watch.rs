@@ -11,11 +11,11 @@
 
 use std::collections::VecDeque;
 
-use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::{Frame, Store, affects, draft};
+use quipu_crdt::Lattice;
+use quipu_store::{Frame, Store, Version, affects, draft};
 
 use crate::protocol::{MonotonicTime, Now, Task, WalOffset};
-use crate::replica::{Cx, version_up_to};
+use crate::replica::Cx;
 use crate::wal::Entry;
 
 /// The first format whose releases know [`BY_VERSION`]. Earlier releases mistake it for the digest of a different
@@ -63,10 +63,16 @@ impl Positions {
     pub(super) fn resolve_version_checks(
         &self,
         task: &mut Task,
-        version: &VersionVector,
+        version: &Version,
         known: WalOffset,
         cx: &mut Cx<'_>,
     ) {
+        // A draft lacks the baselines of the incarnations that are newer than itself.
+        let version = &cx
+            .source
+            .as_deref()
+            .unwrap_or(&*cx.store)
+            .with_baselines(version);
         let names: Vec<&[u8]> = versioned_keys(task).collect();
         match self
             .back_from(known)
@@ -173,7 +179,7 @@ enum SearchResult {
 /// Looks for changes of keys beyond a version. Returns `None` if that depends on the WAL before `start`.
 fn search(
     names: &[&[u8]],
-    version: &VersionVector,
+    version: &Version,
     start: WalOffset,
     cx: &mut Cx<'_>,
 ) -> Option<SearchResult> {
@@ -188,7 +194,7 @@ fn search(
             return Some(SearchResult::TooMuch);
         }
         if frame.first <= number + 1 {
-            checked.join(&version_up_to(frame.incarnation, frame.last));
+            checked.raise(frame.incarnation, frame.last);
         }
         (frame.last > number && affects(&frame.bytes, names)).then_some(SearchResult::Change)
     };

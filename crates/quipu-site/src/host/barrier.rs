@@ -36,6 +36,12 @@ impl<D: Disk, C> Host<D, C> {
         // A command that changed nothing has not made a frame.
         let position = wrote.min(self.wal.end());
 
+        let (Barrier::Replicated { sites } | Barrier::Synced { sites, .. }) = barrier;
+        if self.count_replicated(position) < sites {
+            self.site.peers.await_confirmations(position);
+            self.actions.push_back(Action::Progress);
+        }
+
         if let Barrier::Synced { here, sites } = barrier {
             if here {
                 self.site.syncs.request_here(position);

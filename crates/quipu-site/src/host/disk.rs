@@ -1,6 +1,7 @@
 //! The interface through which the host reaches its data directory.
 
 use crate::protocol::WalOffset;
+use crate::replication::Absences;
 use crate::wal::Wal;
 
 /// The state that a change must reach before its client gets a reply. It follows from `--fsync`.
@@ -85,6 +86,15 @@ pub trait Disk: Wal {
 
     /// Applies the decisions that follow from [`Disk::space`].
     fn set_space_plan(&mut self, _plan: SpacePlan) {}
+
+    /// Returns the [absences](crate::data_dir::read_absences) that the directory has recorded.
+    fn absences(&self) -> Absences;
+
+    /// Replaces these absences, and blocks until that is durable.
+    ///
+    /// # Errors
+    /// An error of the disk. The directory then has the old absences or the new ones.
+    fn record_absences(&mut self, absences: &Absences) -> std::io::Result<()>;
 
     /// Creates or removes the directory's [marker file](crate::data_dir::mark_behind).
     ///

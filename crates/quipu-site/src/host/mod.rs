@@ -16,7 +16,9 @@
 //! - `barrier.rs`: `WAIT` and `WAITAOF`. `backpressure.rs`: the limits of unsynced changes.
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
+//! - `absences.rs`: the record of the members that are away.
 
+mod absences;
 mod backpressure;
 mod barrier;
 mod behind;
@@ -35,6 +37,7 @@ use quipu_crdt::NodeName;
 use crate::protocol::{Effect, Input, Message, Now, SnapshotStep, WalOffset};
 use crate::replication::Backlog;
 use crate::site::Site;
+use absences::AbsenceRecord;
 pub use barrier::Barrier;
 use behind::BehindMark;
 pub use disk::{Disk, DiskSpace, Durability, SpacePlan};
@@ -55,6 +58,7 @@ pub struct Host<D, C> {
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
     behind_mark: BehindMark,
+    absences: AbsenceRecord,
     due_sync: Option<DueSync>,
     space: Space,
     /// All keys that expired up to this time were reported to tracking clients.
@@ -99,9 +103,10 @@ pub enum Action<C> {
 
 impl<D: Disk, C> Host<D, C> {
     /// Creates the host of a site that was recovered from this WAL. Call [`Host::tick`] before serving clients.
-    pub fn new(site: Site, wal: D) -> Self {
+    pub fn new(mut site: Site, wal: D) -> Self {
         Self {
             space: Space::new(site.replica.settings().snapshot_every),
+            absences: AbsenceRecord::recover(&mut site, &wal),
             site,
             wal,
             held: Vec::new(),
@@ -180,7 +185,9 @@ impl<D: Disk, C> Host<D, C> {
             .peers
             .update(name, |peer| peer.set_backlog(backlog));
         self.commit(cx);
-        self.step(Input::Writable(name, room), cx);
+        if self.absences.end_absence(name, &mut self.wal) {
+            self.step(Input::Writable(name, room), cx);
+        }
     }
 
     /// Makes a request that was just submitted or withdrawn leave for its home without delay.

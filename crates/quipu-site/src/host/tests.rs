@@ -89,6 +89,14 @@ impl Disk for TestDisk {
         self.space
     }
 
+    fn absences(&self) -> crate::Absences {
+        crate::Absences::new()
+    }
+
+    fn record_absences(&mut self, _: &crate::Absences) -> std::io::Result<()> {
+        Ok(())
+    }
+
     fn mark_behind(&mut self, _: bool) -> std::io::Result<()> {
         Ok(())
     }

@@ -39,6 +39,7 @@ impl<D: Disk, C> Host<D, C> {
         self.commit(cx);
 
         self.update_behind_mark();
+        self.absences.update(&mut self.site, &mut self.wal);
         self.free_frames();
     }
 

@@ -3,14 +3,11 @@
 //! A linked member cannot extend the TTL once its clock is past the expiry. An unlinked member cannot extend it if it
 //! never received the key. An elected home counts as a linked member, with its latest entry as its heartbeat.
 
-use std::collections::BTreeMap;
-
-use quipu_crdt::NodeName;
 use quipu_store::{RaftGroupReport, Store};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, Replica, members};
-use crate::replication::{Peer, Peers};
+use crate::replication::{Absences, Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
 /// Maximum number of expired keys removed in one pass. `expire` makes a second pass if members are absent. The keys
@@ -29,6 +26,12 @@ pub(crate) fn expire(
 ) -> bool {
     // A removal is a write. With a wrong time in the WAL, a restart would take the wrong clock as verified.
     if replica.is_read_replica() || replica.clock().is_unverified() {
+        return false;
+    }
+    if replica
+        .crash_loop()
+        .is_some_and(|it| it.avoids_writes(store))
+    {
         return false;
     }
 
@@ -80,7 +83,7 @@ pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>
 /// The members without a link to this site.
 struct Absence {
     /// The time since which each has been sent nothing.
-    since: BTreeMap<NodeName, u64>,
+    since: Absences,
     /// The time up to which that is known to hold.
     until: u64,
 }
@@ -89,16 +92,7 @@ impl Absence {
     /// Finds the absent members. The first call sets the time since which never-linked members count as absent.
     fn new(store: &Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
         let now = store.now();
-        let started = peers.begin_absences(now);
-        let absent = members::others(store)
-            .into_iter()
-            .filter(|name| !peers.is_linked(*name));
-
-        let since = |name| {
-            let unlinked = peers
-                .get(name)
-                .and_then(Peer::unlinked_at)
-                .unwrap_or(started);
+        let since = |name, unlinked: u64| {
             match shared_log {
                 None => unlinked,
                 // An older release can read the shared log without appending anything.
@@ -108,8 +102,11 @@ impl Absence {
         };
 
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
+        let absent = peers.absences(store).into_iter();
         Self {
-            since: absent.map(|name| (name, since(name))).collect(),
+            since: absent
+                .map(|(name, unlinked)| (name, since(name, unlinked)))
+                .collect(),
             until,
         }
     }

@@ -1,7 +1,7 @@
-//! Periodic work that depends on the progress of all members. This file trims the WAL and collects garbage.
+//! Periodic work that depends on the progress of all members. This file collects garbage.
 //!
 //! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
-//! values of patches that could not be applied, and `edits.rs` folds the edits of strings.
+//! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
@@ -9,29 +9,19 @@
 mod edits;
 pub(crate) mod expiry;
 mod membership;
+mod retention;
 mod values;
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::NodeName;
+use quipu_store::Version;
 
-use crate::protocol::{Effect, WalOffset};
-use crate::replica::{Cx, members};
+use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
+pub use retention::WalRetention;
+pub(crate) use retention::trim_wal;
 pub(crate) use values::ValueRequests;
-
-/// Tells the host to drop the WAL before `limit`, except for the part that a peer may still need.
-pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
-    let mut on_links = others.to_vec();
-    if cx.replica.uses_shared_log() {
-        // The shared log keeps frames for the members that use it.
-        let on_shared_log = members::on_shared_log(cx.store);
-        on_links.retain(|name| !on_shared_log.contains(name));
-    }
-    cx.out.push(Effect::DropWalBefore(
-        limit.min(peers.update_needed_offset(&on_links, cx.store)),
-    ));
-}
 
 /// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values. Also
 /// determines whether a `FLUSHALL` can be one change, and collects the recently read keys for the peers.
@@ -48,7 +38,7 @@ pub(crate) fn collect_garbage(
 
     // `FLUSHALL` can be a single change only if this site lacks no frame that a member may have discarded. A diskless
     // site may have no peer to fetch such frames from, and a snapshot does not show which keys survive the flush.
-    let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
+    let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::is_in_sync);
     cx.store
         .recent
         .allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
@@ -87,7 +77,7 @@ pub(crate) fn collect_read_only(
     drop(cx.store.keys.take_lazy_free());
     cx.store.update_stable(members);
     if cx.store.keys.has_ids() {
-        cx.store.forget_ids(members, &VersionVector::default());
+        cx.store.forget_ids(members, &Version::default());
     }
     edits::fold_read_only(members, &mut requests.conflicts_asked, cx);
 }
@@ -107,7 +97,7 @@ mod tests {
         let tokyo = paris.link_to("tokyo", 1);
         paris.add_member("tokyo");
         paris.at(1000).call("SET k v PX 100");
-        let mut expired_after = |version: &VersionVector, wall, time| {
+        let mut expired_after = |version: &Version, wall, time| {
             paris.at(wall).receive_heartbeat(tokyo, version, time);
             paris.step(Input::Tick);
             (
@@ -116,7 +106,7 @@ mod tests {
             )
         };
         // Tokyo's clock has passed the expiry, but a client there could still extend it.
-        let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
+        let (expired, version) = expired_after(&Version::default(), 5000, 5000);
         assert_eq!(expired, 1);
         // Tokyo knows the expiry, but its clock is set back, so clients there still see the key.
         assert_eq!(expired_after(&version, 5500, 1050).0, 1);
@@ -210,6 +200,8 @@ mod tests {
         paris.receive_heartbeat(tokyo, &paris.store.version(), 0);
         assert!(is_one_change(&mut paris));
         paris.step(Input::Unlinked("tokyo".into()));
+        assert!(!is_one_change(&mut paris));
+        paris.link_to("tokyo", 1);
         assert!(!is_one_change(&mut paris));
     }
 }

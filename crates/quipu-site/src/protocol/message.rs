@@ -7,6 +7,7 @@ use quipu_store::{FrameError, Rope};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
+use super::heartbeat::DeltaHeartbeat;
 use super::offset::WalOffset;
 use super::raft::RaftMessage;
 use super::task::Task;
@@ -167,6 +168,8 @@ pub enum Message<'a> {
     /// A read replica could not merge the edits of the string under this key exactly. The receiver writes the
     /// string again for all. The request is repeated until then. Since format 7.
     EditConflict(&'a Bytes),
+    /// Replaces [`Message::Heartbeat`] since format 8.
+    DeltaHeartbeat(DeltaHeartbeat),
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
@@ -221,8 +224,8 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the index of its variant in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            // `Heartbeat`, `Clock`, `Diverged` and `Raft`.
-            [0 | 15 | 16 | 22, ..] => Self::Heartbeat,
+            // `Heartbeat`, `Clock`, `Diverged`, `Raft` and `DeltaHeartbeat`.
+            [0 | 15 | 16 | 22 | 27, ..] => Self::Heartbeat,
             // `Frame`, the three parts of a snapshot, and `Entries`.
             [1..=4 | 23, ..] => Self::Data,
             // `Published` and `ShardPublished`.

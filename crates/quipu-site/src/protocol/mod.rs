@@ -1,10 +1,11 @@
 //! The data that enters and leaves a site.
 //!
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
-//! - `message.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
+//! - `message.rs`, `heartbeat.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
 //! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL.
 
 mod event;
+mod heartbeat;
 mod message;
 mod offset;
 mod raft;
@@ -16,6 +17,8 @@ pub use event::{
     CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, MERGING, Outcome, Reason,
     SnapshotStep, StoredMessage,
 };
+pub use heartbeat::DeltaHeartbeat;
+pub(crate) use heartbeat::{Base, CatchUp, DELTA_HEARTBEATS, LinkStatus};
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};
 pub use offset::WalOffset;

@@ -1,22 +1,21 @@
 //! The version that a site acknowledges in its heartbeats. Peers trim their WALs up to it, and `WAIT` relies on it.
 
-use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::Store;
+use quipu_crdt::Lattice;
+use quipu_store::{Store, Version};
 
-use super::version_up_to;
 use crate::protocol::WalOffset;
 use crate::wal::Wal;
 
 /// The latest version whose changes survive the end of the process.
 pub(crate) struct Confirmed {
-    version: VersionVector,
+    version: Version,
     /// The next version to confirm, with the offset up to which the WAL must first be written.
-    next: Option<(WalOffset, VersionVector)>,
+    next: Option<(WalOffset, Version)>,
 }
 
 impl Confirmed {
     /// Creates the state of a site that has read this version from its directory.
-    pub(super) const fn new(version: VersionVector) -> Self {
+    pub(super) const fn new(version: Version) -> Self {
         Self {
             version,
             next: None,
@@ -25,14 +24,14 @@ impl Confirmed {
 
     /// Advances the version to what the WAL has written, and returns it for a heartbeat. This incarnation's own changes
     /// are included even if unwritten, because peers must wait for them before they remove expired keys.
-    pub(crate) fn advance(&mut self, store: &Store, wal: &dyn Wal) -> VersionVector {
+    pub(crate) fn advance(&mut self, store: &Store, wal: &dyn Wal) -> Version {
         let written = wal.written();
         if let Some((_, reached)) = self.next.take_if(|(end, _)| *end <= written) {
             self.version = reached;
         }
 
         let current = store.version();
-        let own = version_up_to(store.id(), current.of(store.id()));
+        let own = Version::up_to(store.id(), current.of(store.id()));
         if wal.end() <= written {
             *self = Self::new(current);
         } else if self.next.is_none() {
@@ -50,17 +49,13 @@ impl Confirmed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Message;
     use crate::testing::{TestSite, write};
 
     /// Returns the version in a site's next heartbeat.
-    fn reported(host: &mut TestSite) -> VersionVector {
-        let messages = host.send("tokyo", 0);
-        let first = Message::decode(&messages[0]);
-        let Some(Message::Heartbeat { version, .. }) = first else {
-            panic!("no heartbeat")
-        };
-        quipu_crdt::wire::decode(version).unwrap()
+    fn reported(host: &mut TestSite) -> Version {
+        let mut cx = host.cx();
+        cx.commit();
+        cx.advance_confirmed_version()
     }
 
     #[test]

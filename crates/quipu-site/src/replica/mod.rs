@@ -3,6 +3,7 @@
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
+//! - `crash_loop.rs`: a site that starts too often.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
 //! no longer keeps in memory.
@@ -10,16 +11,16 @@
 mod causal_buffer;
 pub(crate) mod configured_modes;
 mod confirmed;
+mod crash_loop;
 mod holdback;
 pub(crate) mod members;
 mod time;
 
 use std::borrow::Cow;
-use std::num::NonZeroU64;
 use std::ops::RangeBounds;
 
-use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
-use quipu_store::{Frame, FrameError, Rope, Store};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Frame, FrameError, Rope, Store, Version};
 use tracing::debug;
 
 use crate::clock::Clock;
@@ -28,6 +29,7 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
 pub use causal_buffer::CausalBuffer;
 use confirmed::Confirmed;
+use crash_loop::CrashLoop;
 use holdback::Holdback;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
@@ -56,13 +58,14 @@ pub(crate) struct Replica {
     clock: Clock,
     confirmed: Confirmed,
     holdback: Holdback,
+    crash_loop: Option<CrashLoop>,
     buffer: CausalBuffer,
     uses_shared_log: bool,
     is_read_only: bool,
     rejection: Option<Rejection>,
     is_disk_full: bool,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
-    target: Option<VersionVector>,
+    target: Option<Version>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
     next_snapshot_request: MonotonicTime,
 }
@@ -81,6 +84,7 @@ impl Replica {
             clock: Clock::default(),
             confirmed: Confirmed::new(store.version()),
             holdback: Holdback::default(),
+            crash_loop: CrashLoop::detect(store),
             buffer,
             uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
             is_read_only: settings.address == ON_SHARED_LOG,
@@ -145,7 +149,7 @@ impl Replica {
 
     /// Returns true if the site should now request a snapshot from a peer with the version `theirs`, because that peer
     /// has applied the flush that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
-    pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &VersionVector, now: Now) -> bool {
+    pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &Version, now: Now) -> bool {
         let is_helpful = self
             .buffer
             .stuck()
@@ -201,6 +205,11 @@ impl Replica {
         self.target.as_ref().map(|target| store.knows(target))
     }
 
+    /// Returns the target version of a received snapshot, until the loading state ends.
+    pub(crate) const fn target(&self) -> Option<&Version> {
+        self.target.as_ref()
+    }
+
     pub(crate) const fn uses_shared_log(&self) -> bool {
         self.uses_shared_log
     }
@@ -221,6 +230,10 @@ impl Replica {
 
     pub(crate) const fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub(crate) const fn crash_loop(&self) -> Option<CrashLoop> {
+        self.crash_loop
     }
 
     pub(crate) const fn holdback(&self) -> &Holdback {
@@ -280,7 +293,7 @@ impl Cx<'_> {
     }
 
     /// Advances the version that heartbeats confirm, and returns it.
-    pub(crate) fn advance_confirmed_version(&mut self) -> VersionVector {
+    pub(crate) fn advance_confirmed_version(&mut self) -> Version {
         self.replica.confirmed.advance(self.store, self.wal)
     }
 
@@ -340,7 +353,7 @@ impl Cx<'_> {
         &mut self,
         mut store: Store,
         buffer: CausalBuffer,
-        target: VersionVector,
+        target: Version,
     ) {
         debug!(incarnation = %store.id(), "a snapshot replaces the content");
         store.take_over_from(self.store);
@@ -386,12 +399,6 @@ impl Cx<'_> {
             self.wal.append(frame, self.now.monotonic);
         }
     }
-}
-
-/// Returns the version with the changes of one incarnation up to a number.
-pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
-    let last = NonZeroU64::new(number).map(|number| Dot::new(incarnation, number));
-    last.map(VersionVector::up_to).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,18 +1,22 @@
 //! Links to other sites: what each site has, and the frames or the snapshot that it is sent.
 //!
 //! `peers.rs` has the handshake, and each site's state and link. `progress.rs` chooses the next frames.
+//! `heartbeats.rs` encodes and schedules heartbeats. `sync_source.rs` chooses the peer to catch up from.
 //! `syncs.rs` asks peers for an fsync. `audience.rs` has the numbers of subscribers.
 //! `vote_links.rs` has the links of witnesses.
 
 mod audience;
+mod heartbeats;
 mod peers;
 mod progress;
+mod sync_source;
 mod syncs;
 mod vote_links;
 
 pub use audience::Audience;
-pub use peers::{Backlog, Peer};
-pub(crate) use peers::{Heartbeat, JOIN_TIMEOUT, MAX_SILENCE, Peers, max_silence};
+pub(crate) use heartbeats::Heartbeat;
+pub use peers::{Absences, Backlog, Peer};
+pub(crate) use peers::{JOIN_TIMEOUT, MAX_SILENCE, Peers, max_silence};
 pub(crate) use progress::{FrameProgress, Sender};
 pub(crate) use syncs::Syncs;
 pub(crate) use vote_links::VoteLinks;

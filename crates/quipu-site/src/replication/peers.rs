@@ -3,19 +3,21 @@
 //! [`Peers`] accepts links, and answers questions about all peers, such as how much of the WAL they still need. A
 //! [`Peer`] records heartbeats, and sends either frames or a snapshot. In a peer's comments, "the site" is that peer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Cursor, ELECTED, Frame, RaftGroupReport, Store};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
+use quipu_store::{Cursor, ELECTED, Frame, RaftGroupReport, Store, Version};
 use serde_bytes::Bytes;
 
 use super::audience::Audience;
+use super::heartbeats::{Heartbeat, Heartbeats};
 use super::progress::{FrameProgress, Sender};
+use super::sync_source::SyncSource;
 use crate::protocol::{
-    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message,
-    MonotonicTime, Reason, Role, WalOffset,
+    CLOCKS_DIFFER, CatchUp, DELTA_HEARTBEATS, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello,
+    IN_SYNC, LinkStatus, MAX_CLOCK_SKEW, Message, MonotonicTime, Reason, Role, WalOffset,
 };
-use crate::replica::{Cx, Replica, members, version_up_to};
+use crate::replica::{Cx, Replica, members};
 use crate::settings::ON_SHARED_LOG;
 
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
@@ -40,19 +42,37 @@ const GAP_TIMEOUT: u64 = 2000;
 /// Time for which a site that has begun to join may still become a member, in milliseconds.
 pub(crate) const JOIN_TIMEOUT: u64 = 3_600_000;
 
+/// Time after which a peer that has not repeated its [`Message::Absent`] is linked to all members, in milliseconds.
+const ABSENT_TTL: u64 = 1000;
+
+/// The age from which the first frame that a newly linked peer lacks belongs to a backlog, in milliseconds.
+const BACKLOG_AGE: u64 = 1000;
+
+/// The members without a link, each with the time since which this site has sent it nothing.
+pub type Absences = BTreeMap<NodeName, u64>;
+
 /// The other sites. One that is joining is linked, but not a member yet.
 #[derive(Default)]
 pub(crate) struct Peers {
     pub(crate) audience: Audience,
     all: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
-    forgotten: BTreeMap<NodeName, VersionVector>,
+    forgotten: BTreeMap<NodeName, Version>,
     /// This site's version at its start.
-    at_start: VersionVector,
+    at_start: Version,
     /// True once all members have that version, and the earlier incarnations are folded.
     has_folded: bool,
     /// The wall clock at the first call of [`Peers::begin_absences`], soon after the start.
     started: Option<u64>,
+    /// The absences that had begun before the start.
+    earlier_absences: Absences,
+    source: SyncSource,
+    /// The time at which the latest snapshot has arrived. Offers that were made without knowing it are outdated.
+    last_snapshot: Option<MonotonicTime>,
+    /// The position up to which clients wait for the confirmations of peers.
+    awaited: WalOffset,
+    /// The peers that wait for the next heartbeat.
+    links_to_wake: BTreeSet<NodeName>,
     /// The number of the latest [`Message::ReadKeys`], and that message.
     read_keys: (u64, Vec<u8>),
     /// The wall clock since which no leader of the elected home is known.
@@ -60,7 +80,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn new(at_start: VersionVector) -> Self {
+    pub(crate) fn new(at_start: Version) -> Self {
         Self {
             at_start,
             ..Self::default()
@@ -128,6 +148,7 @@ impl Peers {
         }
 
         self.forgotten.remove(&name);
+        self.earlier_absences.remove(&name);
         store.expect_others(true);
         store.peers.set_linked(name.as_str(), true);
         store.directories.set_other(name.as_str(), theirs.directory);
@@ -137,8 +158,15 @@ impl Peers {
         self.all
             .entry(name)
             .or_default()
-            .link(theirs, is_on_shared_log);
+            .link(theirs, is_on_shared_log, replica.settings().format);
         Ok(true)
+    }
+
+    /// Records the end of a link at a time of the wall clock.
+    pub(crate) fn unlink(&mut self, name: NodeName, time: u64) {
+        self.audience.unlink(name);
+        self.source.end(name);
+        self.update(name, |peer| peer.unlink(time));
     }
 
     /// Drops the state of a site that is no longer a member. Only its version is kept, for [`Self::versions`].
@@ -153,10 +181,82 @@ impl Peers {
         heartbeat: Heartbeat,
         cx: &mut Cx<'_>,
     ) {
-        let has_ours = heartbeat.version.includes(&self.at_start);
-        if let Some(peer) = self.all.get_mut(&name) {
-            peer.receive(name, heartbeat, has_ours, cx);
+        let Some(peer) = self.all.get_mut(&name) else {
+            return;
+        };
+        if !peer.has_heartbeat || peer.status != heartbeat.status {
+            self.links_to_wake.insert(name);
         }
+        peer.receive(name, heartbeat, &self.at_start, cx);
+    }
+
+    /// Returns the heartbeat that a delta stands for, unless it is outdated or its base is unknown.
+    pub(crate) fn decode_heartbeat(
+        &mut self,
+        name: NodeName,
+        delta: &DeltaHeartbeat,
+        store: &Store,
+    ) -> Option<Heartbeat> {
+        self.all
+            .get_mut(&name)?
+            .heartbeats
+            .as_mut()?
+            .receive(delta, store)
+    }
+
+    /// Sends a peer a heartbeat, if one is due.
+    pub(crate) fn send_heartbeat(&mut self, name: NodeName, cx: &mut Cx<'_>) {
+        let Some(peer) = self.all.get_mut(&name) else {
+            return;
+        };
+
+        if let Some(heartbeats) = &mut peer.heartbeats {
+            let status = LinkStatus {
+                offer: peer.offer,
+                request: self.source.request_to(name),
+                awaits_confirmation: peer.confirmed < self.awaited,
+            };
+            return heartbeats.send(name, status, peer.status.awaits_confirmation, cx);
+        }
+
+        let version = cx.advance_confirmed_version().encode();
+        let heartbeat = Message::Heartbeat {
+            incarnation: cx.store.id(),
+            version: Bytes::new(&version),
+            time: cx.store.now(),
+            sent: cx.now.monotonic,
+            arrived: peer.arrived,
+        };
+        cx.send(name, &heartbeat);
+    }
+
+    /// Asks the peers to confirm the WAL up to a position without delay.
+    pub(crate) fn await_confirmations(&mut self, position: WalOffset) {
+        self.awaited = self.awaited.max(position);
+    }
+
+    /// Requests the next offer, unless a request is open. With `needs_snapshot`, it asks for a snapshot even if no
+    /// peer offers one.
+    pub(crate) fn choose_source(&mut self, needs_snapshot: bool, now: MonotonicTime) {
+        let offer_of = |(name, peer): (NodeName, &Peer)| {
+            let is_current = Some(peer.progress.arrived()) > self.last_snapshot;
+            let fallback = (needs_snapshot && peer.makes_offers()).then_some(CatchUp::Snapshot);
+            Some((name, peer.status.offer.filter(|_| is_current).or(fallback)?))
+        };
+        let offers: Vec<_> = self.linked().filter_map(offer_of).collect();
+        self.links_to_wake.extend(self.source.choose(&offers, now));
+    }
+
+    /// Records that the whole snapshot of a peer has arrived.
+    pub(crate) fn record_snapshot(&mut self, name: NodeName, now: MonotonicTime) {
+        self.source.end(name);
+        self.last_snapshot = Some(now);
+        self.links_to_wake.insert(name);
+    }
+
+    /// Takes a peer whose link should be filled at once.
+    pub(crate) fn take_link_to_wake(&mut self) -> Option<NodeName> {
+        self.links_to_wake.pop_first()
     }
 
     /// Builds the next message about keys that were read here, so that other sites do not evict them first. Each link
@@ -208,6 +308,14 @@ impl Peers {
         needed
     }
 
+    /// Returns the first WAL position that a linked site may still need, as of the latest update.
+    pub(crate) fn needed_by_linked(&self) -> WalOffset {
+        let needed = self
+            .linked()
+            .map(|(_, peer)| peer.needed.min(peer.confirmed));
+        needed.min().unwrap_or(WalOffset::MAX)
+    }
+
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
     /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
@@ -221,14 +329,30 @@ impl Peers {
         }
     }
 
-    /// Returns the time since which the members that were never linked are absent. The first call sets it.
-    pub(crate) fn begin_absences(&mut self, time: u64) -> u64 {
-        *self.started.get_or_insert(time)
+    /// Returns the members without a link. The first call sets the time for those that were never linked.
+    pub(crate) fn absences(&mut self, store: &Store) -> Absences {
+        let started = *self.started.get_or_insert(store.now());
+        let since = |name| {
+            let unlinked = self.get(name).and_then(Peer::unlinked_at);
+            let earlier = self.earlier_absences.get(&name).copied();
+            unlinked.or(earlier).unwrap_or(started)
+        };
+
+        let absent = members::others(store)
+            .into_iter()
+            .filter(|name| !self.is_linked(*name));
+        absent.map(|name| (name, since(name))).collect()
+    }
+
+    /// Continues the absences that the data directory has recorded. Call it before the first link.
+    pub(crate) fn resume_absences(&mut self, absences: Absences) {
+        self.earlier_absences = absences;
     }
 
     /// Restarts all absences at `time` after a clock jump, because the earlier timestamps are no longer comparable.
     pub(crate) fn restart_absences(&mut self, time: u64) {
         self.started = self.started.map(|_| time);
+        self.earlier_absences.clear();
         self.vacant_since = self.vacant_since.map(|_| time);
         for peer in self.all.values_mut() {
             peer.unlinked_at = peer.unlinked_at.map(|_| time);
@@ -358,7 +482,7 @@ impl Peers {
     }
 
     /// Returns the versions of all sites, including the forgotten ones.
-    pub(crate) fn versions(&self) -> impl Iterator<Item = &VersionVector> {
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Version> {
         self.all
             .values()
             .map(|peer| &peer.version)
@@ -366,17 +490,12 @@ impl Peers {
     }
 
     /// Returns the changes that this site, all `others` and any elected home have seen.
-    pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
+    pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> Version {
         let version = RaftGroupReport::version(store).unwrap_or_else(|| store.version());
-        let mut common = VersionVector::default();
-        for (incarnation, number) in version.iter() {
-            let known = others.iter().map(|name| {
-                self.get(*name)
-                    .map_or(0, |peer| peer.version.of(incarnation))
-            });
-            common.join(&version_up_to(incarnation, known.fold(number, u64::min)));
-        }
-        common
+        others.iter().fold(version, |common, name| {
+            self.get(*name)
+                .map_or_else(Version::default, |peer| common.intersection(&peer.version))
+        })
     }
 }
 
@@ -402,7 +521,7 @@ pub struct Peer {
     needed: WalOffset,
     /// A version that the peer has reported, and its confirmed position at that time. `needed` advances to that
     /// position once this site has that version, and with it any flush that the peer made before.
-    reached: Option<(VersionVector, WalOffset)>,
+    reached: Option<(Version, WalOffset)>,
     /// This site's wall clock at the peer's latest heartbeat.
     last_seen: u64,
     /// The peer's monotonic clock in its latest heartbeat on this link, or 0.
@@ -410,8 +529,27 @@ pub struct Peer {
     /// The peer's wall clock in the heartbeat that reported `version`.
     time: u64,
     /// The version of the latest heartbeat of which all changes are known here.
-    version: VersionVector,
+    version: Version,
+    /// A later version with its time, which replaces the two above once its changes have arrived. While the peer keeps
+    /// writing, each of its heartbeats is ahead of its frames.
+    next_version: Option<(Version, u64)>,
+    /// The state of the link's heartbeats, unless one of the two releases is older than format 8.
+    heartbeats: Option<Heartbeats>,
+    /// True once a heartbeat has come over this link.
+    has_heartbeat: bool,
+    /// The offers and requests in the peer's latest heartbeat.
+    status: LinkStatus,
+    /// The data that this site offers the peer.
+    offer: Option<CatchUp>,
+    /// The number of the latest request for a snapshot that was served on this link.
+    served: u64,
+    /// True if the site has linked without any data, and has not been sent any.
+    is_empty: bool,
+    /// True from the beginning of a link, or the site's latest snapshot, until it lacks only few or recent frames.
+    is_catching_up: bool,
     was_in_sync: bool,
+    /// True once this site has had all changes of a heartbeat on this link.
+    has_caught_up: bool,
     is_idle: bool,
     backlog: Backlog,
     unlinked_at: Option<u64>,
@@ -419,7 +557,7 @@ pub struct Peer {
     absent: (u64, BTreeMap<NodeName, u64>),
     transfer: Transfer,
     /// The version at which the latest snapshot for the site began. No gap is detected until the site reports it.
-    snapshot_version: VersionVector,
+    snapshot_version: Version,
     /// The end of the WAL when that snapshot began.
     snapshot_until: Option<WalOffset>,
     /// The time since which the site lacks changes that the WAL no longer has. 0 skips the wait for a snapshot.
@@ -436,15 +574,6 @@ pub struct Backlog {
     pub has_data: bool,
     /// True if requests wait.
     pub has_requests: bool,
-}
-
-/// A decoded [`Message::Heartbeat`].
-pub(crate) struct Heartbeat {
-    pub(crate) incarnation: ReplicaId,
-    pub(crate) version: VersionVector,
-    pub(crate) time: u64,
-    pub(crate) sent: MonotonicTime,
-    pub(crate) arrived: MonotonicTime,
 }
 
 /// The state of the snapshot that a site is sent.
@@ -485,7 +614,7 @@ impl Peer {
     }
 
     /// Returns all changes that the site has reported, once a heartbeat has come over its present link.
-    pub const fn latest_report(&self) -> Option<&VersionVector> {
+    pub const fn latest_report(&self) -> Option<&Version> {
         if self.is_linked && self.arrived.0 > 0 {
             Some(self.reported())
         } else {
@@ -509,7 +638,7 @@ impl Peer {
     }
 
     /// Returns all changes that the site has reported.
-    pub(crate) const fn reported(&self) -> &VersionVector {
+    pub(crate) const fn reported(&self) -> &Version {
         self.progress.version()
     }
 
@@ -528,6 +657,12 @@ impl Peer {
     /// all that this site had at its start, and nothing that this site lacked.
     pub(crate) const fn was_in_sync(&self) -> bool {
         self.was_in_sync
+    }
+
+    /// Returns true if the sites [were in sync](Self::was_in_sync), and this site has caught up with the peer on their
+    /// present link. During an absence, the peer may have dropped frames that this site lacked.
+    pub(crate) const fn is_in_sync(&self) -> bool {
+        self.was_in_sync && self.has_caught_up
     }
 
     /// Returns the time at which the latest link ended.
@@ -550,8 +685,13 @@ impl Peer {
         !matches!(self.transfer, Transfer::None)
     }
 
-    /// Marks the site as linked. A site without a cluster is sent a snapshot, unless it uses the shared log.
-    fn link(&mut self, hello: &Hello, is_on_shared_log: bool) {
+    /// Returns true if the two sites send each other snapshots and backlogs only on request.
+    pub(crate) const fn makes_offers(&self) -> bool {
+        self.heartbeats.is_some()
+    }
+
+    /// Marks the site as linked. `format` is the newest one of this site's release.
+    fn link(&mut self, hello: &Hello, is_on_shared_log: bool, format: u8) {
         self.is_linked = true;
         self.is_on_shared_log = is_on_shared_log;
         self.incarnation = Some(hello.incarnation);
@@ -561,18 +701,40 @@ impl Peer {
         self.voter_directory = can_vote.then_some(hello.directory);
         self.arrived = MonotonicTime::ZERO;
         self.progress.rewind();
-        if hello.cluster == 0 && !is_on_shared_log {
-            self.transfer = Transfer::Wanted;
-        }
+
+        self.is_empty = hello.cluster == 0;
+        self.is_catching_up = true;
+        let has_deltas = self.newest_format.min(format) >= DELTA_HEARTBEATS;
+        self.heartbeats = has_deltas.then(|| Heartbeats::new(self.is_empty));
     }
 
-    pub(crate) fn unlink(&mut self, time: u64) {
+    fn unlink(&mut self, time: u64) {
         self.is_linked = false;
         self.unlinked_at = Some(time);
         self.absent = Default::default();
         self.transfer = Transfer::None;
         self.gap = None;
         self.forget_snapshot();
+
+        self.next_version = None;
+        self.heartbeats = None;
+        self.has_heartbeat = false;
+        self.has_caught_up = false;
+        self.status = LinkStatus::default();
+        self.served = 0;
+    }
+
+    /// Records that a frame has come from the site, which waits for its confirmation.
+    pub(crate) const fn record_frame(&mut self) {
+        if let Some(heartbeats) = &mut self.heartbeats {
+            heartbeats.record_frame();
+        }
+    }
+
+    /// Makes the next heartbeat due, for tests whose clocks stand still.
+    #[cfg(test)]
+    pub(crate) fn hasten_heartbeat(&mut self) {
+        self.heartbeats.iter_mut().for_each(Heartbeats::hasten);
     }
 
     pub(crate) const fn set_backlog(&mut self, backlog: Backlog) {
@@ -604,29 +766,46 @@ impl Peer {
         }
     }
 
-    /// Receives a heartbeat. `has_ours` is true if it includes what this site had at its start.
-    fn receive(&mut self, name: NodeName, heartbeat: Heartbeat, has_ours: bool, cx: &mut Cx<'_>) {
+    /// Receives a heartbeat. `at_start` is the version that this site had at its start.
+    fn receive(
+        &mut self,
+        name: NodeName,
+        heartbeat: Heartbeat,
+        at_start: &Version,
+        cx: &mut Cx<'_>,
+    ) {
         let Heartbeat {
             incarnation,
             version,
             time,
             sent,
             arrived,
+            status,
         } = heartbeat;
         self.progress
             .record_version(incarnation, &version, arrived, cx.now.monotonic);
 
+        if !self.writes_as(incarnation) {
+            // The site has loaded a snapshot.
+            self.is_empty = false;
+            self.is_catching_up = true;
+            self.next_version = None;
+            self.restart_gap();
+        }
+
         // A heartbeat can be overtaken by a later one.
         if !self.writes_as(incarnation) || sent >= self.arrived {
+            self.has_heartbeat = true;
             self.last_seen = cx.store.now();
             self.arrived = sent;
             self.incarnation = Some(incarnation);
-            // Until the version is here, a later expiry that was set before this time may be missing.
-            if cx.store.knows(&version) {
-                // Cap the time, because the peer would correct a clock that is further ahead.
-                self.time = time.min((cx.now.wall + MAX_CLOCK_SKEW).0);
-                self.version = version;
-                self.was_in_sync |= has_ours;
+            self.status = status;
+
+            // Cap the time, because the peer would correct a clock that is further ahead.
+            let time = time.min((cx.now.wall + MAX_CLOCK_SKEW).0);
+            if self.advance_version(version, time, cx.store) {
+                self.has_caught_up = true;
+                self.was_in_sync = self.was_in_sync || self.version.includes(at_start);
                 if !cx.replica.is_loading() {
                     let state = if cx.replica.clock().is_wrong(name) {
                         CLOCKS_DIFFER
@@ -642,34 +821,104 @@ impl Peer {
         self.skip_confirmed(cx);
     }
 
-    /// Sends a heartbeat with this site's encoded version. If the site has reported its latest snapshot, this also
-    /// confirms the WAL up to the beginning of that snapshot.
-    pub(crate) fn send_heartbeat(&mut self, name: NodeName, version: &[u8], cx: &mut Cx<'_>) {
+    /// Adopts the version and the time of the latest heartbeat whose changes have all arrived. Returns false if there
+    /// is no new one.
+    fn advance_version(&mut self, version: Version, time: u64, store: &Store) -> bool {
+        // Until the version is here, a later expiry that was set before this time may be missing.
+        if store.knows(&version) {
+            (self.version, self.time) = (version, time);
+            self.next_version = None;
+            return true;
+        }
+
+        let reached = self
+            .next_version
+            .take_if(|(earlier, _)| store.knows(earlier));
+        self.next_version.get_or_insert((version, time));
+        let Some((earlier, earlier_time)) = reached else {
+            return false;
+        };
+        // The peer's clock may have been set back since.
+        (self.version, self.time) = (earlier, earlier_time.min(time));
+        true
+    }
+
+    /// Determines what the site needs to catch up, and begins a snapshot if it has requested one. An older release
+    /// makes no requests, and is sent its snapshot at once.
+    pub(crate) fn update_offer(&mut self, name: NodeName, cx: &mut Cx<'_>) {
+        self.offer = None;
+        if self.is_sending_snapshot() {
+            return;
+        }
+
         // After a snapshot, the site writes as a new incarnation, and its progress starts over.
         if let Some(until) = self.snapshot_until
             && self.has_snapshot()
         {
             self.progress.confirm_up_to(until);
         }
+        if self.is_on_shared_log {
+            return;
+        }
 
-        let incarnation = cx.store.id();
-        let version = Bytes::new(version);
-        let time = cx.store.now();
-        let sent = cx.now.monotonic;
-        cx.send(
-            name,
-            &Message::Heartbeat {
-                incarnation,
-                version,
-                time,
-                sent,
-                arrived: self.arrived,
-            },
-        );
+        self.skip_confirmed(cx);
+        let needs_snapshot = self.is_empty || self.has_heartbeat && self.update_gap(cx);
+        let request = match self.status.request {
+            Some((CatchUp::Snapshot, number)) if number > self.served => Some(number),
+            _ => None,
+        };
+
+        if cx.replica.is_loading() || !needs_snapshot && request.is_none() {
+            self.offer = self.update_backlog(cx).then_some(CatchUp::Frames);
+        } else if request.is_none() && self.makes_offers() {
+            self.offer = Some(CatchUp::Snapshot);
+        } else {
+            self.served = request.unwrap_or(self.served);
+            if std::mem::take(&mut self.is_empty) {
+                self.transfer = Transfer::Wanted;
+            } else {
+                let me = cx.name();
+                let reason = format!("{name} lacks changes that the log of {me} no longer has");
+                self.begin_snapshot(name, &reason, cx);
+            }
+        }
     }
 
-    /// Sends about `room` bytes of the frames that the site lacks, unless the shared log delivers them. Returns false
-    /// if the WAL cannot be read. Begins a snapshot if the WAL cannot supply what the site lacks.
+    /// Returns true while the site is catching up, and lacks many old frames that it can apply.
+    fn update_backlog(&mut self, cx: &Cx<'_>) -> bool {
+        let is_candidate =
+            self.is_catching_up && self.makes_offers() && self.has_heartbeat && !self.is_empty;
+        if !is_candidate || self.lacks_trimmed_changes(cx) {
+            return false;
+        }
+
+        let size = cx.wal.end().since(self.progress.confirmed_offset());
+        let is_recent =
+            |since| since != MonotonicTime::ZERO && cx.now.monotonic.since(since) < BACKLOG_AGE;
+        self.is_catching_up = size > cx.replica.settings().chunk as u64
+            && !self.progress.missing_since().is_some_and(is_recent);
+        self.is_catching_up
+    }
+
+    /// Returns false while frames would be wasted: it is not known which ones the site lacks, it could not apply them,
+    /// or it gets them from another peer.
+    fn wants_frames(&self) -> bool {
+        if !self.makes_offers() {
+            return true;
+        }
+
+        let can_apply = self.has_heartbeat
+            && !self.is_empty
+            && self.gap.is_none_or(|since| since == MonotonicTime::ZERO);
+        can_apply
+            && match self.status.request {
+                Some((requested, _)) => requested == CatchUp::Frames,
+                None => self.offer.is_none(),
+            }
+    }
+
+    /// Sends about `room` bytes of the frames that the site lacks, unless the shared log delivers them. Returns false,
+    /// and begins a snapshot, if the WAL cannot be read.
     ///
     /// See [`Sender`] for `sends_group_frames`.
     pub(crate) fn send_frames(
@@ -682,7 +931,8 @@ impl Peer {
         let me = cx.name();
         // A voter accepts a proposal only with its causal past, so the frames of authors to which it has no link are
         // relayed at once.
-        let urgent: Vec<NodeName> = if cx.store.homes.raft_group().is_some() {
+        let is_current = self.time < self.absent.0.saturating_add(ABSENT_TTL);
+        let urgent: Vec<NodeName> = if is_current && cx.store.homes.raft_group().is_some() {
             self.absent.1.keys().copied().collect()
         } else {
             Vec::new()
@@ -701,6 +951,9 @@ impl Peer {
         }
         if self.backlog.has_data {
             self.progress.on_queued(cx.now.monotonic);
+            return true;
+        }
+        if !self.wants_frames() {
             return true;
         }
 
@@ -722,10 +975,6 @@ impl Peer {
 
         self.is_idle = size == 0 && !self.progress.is_reading();
         self.update_confirmed(cx);
-        if self.update_gap(cx) {
-            let reason = format!("{name} lacks changes that the log of {me} no longer has");
-            self.begin_snapshot(name, &reason, cx);
-        }
         true
     }
 
@@ -785,7 +1034,7 @@ impl Peer {
                 if next.is_none() {
                     cx.send(
                         to,
-                        &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))),
+                        &Message::SnapshotEnd(Bytes::new(&cx.store.version().encode())),
                     );
                 }
             }
@@ -795,7 +1044,7 @@ impl Peer {
 
     /// Stops waiting for the site to confirm a snapshot, so that it gets another if it lacks changes.
     pub(crate) fn forget_snapshot(&mut self) {
-        self.snapshot_version = VersionVector::default();
+        self.snapshot_version = Version::default();
         self.snapshot_until = None;
     }
 
@@ -820,23 +1069,29 @@ impl Peer {
     }
 
     /// Tracks for how long the site has lacked changes that the WAL no longer has. Returns true once no third site has
-    /// supplied them for [`GAP_TIMEOUT`]. This happens if a forgotten site returns, or starts from an old backup.
+    /// supplied them for [`GAP_TIMEOUT`]. This happens if a site returns after a long time, or from an old backup.
     fn update_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
-            self.gap.take_if(|since| *since != MonotonicTime::ZERO);
+            self.restart_gap();
             return false;
         }
-        if !self.has_snapshot()
-            || !self
-                .progress
-                .lacks_trimmed_changes(cx.wal, &cx.store.version())
-        {
+        if !self.has_snapshot() || !self.lacks_trimmed_changes(cx) {
             self.gap = None;
             return false;
         }
 
         let since = *self.gap.get_or_insert(cx.now.monotonic);
         cx.now.monotonic.since(since) >= GAP_TIMEOUT
+    }
+
+    /// Lets the wait for a third site begin anew, unless it is to be skipped.
+    fn restart_gap(&mut self) {
+        self.gap.take_if(|since| *since != MonotonicTime::ZERO);
+    }
+
+    fn lacks_trimmed_changes(&self, cx: &Cx<'_>) -> bool {
+        self.progress
+            .lacks_trimmed_changes(cx.wal, &cx.store.version())
     }
 
     /// Advances the position up to which the site has the WAL.
@@ -847,6 +1102,13 @@ impl Peer {
     }
 
     fn update_confirmed(&mut self, cx: &mut Cx<'_>) {
+        // The progress skips the trimmed frames, but `WAIT` must not count a site that lacks them.
+        if self.confirmed < cx.wal.begin()
+            && (!self.has_heartbeat || self.lacks_trimmed_changes(cx))
+        {
+            return;
+        }
+
         if self.confirmed != self.progress.confirmed_offset() {
             self.confirmed = self.progress.confirmed_offset();
             cx.out.push(Effect::Confirmed);

@@ -12,15 +12,16 @@
 //! one arrives. Peers report regularly what they have, and which heartbeat they last received. Frames that a
 //! peer lacks despite a later heartbeat were lost, and are sent again. Duplicates are ignored.
 
-use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
-use quipu_store::{ELECTED, Frame};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
+use quipu_store::{ELECTED, Frame, Version};
 use tracing::debug;
 
 use crate::protocol::{MonotonicTime, WalOffset};
 use crate::wal::{Entry, Wal};
 
-/// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
-const RELAY_AFTER: u64 = 300;
+/// Time that a peer has to get a frame from its author and to report that in a regular heartbeat, before others
+/// pass it on, in milliseconds.
+const RELAY_AFTER: u64 = 400;
 
 /// Time without progress of a peer after which everything that it lacks is sent again, in milliseconds.
 const RESEND_AFTER: u64 = 1500;
@@ -59,7 +60,7 @@ impl Sender<'_> {
 pub(crate) struct FrameProgress {
     /// The id that the peer writes as. It changes at each start of the peer.
     incarnation: Option<ReplicaId>,
-    version: VersionVector,
+    version: Version,
     /// The peer has every frame before this position.
     confirmed: WalOffset,
     /// Own frames before this position were sent.
@@ -87,6 +88,8 @@ pub(crate) struct FrameProgress {
 struct FirstMissingFrame {
     position: WalOffset,
     next: WalOffset,
+    /// The time at which the frame was added to the WAL.
+    since: MonotonicTime,
     /// The frame's author, and the sequence number of its last change.
     last: (ReplicaId, u64),
     /// The changes that the frame builds on.
@@ -102,7 +105,7 @@ impl FrameProgress {
     pub(crate) fn record_version(
         &mut self,
         peer: ReplicaId,
-        version: &VersionVector,
+        version: &Version,
         arrived: MonotonicTime,
         now: MonotonicTime,
     ) {
@@ -139,8 +142,19 @@ impl FrameProgress {
     }
 
     /// Returns all changes that the peer has reported.
-    pub(crate) const fn version(&self) -> &VersionVector {
+    pub(crate) const fn version(&self) -> &Version {
         &self.version
+    }
+
+    /// Returns the time at which this site sent the latest heartbeat that the peer has received.
+    pub(crate) const fn arrived(&self) -> MonotonicTime {
+        self.arrived
+    }
+
+    /// Returns the time at which the first frame that the peer lacks was added to the WAL, if that frame was found.
+    pub(crate) fn missing_since(&self) -> Option<MonotonicTime> {
+        let first = self.first_missing.as_ref()?;
+        (first.position == self.confirmed).then_some(first.since)
     }
 
     /// Records that the peer has every frame before a position.
@@ -247,7 +261,8 @@ impl FrameProgress {
         Ok(reads_left)
     }
 
-    /// Returns the next frame to send: an overdue frame of another site, or else a frame of this site.
+    /// Returns the next frame to send, in the order of the WAL. Only own frames overtake those that are not overdue
+    /// yet. In any other order, a backlog could fill the window with frames that wait for unsent ones.
     fn next_frame<'a>(
         &mut self,
         wal: &'a mut dyn Wal,
@@ -255,27 +270,35 @@ impl FrameProgress {
         now: MonotonicTime,
         reads_left: &mut usize,
     ) -> Result<Option<&'a Frame>, UnreadableFrame> {
-        while self.next_relayed < wal.end() && *reads_left > 0 {
+        let mut can_relay = true;
+        while *reads_left > 0 {
+            let relayed = Some(self.next_relayed).filter(|at| can_relay && *at < wal.end());
+            let own = Some(self.next_own).filter(|at| *at < me.until);
+            let Some(at) = relayed.into_iter().chain(own).min() else {
+                break;
+            };
+
             *reads_left -= 1;
-            let at = self.next_relayed;
             let Entry { frame, since, next } = wal.skim(at).ok_or(UnreadableFrame)?;
             let author = frame.incarnation.node;
-            let is_wanted = author != me.name && self.lacks(&(frame.incarnation, frame.last));
-            if is_wanted && now.since(since) < RELAY_AFTER && !me.urgent.contains(&author) {
-                break;
-            }
-            self.next_relayed = next;
-            if is_wanted {
-                return Ok(Some(wal.read(at).ok_or(UnreadableFrame)?.frame));
-            }
-        }
+            let is_missing = self.lacks(&(frame.incarnation, frame.last));
 
-        while self.next_own < me.until && *reads_left > 0 {
-            *reads_left -= 1;
-            let at = self.next_own;
-            let Entry { frame, next, .. } = wal.skim(at).ok_or(UnreadableFrame)?;
-            self.next_own = next;
-            if me.owns(frame.incarnation.node) && self.lacks(&(frame.incarnation, frame.last)) {
+            let mut is_due = false;
+            if own == Some(at) {
+                self.next_own = next;
+                is_due = is_missing && me.owns(author);
+            }
+            if relayed == Some(at) {
+                let is_wanted = is_missing && author != me.name && !is_due;
+                if is_wanted && now.since(since) < RELAY_AFTER && !me.urgent.contains(&author) {
+                    can_relay = false;
+                } else {
+                    self.next_relayed = next;
+                    is_due |= is_wanted;
+                }
+            }
+
+            if is_due {
                 return Ok(Some(wal.read(at).ok_or(UnreadableFrame)?.frame));
             }
         }
@@ -295,7 +318,7 @@ impl FrameProgress {
             return Ok((!self.lacks(&first_missing.last)).then_some(first_missing.next));
         }
 
-        let Entry { frame, next, .. } = wal.skim(position).ok_or(UnreadableFrame)?;
+        let Entry { frame, since, next } = wal.skim(position).ok_or(UnreadableFrame)?;
         if !self.lacks(&(frame.incarnation, frame.last)) {
             return Ok(Some(next));
         }
@@ -306,6 +329,7 @@ impl FrameProgress {
         self.first_missing = Some(FirstMissingFrame {
             position,
             next,
+            since,
             last: (frame.incarnation, frame.last),
             needs,
         });
@@ -314,7 +338,7 @@ impl FrameProgress {
 
     /// Returns true if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes
     /// until another site supplies that one. `version` is this site's version.
-    pub(crate) fn lacks_trimmed_changes(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
+    pub(crate) fn lacks_trimmed_changes(&self, wal: &dyn Wal, version: &Version) -> bool {
         if self.incarnation.is_none() {
             return false;
         }
@@ -342,7 +366,6 @@ pub(crate) struct UnreadableFrame;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::version_up_to;
     use crate::testing::{TestWal, store, write};
 
     /// The WAL of paris, and the progress of tokyo in it.
@@ -367,7 +390,7 @@ mod tests {
         fn receive_report(&mut self, frames: usize, arrived: u64, now: u64) {
             let last = self.wal.memory.frames[..frames].last();
             let version = last
-                .map(|(frame, _)| version_up_to(frame.incarnation, frame.last))
+                .map(|(frame, _)| Version::up_to(frame.incarnation, frame.last))
                 .unwrap_or_default();
             self.peer.record_version(
                 ReplicaId::new("tokyo".into(), 1),

@@ -32,8 +32,8 @@ mod tests;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Frame, Store};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
+use quipu_store::{Frame, Store, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -41,7 +41,7 @@ use crate::protocol::{
     Effect, EngineReply, EngineRequest, IN_SYNC, Message, MonotonicTime, Now, Reason,
     StoredMessage, WalOffset,
 };
-use crate::replica::{Cx, members, version_up_to};
+use crate::replica::{Cx, members};
 use crate::replication::{FrameProgress, JOIN_TIMEOUT, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
@@ -88,13 +88,13 @@ pub(crate) struct SharedLog {
     /// The number of payloads that the site has begun to append.
     message_count: u64,
     /// While a payload is being appended: the version of its frames, and whether it announces a snapshot.
-    appending: Option<(VersionVector, bool)>,
+    appending: Option<(Version, bool)>,
     outgoing: OutgoingPayload,
     /// The last message that was read.
     read: Mark,
     /// The changes that were read back from the shared log. Changes that were only appended can be lost when a
     /// session ends.
-    seen: VersionVector,
+    seen: Version,
     /// The sites that have begun a session without a cluster and are not members yet, and when that was read.
     joining: BTreeMap<NodeName, MonotonicTime>,
     incoming: Incoming,
@@ -161,7 +161,7 @@ struct Newest {
     /// The position up to which the snapshot covers the shared log.
     position: u64,
     /// The version that the snapshot had when it began.
-    version: VersionVector,
+    version: Version,
     /// True if this site has made the snapshot, and the next message must announce it.
     is_unannounced: bool,
 }
@@ -297,11 +297,11 @@ impl SharedLog {
 
     /// Returns changes that any joining site is certain to have before it writes. A new site reads the log up to its
     /// own fence, so these are all changes read here, unless a site is joining right now. The result is then empty.
-    pub(crate) fn preceding_joins(&self) -> VersionVector {
+    pub(crate) fn preceding_joins(&self) -> Version {
         if self.joining.is_empty() {
             self.seen.clone()
         } else {
-            VersionVector::default()
+            Version::default()
         }
     }
 
@@ -348,7 +348,7 @@ impl SharedLog {
         self.stage = Stage::Fencing;
         // The very first message chooses the number of the cluster.
         let new_cluster = if last == 0 { cx.random(1..) } else { 0 };
-        self.append(new_cluster, &[], VersionVector::default(), cx);
+        self.append(new_cluster, &[], Version::default(), cx);
     }
 
     /// Records the position of the session's fence, and requests the first part of the snapshot.
@@ -373,7 +373,7 @@ impl SharedLog {
         self.read = Mark::default();
         self.newest = None;
         self.kept = (WalOffset::ZERO, WalOffset::ZERO, now.monotonic);
-        self.seen = VersionVector::default();
+        self.seen = Version::default();
         self.owner = 0;
         self.incoming = Incoming::default();
         self.reset_progress(now);
@@ -386,14 +386,14 @@ impl SharedLog {
     }
 
     /// Records that the shared log has these changes.
-    fn record_stored(&mut self, version: &VersionVector, now: Now) {
+    fn record_stored(&mut self, version: &Version, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress
             .record_version(incarnation, version, now.monotonic, now.monotonic);
     }
 
     /// Records changes that were read in the shared log or in its snapshot.
-    fn record_seen(&mut self, version: &VersionVector, now: Now) {
+    fn record_seen(&mut self, version: &Version, now: Now) {
         self.seen.join(version);
         self.record_stored(version, now);
     }
@@ -429,12 +429,12 @@ impl SharedLog {
         };
 
         let mut frames = Vec::new();
-        let mut last = VersionVector::default();
+        let mut last = Version::default();
         let mut add = |frame: &Frame| {
             let bytes = std::mem::take(&mut frames);
             frames =
                 postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
-            last.join(&version_up_to(frame.incarnation, frame.last));
+            last.raise(frame.incarnation, frame.last);
         };
         let sent = self.progress.send_due(
             cx.wal,
@@ -463,12 +463,12 @@ impl SharedLog {
 
     /// Begins to append a payload with the encoded `frames`, whose version is `last`. A site without a cluster puts
     /// `new_cluster` in the header.
-    fn append(&mut self, new_cluster: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
+    fn append(&mut self, new_cluster: u64, frames: &[u8], last: Version, cx: &mut Cx<'_>) {
         self.message_count += 1;
         self.keepalives
             .on_append(self.message_count, cx.store.now());
         let announced = self.newest.as_ref().filter(|newest| newest.is_unannounced);
-        let announced = announced.map(|newest| (newest.position, wire::encode(&newest.version)));
+        let announced = announced.map(|newest| (newest.position, newest.version.encode()));
 
         let cluster = match members::cluster(cx.store) {
             0 => new_cluster,
@@ -601,7 +601,7 @@ impl SharedLog {
         // The first part of the snapshot has shown what was there when the session began.
         let is_new = self.read.position + u64::from(cx.replica.is_read_replica()) > self.fence;
         if is_new && let Some((position, version)) = head.snapshot {
-            let version = wire::decode(version).map_err(Reason::corrupt)?;
+            let version = Version::decode(version).map_err(Reason::corrupt)?;
             self.record_snapshot(position, version, false, cx.now);
         }
         let is_own = head.incarnation == cx.store.id();
@@ -609,7 +609,7 @@ impl SharedLog {
             self.keepalives.on_own_read(head.number);
         }
 
-        let mut last = VersionVector::default();
+        let mut last = Version::default();
         while !rest.is_empty() {
             let (bytes, more) =
                 postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::corrupt)?;
@@ -621,7 +621,7 @@ impl SharedLog {
                 .of(frame.incarnation)
                 .max(last.of(frame.incarnation));
             if frame.first <= seen + 1 {
-                last.join(&version_up_to(frame.incarnation, frame.last));
+                last.raise(frame.incarnation, frame.last);
             }
             if !is_own {
                 cx.receive_frame(frame.bytes)?;
@@ -647,7 +647,7 @@ impl SharedLog {
         ))
     }
 
-    fn record_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
+    fn record_snapshot(&mut self, position: u64, version: Version, is_own: bool, now: Now) {
         self.record_seen(&version, now);
         self.saver.record_snapshot(position, now.monotonic);
         self.newest = Some(Newest {
@@ -730,8 +730,8 @@ impl SharedLog {
         if let Some(title) = title {
             self.record_owner(title.cluster, cx.store)
                 .map_err(LoadError::OtherCluster)?;
-            let version: VersionVector =
-                wire::decode(title.version).map_err(|_| LoadError::Corrupt)?;
+            let version: Version =
+                Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
             self.record_snapshot(position, version.clone(), false, cx.now);
             self.checksum = title.mark.checksum;
             if members::cluster(cx.store) == 0 || self.must_load {
@@ -774,7 +774,7 @@ impl SharedLog {
                     .map_err(LoadError::Content)?;
             }
             Message::SnapshotEnd(version) => {
-                let target = wire::decode(version).map_err(|_| LoadError::Corrupt)?;
+                let target = Version::decode(version).map_err(|_| LoadError::Corrupt)?;
                 let store = self.loading.take().ok_or(LoadError::Corrupt)?;
                 self.read = match &self.newest {
                     Some(newest) if !self.is_snapshot_ahead => Mark {

@@ -3,8 +3,8 @@
 //! A [`Mark`] is the position and the checksum of a message in the shared log. The *flush count* of the store grows
 //! with each flush of all keys and each merge of a snapshot, both of which move keys to other cells.
 
-use quipu_crdt::{ReplicaId, VersionVector, wire};
-use quipu_store::Cursor;
+use quipu_crdt::ReplicaId;
+use quipu_store::{Cursor, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -43,7 +43,7 @@ pub(super) struct Saver {
 /// An unfinished snapshot.
 struct Saving {
     mark: Mark,
-    version: VersionVector,
+    version: Version,
     /// The incarnation of the store, and its number of flushes. If one changes, the snapshot begins again.
     source: (ReplicaId, u64),
     next: SaveStep,
@@ -122,7 +122,7 @@ impl Saver {
     /// Writes the next part, after the engine has stored the previous one. Returns the snapshot's position and version
     /// once it is complete. `read` is the last message read, from which the snapshot restarts if the store was replaced
     /// or flushed. First seals the open frame and appends it to the WAL.
-    pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
+    pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, Version)> {
         cx.commit();
         let saving = self.saving.as_mut()?;
         let (part, next) = match saving.next {
@@ -133,7 +133,7 @@ impl Saver {
             }
             SaveStep::AwaitFrames(_) => return None,
             SaveStep::Title => {
-                let version = wire::encode(&saving.version);
+                let version = saving.version.encode();
                 let cluster = members::cluster(cx.store);
                 let title = Title {
                     cluster,
@@ -160,7 +160,7 @@ impl Saver {
                 )
             }
             SaveStep::End => {
-                let version = wire::encode(&cx.store.version());
+                let version = cx.store.version().encode();
                 (
                     Message::SnapshotEnd(Bytes::new(&version)).encode(),
                     SaveStep::AwaitFrames(cx.wal.end()),
@@ -189,7 +189,7 @@ impl Saver {
     }
 
     /// Records that the snapshot is complete, and trims the log up to an earlier snapshot if that is due.
-    fn end(&mut self, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
+    fn end(&mut self, cx: &mut Cx<'_>) -> Option<(u64, Version)> {
         let saving = self.saving.take()?;
         self.is_required = false;
         self.size = saving.size;

@@ -236,6 +236,7 @@ impl Site {
         self.homes
             .take_site_with_results()
             .or_else(|| self.election.take_link_to_wake())
+            .or_else(|| self.peers.take_link_to_wake())
     }
 
     /// Returns the entry of [`Task::watched`] for the key with this stored name: a digest of a small value, or a

@@ -2,9 +2,9 @@
 //!
 //! A *reading* is a sample of a site's clocks, which it sends to a peer for comparison.
 
-use quipu_crdt::{NodeName, wire};
+use quipu_crdt::NodeName;
 use quipu_store::{
-    AwaitedElection, OLDEST, Store, Voter, has_first_voters, mark_string_conflicting,
+    AwaitedElection, OLDEST, Store, Version, Voter, has_first_voters, mark_string_conflicting,
 };
 use tracing::debug;
 
@@ -13,7 +13,7 @@ use crate::clock::READINGS;
 use crate::election::Reachability;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{
-    Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
+    Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
 };
 use crate::replica::Cx;
 use crate::replication::{Heartbeat, Peer};
@@ -74,7 +74,8 @@ impl Site {
             self.election.link(name);
         }
         if is_new && !has_witness {
-            self.snapshots.rejoin.link(name, is_joining);
+            let is_pushed = is_joining && !self.peer(name).is_some_and(Peer::makes_offers);
+            self.snapshots.rejoin.link(name, is_pushed);
         }
         Ok(is_new)
     }
@@ -175,9 +176,7 @@ impl Site {
         self.replica.unlink(name);
         self.snapshots.unlink(name);
         self.syncs.unlink(name);
-        self.peers.audience.unlink(name);
-        self.peers
-            .update(name, |peer| peer.unlink(self.store.now()));
+        self.peers.unlink(name, self.store.now());
     }
 
     /// Sends a peer everything that is due, with about `room` bytes of data: a clock reading and subscriber counts, and
@@ -213,7 +212,6 @@ impl Site {
         }
 
         cx.commit();
-        let version = wire::encode(&cx.advance_confirmed_version());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
 
         // Send the subscriber counts first, so that a request sees the subscribers that this site had when it was
@@ -226,6 +224,7 @@ impl Site {
             return Ok(());
         };
 
+        peer.update_offer(name, cx);
         if peer.is_sending_snapshot() {
             return peer.send_snapshot(name, room, cx);
         }
@@ -236,8 +235,8 @@ impl Site {
         {
             cx.send(name, &Message::Stuck);
         }
-        peer.send_heartbeat(name, &version, cx);
         self.syncs.send(name, peer, cx);
+        peers.send_heartbeat(name, cx);
         snapshots
             .rejoin
             .send(name, snapshots.is_receiving(), peers, cx);
@@ -268,7 +267,12 @@ impl Site {
         message: &[u8],
         io: &mut Io<'_>,
     ) -> Result<(), Reason> {
-        let decode = |version: &[u8]| wire::decode(version).map_err(Reason::corrupt);
+        let message = Message::decode(message).ok_or_else(|| Reason::corrupt(()))?;
+        if matches!(message, Message::Requests { .. } | Message::ForLeader(_)) {
+            self.record_arrival(name, io.now);
+        }
+
+        let decode = |version: &[u8]| Version::decode(version).map_err(Reason::corrupt);
         let Self {
             store,
             replica,
@@ -280,7 +284,6 @@ impl Site {
         } = self;
         let cx = &mut io.cx(store, replica);
 
-        let message = Message::decode(message).ok_or_else(|| Reason::corrupt(()))?;
         match message {
             Message::Raft { group, message } | Message::Entries { group, message } => {
                 election.receive(name, group, message, peers, cx);
@@ -302,10 +305,19 @@ impl Site {
                     time,
                     sent,
                     arrived,
+                    status: LinkStatus::default(),
                 };
                 self.receive_heartbeat(name, heartbeat, io);
             }
-            Message::Frame(frame) => cx.receive_frame(frame[..].into())?,
+            Message::DeltaHeartbeat(delta) => {
+                if let Some(heartbeat) = peers.decode_heartbeat(name, &delta, cx.store) {
+                    self.receive_heartbeat(name, heartbeat, io);
+                }
+            }
+            Message::Frame(frame) => {
+                peers.update(name, Peer::record_frame);
+                cx.receive_frame(frame[..].into())?;
+            }
             Message::Absent { time, members } => {
                 peers.update(name, |peer| peer.record_absent(time, &members));
             }
@@ -430,18 +442,22 @@ impl Site {
             );
         }
 
-        self.homes.record_heartbeat(name, io.now);
-        if let Some(homes) = self.election.leader_homes_mut() {
-            homes.record_heartbeat(name, io.now);
-        }
+        self.record_arrival(name, io.now);
         self.homes
             .readiness
             .record_heartbeat(name, &heartbeat, &self.store);
-        self.peers.receive_heartbeat(
-            name,
-            heartbeat,
-            &mut io.cx(&mut self.store, &mut self.replica),
-        );
+
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        self.peers.receive_heartbeat(name, heartbeat, cx);
+        self.snapshots.choose_source(&mut self.peers, cx);
+    }
+
+    /// Lets the homes notice that a link has stalled, before they run the requests that were delayed in it.
+    fn record_arrival(&mut self, name: NodeName, now: Now) {
+        self.homes.record_heartbeat(name, now);
+        if let Some(homes) = self.election.leader_homes_mut() {
+            homes.record_heartbeat(name, now);
+        }
     }
 
     /// Returns whether the releases of this site and of a peer both send clock readings, or `None` for an unknown peer.

@@ -22,8 +22,8 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{Frame, FrameError, RaftGroupReport, Store};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Frame, FrameError, RaftGroupReport, Store, Version};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
@@ -31,7 +31,7 @@ use crate::consensus::RaftLog;
 use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
-use crate::maintenance::{self, Membership, ValueRequests, expiry};
+use crate::maintenance::{self, Membership, ValueRequests, WalRetention, expiry};
 use crate::protocol::{Effect, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
@@ -47,6 +47,10 @@ pub use notifications::{TrackingLimits, TrackingScope};
 pub use scripts::ScriptHost;
 pub use stats::{DatabaseStats, KeyspaceStats, ScriptStats};
 pub use transactions::WatchedKey;
+
+/// The number of starts in the WAL beyond which a starting site saves a snapshot. Replaying the first frame of a start
+/// takes time in proportion to all earlier starts.
+const MAX_REPLAYED_STARTS: usize = 32;
 
 /// One site of a replicated store.
 ///
@@ -65,6 +69,7 @@ pub struct Site {
     bootstrap: Bootstrap,
     membership: Membership,
     missing_values: ValueRequests,
+    retention: WalRetention,
 }
 
 /// The state recovered from a data directory.
@@ -158,19 +163,26 @@ impl Site {
         let version = store.version();
         let bootstrap = Bootstrap::new(
             &settings,
-            version == VersionVector::default() && waiting.is_empty(),
+            version == Version::default() && waiting.is_empty(),
         );
+
+        let mut snapshots = Snapshots::new(last_snapshot);
+        if store.replayed_starts() > MAX_REPLAYED_STARTS {
+            snapshots.request();
+        }
+
         let replica = Replica::new(&mut store, waiting, settings, seed);
         Self {
-            homes: Homes::new(version == VersionVector::default(), &mut store, &replica),
+            homes: Homes::new(version == Version::default(), &mut store, &replica),
             peers: Peers::new(version),
-            snapshots: Snapshots::new(last_snapshot),
+            snapshots,
             shared_log: replica.uses_shared_log().then(SharedLog::default),
             election: Election::new(log),
             bootstrap,
             membership: Membership::default(),
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
+            retention: WalRetention::default(),
             replica,
             store,
         }
@@ -319,12 +331,12 @@ impl Site {
 
     /// Returns the causal frontier: the latest changes that this site has. A site that [knows](Site::knows) them has
     /// everything that this site has.
-    pub fn frontier(&self) -> VersionVector {
+    pub fn frontier(&self) -> Version {
         self.store.frontier()
     }
 
     /// Returns true if the site has all changes of a version.
-    pub fn knows(&self, version: &VersionVector) -> bool {
+    pub fn knows(&self, version: &Version) -> bool {
         self.store.knows(version)
     }
 
@@ -384,6 +396,22 @@ impl Site {
     /// Returns true while a peer's snapshot is arriving. It takes memory in addition to the current data.
     pub fn is_receiving_snapshot(&self) -> bool {
         self.snapshots.is_receiving()
+    }
+
+    /// Returns the milliseconds for which the runtime should wait before it lets this site work. That is 0, except in a
+    /// crash loop that would use up the cluster's starts.
+    pub fn start_delay(&self) -> u64 {
+        self.replica.crash_loop().map_or(0, |it| it.delay)
+    }
+
+    /// Returns the smallest useful size for a chunk of a snapshot, in bytes.
+    pub fn min_snapshot_chunk(&self) -> usize {
+        self.store.min_snapshot_chunk()
+    }
+
+    /// Returns the size and the limit of the WAL that is kept only for other sites, as of the latest tick.
+    pub const fn wal_retention(&self) -> WalRetention {
+        self.retention
     }
 
     /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session.
@@ -520,7 +548,7 @@ impl Site {
         }
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
-        maintenance::trim_wal(releasable, others, peers, cx);
+        self.retention = maintenance::trim_wal(releasable, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
 
         let sources = Sources {

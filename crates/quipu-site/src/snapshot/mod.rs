@@ -8,13 +8,17 @@ mod rejoin;
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{Lattice, NodeName, VersionVector};
-use quipu_store::{Cursor, Store};
+use quipu_crdt::{Lattice, NodeName};
+use quipu_store::{Cursor, Store, Version};
 
 use crate::protocol::{Effect, MonotonicTime, Reason, SnapshotStep, WalOffset};
 use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
+
+/// The time for which a site waits for the frames that complete a received snapshot while no linked site has them, in
+/// milliseconds. It then loads another site's snapshot instead.
+const SOURCE_TIMEOUT: u64 = 10_000;
 
 /// The snapshots that are being received or saved. A saved snapshot is identified by the WAL position that it covers.
 #[derive(Default)]
@@ -22,6 +26,10 @@ pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
     /// The incomplete snapshots from linked sites.
     incoming: BTreeMap<NodeName, Box<Store>>,
+    /// The version of the content that a received snapshot has replaced, while that snapshot is being loaded.
+    replaced: Option<Version>,
+    /// The time since which no linked site has the frames that complete that snapshot.
+    stranded_since: Option<MonotonicTime>,
     /// The unfinished snapshot, and the cursor at which its next chunk begins.
     unfinished: Option<(WalOffset, Cursor)>,
     /// The latest snapshot that was begun.
@@ -106,6 +114,33 @@ impl Snapshots {
         }
     }
 
+    /// Asks one peer for what this site needs to catch up, unless a snapshot is arriving.
+    pub(crate) fn choose_source(&mut self, peers: &mut Peers, cx: &Cx<'_>) {
+        let is_lost = |target: &Version| {
+            let reported = peers.linked().filter_map(|(_, peer)| peer.latest_report());
+            !reported
+                .fold(cx.store.version(), Version::joined)
+                .includes(target)
+        };
+        if self.replaced.is_some()
+            && !self.rejoin.is_merging()
+            && cx.replica.target().is_some_and(is_lost)
+        {
+            self.stranded_since.get_or_insert(cx.now.monotonic);
+        } else {
+            self.stranded_since = None;
+        }
+
+        if !self.is_receiving() {
+            peers.choose_source(self.has_lost_source(cx), cx.now.monotonic);
+        }
+    }
+
+    fn has_lost_source(&self, cx: &Cx<'_>) -> bool {
+        self.stranded_since
+            .is_some_and(|since| cx.now.monotonic.since(since) >= SOURCE_TIMEOUT)
+    }
+
     /// Begins to receive a peer's snapshot. `store` was restored from its head, and the chunks will fill it.
     pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
         if peers.get(name).is_some() {
@@ -125,23 +160,35 @@ impl Snapshots {
     pub(crate) fn receive_end(
         &mut self,
         name: NodeName,
-        target: VersionVector,
+        target: Version,
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
         let Some(mut snapshot) = self.incoming.remove(&name) else {
             return Ok(());
         };
+        let starts_over = self.has_lost_source(cx);
+        self.stranded_since = None;
+        peers.record_snapshot(name, cx.now.monotonic);
+
         if self.rejoin.has_joined_since(name, peers, cx) {
             // Loading it would interrupt the clients. The peer sends another one if its WAL is not enough.
             return self.rejoin.refuse(name, target, peers, cx);
         }
 
         let buffer = cx.replay_wal(&mut snapshot);
-        if !can_replace(&snapshot, cx) && !self.rejoin.begin_merge(name, peers, cx) {
+        let is_usable = match &self.replaced {
+            // No client has seen the incomplete content, and a restart would drop it too.
+            Some(replaced) if starts_over => snapshot.knows(replaced),
+            _ => can_replace(&snapshot, cx),
+        };
+        if !is_usable && !self.rejoin.begin_merge(name, peers, cx) {
             return self.rejoin.refuse(name, target, peers, cx);
         }
 
+        if cx.replica.has_reached_target(cx.store) != Some(false) {
+            self.replaced = Some(cx.store.version());
+        }
         cx.replace_store(*snapshot, buffer, target);
         self.rejoin.accept(name);
         peers.update(name, Peer::forget_snapshot);
@@ -154,7 +201,7 @@ impl Snapshots {
     pub(crate) fn install(
         &mut self,
         mut snapshot: Store,
-        target: VersionVector,
+        target: Version,
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) -> bool {
@@ -170,6 +217,7 @@ impl Snapshots {
     /// Ends the loading state once a peer's snapshot is consistent and saved in the data directory.
     pub(crate) fn open_if_complete(&mut self, store: &mut Store, replica: &mut Replica) {
         if replica.has_reached_target(store) == Some(true) && self.awaited.is_none() {
+            self.replaced = None;
             self.rejoin.end_merge();
             replica.finish_loading(store);
         }
@@ -183,6 +231,11 @@ impl Snapshots {
     /// Returns the position up to which the newest snapshot covers the WAL.
     pub(crate) const fn newest(&self) -> WalOffset {
         self.newest
+    }
+
+    /// Returns the size of the newest snapshot in bytes, unless it is from before the start.
+    pub(crate) fn size(&self) -> Option<u64> {
+        (self.size > 0).then_some(self.size)
     }
 
     /// Returns the position at which the latest snapshot has begun.

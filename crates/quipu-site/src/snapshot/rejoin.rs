@@ -12,8 +12,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{Lattice, NodeName, VersionVector};
-use quipu_store::LoadedSnapshot;
+use quipu_crdt::{Lattice, NodeName};
+use quipu_store::{LoadedSnapshot, Version};
 
 use crate::protocol::{Divergence, MERGING, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
@@ -54,15 +54,16 @@ struct Negotiation {
 /// A snapshot that was refused because it lacked some of this site's changes.
 struct Refused {
     /// The version of the snapshot.
-    target: VersionVector,
+    target: Version,
     /// The number of its changes that this site lacked at the latest tick.
     missing: u64,
     /// This site's version when it refused the snapshot. `None` if a newer snapshot of the peer could be accepted.
-    ours: Option<VersionVector>,
+    ours: Option<Version>,
 }
 
 impl Rejoin {
-    /// Resets the state for a new link to the site `name`. `is_joining` is true if this site is empty.
+    /// Resets the state for a new link to the site `name`. `is_joining` is true if this site is empty, and the peer
+    /// has an older release, which then sends its snapshot without a request.
     pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
         self.links.insert(
             name,
@@ -112,6 +113,10 @@ impl Rejoin {
         true
     }
 
+    pub(super) const fn is_merging(&self) -> bool {
+        self.is_merging
+    }
+
     pub(super) const fn end_merge(&mut self) {
         self.is_merging = false;
     }
@@ -142,7 +147,7 @@ impl Rejoin {
     pub(super) fn refuse(
         &mut self,
         name: NodeName,
-        target: VersionVector,
+        target: Version,
         peers: &Peers,
         cx: &Cx<'_>,
     ) -> Result<(), Reason> {
@@ -269,7 +274,7 @@ impl Rejoin {
     }
 
     /// Returns true if a peer's WAL or snapshot may still supply a refused change. `version` is this site's.
-    fn has_other_source(&self, version: &VersionVector, peers: &Peers) -> bool {
+    fn has_other_source(&self, version: &Version, peers: &Peers) -> bool {
         let mut sources = peers
             .linked()
             .filter(|(name, _)| self.diverged(peers).all(|other| other != *name));

@@ -5,15 +5,24 @@
 //!
 //! A store *knows* the changes that it has applied. The author of a change had *seen* the changes that its store
 //! knew when it made the change.
+//!
+//! The **baseline** of an incarnation is the version that its first frame had seen. Frames are applied in causal
+//! order, so a version with any change of an incarnation includes its baseline. Since format 8, every store remembers
+//! the baselines, and messages can omit the entries that they imply.
 
-use std::cell::Cell;
+use std::borrow::Cow;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
-use quipu_crdt::{Dot as WireDot, Lattice, NodeName, ReplicaId, VersionVector};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
+use super::matrix::Matrix;
 use super::times::Times;
+use super::version::Version;
+use crate::buffer::Rope;
+use crate::format::BASELINES;
 
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
@@ -27,6 +36,9 @@ const STABLE_INTERVAL_MS: u64 = 1000;
 
 /// How long after its latest change a forgotten site can still return and remove what it had seen.
 const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// The time without a change after which an incarnation counts as finished, even if its site has not started again.
+const FINISHED_AFTER_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The number of low bits of a [`Dot`] that hold the sequence number. The incarnation is above them.
 const NUMBER_BITS: u32 = 48;
@@ -99,28 +111,22 @@ impl Author<'_> {
 }
 
 /// A store's version vector, and for each incarnation the version that its latest frame had seen (a matrix clock).
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     /// The id of each incarnation, by index.
     ids: Vec<ReplicaId>,
     /// The inverse of `ids`.
-    #[serde(skip)]
     index: BTreeMap<ReplicaId, Incarnation>,
-    /// The number of each incarnation's latest known change, by index.
-    known: Vec<u64>,
-    /// `seen[a][b]` is the number of the latest change of `b` that the latest frame of `a` had seen. A missing
-    /// entry is 0.
-    seen: Vec<Vec<u64>>,
+    matrix: Matrix,
+    /// The changes of the finished incarnations, which all versions of this store share.
+    finished: OnceCell<Version>,
     /// For each incarnation, its latest change that all later incarnations of its site knew when they started.
     /// `u64::MAX` while there is no later one.
     inherited: Vec<u64>,
     /// The times of changes since format 5. Snapshots contain them separately.
-    #[serde(skip)]
     pub(crate) times: Times,
-    #[serde(skip)]
     stable: Stable,
     /// True if a site that this store does not know may have a copy of the content and write to it.
-    #[serde(skip)]
     pub(crate) expects_others: bool,
 }
 
@@ -169,20 +175,60 @@ impl History {
         history
     }
 
-    /// Rebuilds the history from the parts in a snapshot. Returns `None` if their lengths or numbers are invalid.
-    pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
-        snapshot.times = times;
-        snapshot.index = snapshot.ids.iter().copied().zip(0..).collect();
+    /// Reads what [`Self::encode`] has written, and returns it with the remaining bytes. Returns `None` if its lengths
+    /// or numbers are invalid.
+    pub(crate) fn decode(bytes: &[u8], format: u8) -> Option<(Self, &[u8])> {
+        let (ids, rest) = postcard::take_from_bytes::<Vec<ReplicaId>>(bytes).ok()?;
+        let (matrix, rest) = if format >= BASELINES {
+            postcard::take_from_bytes(rest).ok()?
+        } else {
+            let ((known, rows), rest) = postcard::take_from_bytes(rest).ok()?;
+            (Matrix::from_rows(known, rows), rest)
+        };
+        let (inherited, rest) = postcard::take_from_bytes::<Vec<u64>>(rest).ok()?;
 
-        let count = snapshot.ids.len();
-        let is_valid = snapshot.index.len() == count
-            && count < usize::from(Incarnation::MAX)
-            && snapshot.known.len() == count
-            && snapshot.known.iter().all(|number| *number < Dot::PENDING)
-            && snapshot.seen.len() == count
-            && snapshot.inherited.len() == count
-            && snapshot.seen.iter().all(|row| row.len() <= count);
-        is_valid.then_some(snapshot)
+        let count = Incarnation::try_from(ids.len()).ok()?;
+        let index: BTreeMap<_, _> = ids.iter().copied().zip(0..count).collect();
+        if count == Incarnation::MAX || index.len() != ids.len() || inherited.len() != ids.len() {
+            return None;
+        }
+
+        let mut history = Self {
+            ids,
+            index,
+            matrix: matrix.validated(count)?,
+            inherited,
+            ..Self::default()
+        };
+        history.finish_superseded();
+        Some((history, rest))
+    }
+
+    /// Appends the history to the head of a snapshot, without its times.
+    pub(crate) fn encode(&self, format: u8, head: &mut Rope) {
+        head.encode(&self.ids);
+        if format >= BASELINES {
+            head.encode(&self.matrix);
+        } else {
+            let rows: Vec<_> = self.incarnations().map(|by| self.seen_by(by)).collect();
+            head.encode(&(self.all_known(), rows));
+        }
+        head.encode(&self.inherited);
+    }
+
+    /// Returns the index for the writer of a restored store, before any key is loaded. It replaces an incarnation
+    /// without changes if there is one, so that starts without a write use up no indexes.
+    pub(crate) fn index_of_writer(&mut self, me: ReplicaId) -> Incarnation {
+        let mut active = self.matrix.active().iter().copied();
+        if self.find(me).is_none()
+            && let Some(unused) = active.rfind(|at| self.known(*at) == 0)
+        {
+            let replaced = std::mem::replace(&mut self.ids[usize::from(unused)], me);
+            self.index.remove(&replaced);
+            self.index.insert(me, unused);
+            self.times.clear_row(unused);
+        }
+        self.index_of(me)
     }
 
     /// Returns the time of a change, rounded down to its interval in [`Times`], or 0 if it was made in format 4.
@@ -193,7 +239,7 @@ impl History {
     /// Applies [`Times::backdate`] to all changes that `by` had seen in its latest frame: they were made by `time`
     /// at the latest.
     pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
-        for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]) {
+        for (incarnation, last) in (0..).zip(self.matrix.latest_row(by).iter()) {
             if *last > 0 {
                 self.times.backdate(incarnation, *last, time);
             }
@@ -202,6 +248,10 @@ impl History {
 
     pub(crate) fn ids(&self) -> &[ReplicaId] {
         &self.ids
+    }
+
+    fn incarnations(&self) -> std::ops::Range<Incarnation> {
+        0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX)
     }
 
     pub(crate) fn id(&self, incarnation: Incarnation) -> ReplicaId {
@@ -224,8 +274,7 @@ impl History {
             .expect("a cluster has fewer than 65,536 incarnations");
         self.ids.push(id);
         self.index.insert(id, index);
-        self.known.push(0);
-        self.seen.push(Vec::new());
+        self.matrix.add(index);
         self.inherited.push(u64::MAX);
 
         // Nothing is stable until we learn what the new incarnation has seen.
@@ -250,7 +299,7 @@ impl History {
     }
 
     /// Returns true if adding the new incarnations among `ids` stays within the limit that
-    /// [`Self::restored`] accepts.
+    /// [`Self::decode`] accepts.
     pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
         let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
@@ -259,12 +308,12 @@ impl History {
     /// Returns the arrival number of the change that is being applied: how many changes this store knows once it has
     /// applied it. Later arrivals have higher numbers. Depends only on the order of the site's WAL.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
-        self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
+        self.all_known().iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
     }
 
     /// Returns the number of an incarnation's latest known change.
     pub(crate) fn known(&self, incarnation: Incarnation) -> u64 {
-        self.known[usize::from(incarnation)]
+        self.all_known()[usize::from(incarnation)]
     }
 
     /// Returns the number of the latest known change of an incarnation, or 0.
@@ -279,57 +328,43 @@ impl History {
     }
 
     pub(crate) fn set_known(&mut self, incarnation: Incarnation, number: u64) {
-        self.known[usize::from(incarnation)] = number;
+        self.matrix.set_known(incarnation, number);
     }
 
     /// Forgets that the changes of an incarnation after `number` are known, and that any author has seen them.
     pub(crate) fn rewind(&mut self, incarnation: Incarnation, number: u64) {
-        for row in self.seen.iter_mut().chain([&mut self.known]) {
-            if let Some(latest) = row.get_mut(usize::from(incarnation)) {
-                *latest = number.min(*latest);
-            }
-        }
+        self.matrix.rewind(incarnation, number);
     }
 
     /// Returns the number of each incarnation's latest known change, by index.
     pub(crate) fn all_known(&self) -> &[u64] {
-        &self.known
+        self.matrix.known()
     }
 
     /// Returns the latest change numbers that `incarnation` had seen in its latest frame, by index.
-    pub(crate) fn seen_by(&self, incarnation: Incarnation) -> &[u64] {
-        &self.seen[usize::from(incarnation)]
+    pub(crate) fn seen_by(&self, incarnation: Incarnation) -> Cow<'_, [u64]> {
+        self.matrix.latest_row(incarnation)
     }
 
-    /// Returns what [`Self::seen_by`] will be after the incarnation's next frame, whose header lists the
-    /// `newer` changes.
-    pub(crate) fn seen_with(
-        &self,
-        incarnation: Incarnation,
-        newer: &[(ReplicaId, u64)],
-    ) -> Vec<u64> {
-        let mut seen = self.seen_by(incarnation).to_vec();
-        seen.resize(self.ids.len(), 0);
-        for (id, number) in newer {
+    /// Adds the dependencies in a frame's header to `row`, the changes that its author had seen before. `first` is the
+    /// number of the frame's first change.
+    pub(crate) fn add_seen(&self, row: &mut Vec<u64>, first: u64, seen: &[(ReplicaId, u64)]) {
+        row.resize(self.ids.len(), 0);
+        if first == 1 {
+            join_rows(row, &self.baselines_of(seen.iter().copied()));
+        }
+
+        for (id, number) in seen {
             if let Some(at) = self.find(*id).map(usize::from) {
-                seen[at] = seen[at].max(*number);
+                row[at] = row[at].max(*number);
             }
         }
-        seen
-    }
-
-    /// Records that `by` has seen the changes of `incarnation` up to `number`.
-    fn record_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
-        let row = &mut self.seen[usize::from(by)];
-        let at = usize::from(incarnation);
-        row.resize(row.len().max(at + 1), 0);
-        row[at] = row[at].max(number);
     }
 
     /// Updates `inherited` at the first frame of an incarnation, from the changes that the frame had seen of the
     /// other incarnations of its site.
     fn record_first_frame(&mut self, incarnation: Incarnation) {
-        for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
+        for other in self.incarnations() {
             if other == incarnation
                 || self.known(other) == 0
                 || !self.are_of_one_site(incarnation, other)
@@ -361,13 +396,13 @@ impl History {
     /// growing across restarts. `me` is the incarnation that this store writes as.
     pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
         let incarnation = dot.incarnation();
-        let seen = if incarnation == me {
-            self.all_known()
+        let seen: Cow<'_, [u64]> = if incarnation == me {
+            self.all_known().into()
         } else {
             self.seen_by(incarnation)
         };
 
-        let predecessors = (0..).zip(seen).filter(|(other, seen)| {
+        let predecessors = (0..).zip(seen.iter()).filter(|(other, seen)| {
             *other != incarnation && **seen > 0 && self.are_of_one_site(incarnation, *other)
         });
         let offset: u64 = predecessors.map(|(_, seen)| seen + MAX_LOST_CHANGES).sum();
@@ -376,10 +411,7 @@ impl History {
 
     /// Returns the number of the latest change of `other` that `incarnation` has seen in its latest frame.
     pub(crate) fn seen_of(&self, incarnation: Incarnation, other: Incarnation) -> u64 {
-        self.seen_by(incarnation)
-            .get(usize::from(other))
-            .copied()
-            .unwrap_or(0)
+        self.matrix.seen_of(incarnation, other)
     }
 
     /// Returns true if `by` made the change `dot`, or had seen it in its latest frame.
@@ -389,14 +421,45 @@ impl History {
         self.find(by).is_some_and(has_seen)
     }
 
-    /// Returns each other incarnation's latest change, if `by` had not seen it in its latest frame.
-    pub(crate) fn newer_than_seen_by(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
-        let row = self.seen_by(by);
-        let entries = self.known.iter().enumerate();
-        let newer = entries.filter(|(at, known)| {
-            *at != usize::from(by) && **known > row.get(*at).copied().unwrap_or(0)
-        });
-        newer.map(|(at, known)| (self.ids[at], *known)).collect()
+    /// Returns the dependencies for the header of the next frame of `by`, which begins with the change `first`: each
+    /// other incarnation's latest change, unless the previous frame had seen it or a baseline implies it.
+    pub(crate) fn dependencies(
+        &self,
+        by: Incarnation,
+        first: u64,
+        format: u8,
+    ) -> Vec<(ReplicaId, u64)> {
+        let implied = if first == 1 && format >= BASELINES {
+            let latest = self.latest_with_baseline(|at| at != by);
+            Cow::Owned(
+                latest
+                    .and_then(|at| self.matrix.first_row(at))
+                    .unwrap_or_default(),
+            )
+        } else {
+            self.seen_by(by)
+        };
+
+        let newer = self
+            .differences_from(&implied)
+            .filter(|(at, seen)| *at != by && self.known(*at) > *seen);
+        newer.map(|(at, _)| (self.id(at), self.known(at))).collect()
+    }
+
+    /// Returns the entries of a row that differ from the known numbers.
+    fn differences_from(&self, row: &[u64]) -> impl Iterator<Item = (Incarnation, u64)> {
+        // A row nearly always has all changes of the old incarnations, and whole blocks are compared faster.
+        const BLOCK: usize = 128;
+        let known = self.all_known();
+        let blocks = (0..known.len())
+            .step_by(BLOCK)
+            .map(|begin| begin..known.len().min(begin + BLOCK));
+
+        let differing = blocks.filter(|block| row.get(block.clone()) != known.get(block.clone()));
+        differing.flatten().filter_map(|at| {
+            let seen = row.get(at).copied().unwrap_or(0);
+            (seen != known[at]).then_some((Incarnation::try_from(at).ok()?, seen))
+        })
     }
 
     /// Returns true if this store has applied the change with this [wire id](Self::wire_id).
@@ -407,14 +470,60 @@ impl History {
 
     /// Records the causal dependencies of a frame of `by`: the changes `seen` since its previous frame. `first` is
     /// the number of the frame's first change. Does not mark the frame's own changes as known.
-    pub(crate) fn record_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
+    pub(crate) fn record_frame(
+        &mut self,
+        by: Incarnation,
+        first: u64,
+        seen: &[(ReplicaId, u64)],
+        format: u8,
+    ) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
-            self.record_seen(by, incarnation, *number);
+            self.matrix.record_seen(by, incarnation, *number);
         }
-        if first == 1 {
-            self.record_first_frame(by);
+        if first > 1 {
+            return;
         }
+
+        let mut baseline = Vec::new();
+        self.add_seen(&mut baseline, first, seen);
+        self.record_row(by, &baseline);
+        self.record_first_frame(by);
+        self.finish_superseded();
+        if format >= BASELINES {
+            self.matrix.set_first_row(by, &baseline);
+        }
+    }
+
+    fn record_row(&mut self, by: Incarnation, row: &[u64]) {
+        // In reverse, the row is allocated only once.
+        for (incarnation, number) in self.incarnations().zip(row).rev() {
+            self.matrix.record_seen(by, incarnation, *number);
+        }
+    }
+
+    /// Marks the incarnations as finished whose latest change a successor has seen. For one that has long been idle,
+    /// such as that of a removed site, any other incarnation counts as a successor.
+    fn finish_superseded(&mut self) {
+        let active = self.matrix.active();
+        let is_superseded = |old: &Incarnation| {
+            let is_idle = self.clock(*old).saturating_add(FINISHED_AFTER_MS) < self.times.latest();
+            let mut successors = active
+                .iter()
+                .rev()
+                .filter(|new| is_idle || self.are_of_one_site(**new, *old));
+            self.known(*old) > 0 && successors.any(|new| self.has_seen_all_of(*new, *old))
+        };
+
+        let finished: Vec<_> = active.iter().copied().filter(is_superseded).collect();
+        if !finished.is_empty() {
+            self.matrix.finish(&finished);
+            self.finished.take();
+        }
+    }
+
+    fn has_seen_all_of(&self, by: Incarnation, other: Incarnation) -> bool {
+        by != other && self.seen_of(by, other) >= self.known(other)
     }
 
     /// Recomputes [`Stable`] from what all other sites had seen in their latest frames. Does nothing within
@@ -445,6 +554,11 @@ impl History {
             }
         }
         sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
+        for site in sites.values_mut() {
+            // A successor has seen at least as much as a finished incarnation.
+            let latest = site.iter().copied().max_by_key(|by| clock(*by));
+            site.retain(|by| self.matrix.is_active(*by) || Some(*by) == latest);
+        }
 
         // A site's progress is the maximum over its incarnations. Take the minimum over all sites.
         let min_over_sites = |progress: &dyn Fn(Incarnation) -> u64| {
@@ -512,32 +626,102 @@ impl History {
         &self.stable
     }
 
+    /// Returns the number of incarnations of the site of `me` that have written since a time.
+    pub(crate) fn starts_since(&self, me: Incarnation, time: u64) -> usize {
+        let own = self
+            .incarnations()
+            .filter(|at| self.are_of_one_site(*at, me));
+        own.filter(|at| self.known(*at) > 0 && self.clock(*at) >= time)
+            .count()
+    }
+}
+
+/// Versions and baselines.
+impl History {
     /// Returns the version vector of all known changes.
-    pub(crate) fn version(&self) -> VersionVector {
-        self.version_of(|_| true)
+    pub(crate) fn version(&self) -> Version {
+        let finished = self.finished.get_or_init(|| {
+            let finished = self
+                .index
+                .iter()
+                .filter(|(_, at)| !self.matrix.is_active(**at));
+            Version::sharing(finished.map(|(id, at)| (*id, self.known(*at))))
+        });
+
+        let mut version = finished.clone();
+        for at in self.matrix.active() {
+            version.set(self.id(*at), self.known(*at));
+        }
+        version
     }
 
     /// Returns the causal frontier: each incarnation's latest change, unless the latest frame of another
-    /// incarnation had seen it.
-    pub(crate) fn frontier(&self) -> VersionVector {
-        let is_seen = |at: usize| {
-            let mut others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
-            others.any(|(_, row)| row.get(at).is_some_and(|seen| *seen >= self.known[at]))
-        };
-        self.version_of(|at| !is_seen(at))
+    /// incarnation had seen it. That excludes all finished incarnations.
+    pub(crate) fn frontier(&self) -> Version {
+        let active = self.matrix.active();
+        let unseen = active
+            .iter()
+            .filter(|at| !active.iter().any(|by| self.has_seen_all_of(*by, **at)));
+        unseen.map(|at| (self.id(*at), self.known(*at))).collect()
     }
 
-    /// Returns the version vector of the incarnations whose index satisfies `include`.
-    fn version_of(&self, include: impl Fn(usize) -> bool) -> VersionVector {
-        let mut version = VersionVector::default();
-        for (at, (id, known)) in self.ids.iter().zip(&self.known).enumerate() {
-            if let Some(number) = NonZeroU64::new(*known)
-                && include(at)
+    /// Returns the changes of an incarnation, and those that its latest frame had seen.
+    pub(crate) fn version_seen_by(&self, by: Incarnation) -> Version {
+        let mut version = self.version_of_row(&self.seen_by(by));
+        version.raise(self.id(by), self.known(by));
+        version
+    }
+
+    /// Returns the baseline of an incarnation, if it is known.
+    pub(crate) fn baseline(&self, id: ReplicaId) -> Option<Version> {
+        Some(self.version_of_row(&self.matrix.first_row(self.find(id)?)?))
+    }
+
+    /// Returns the most recently added incarnation that has a baseline and passes a test.
+    pub(crate) fn latest_with_baseline(
+        &self,
+        test: impl Fn(Incarnation) -> bool,
+    ) -> Option<Incarnation> {
+        self.incarnations()
+            .rfind(|at| self.matrix.has_first_row(*at) && self.known(*at) > 0 && test(*at))
+    }
+
+    /// Returns a version together with the known baselines of its incarnations.
+    pub(crate) fn with_baselines(&self, version: &Version) -> Version {
+        self.version_of_row(&self.baselines_of(version.iter()))
+            .joined(version)
+    }
+
+    /// Returns the row that has the baselines of the authors of some changes.
+    fn baselines_of(&self, changes: impl Iterator<Item = (ReplicaId, u64)>) -> Vec<u64> {
+        let mut authors: Vec<_> = changes.filter_map(|(id, _)| self.find(id)).collect();
+        authors.sort_unstable();
+
+        let mut row = vec![0; self.ids.len()];
+        for author in authors.into_iter().rev() {
+            // A baseline with a change of this author includes the author's own baseline.
+            if row[usize::from(author)] == 0
+                && let Some(baseline) = self.matrix.first_row(author)
             {
-                version.join(&VersionVector::up_to(WireDot::new(*id, number)));
+                join_rows(&mut row, &baseline);
             }
         }
+        row
+    }
+
+    fn version_of_row(&self, row: &[u64]) -> Version {
+        let mut version = self.version();
+        for (at, number) in self.differences_from(row) {
+            version.set(self.id(at), number);
+        }
         version
+    }
+}
+
+/// Raises each entry of `row` to that of `other`, which is not longer.
+fn join_rows(row: &mut [u64], other: &[u64]) {
+    for (ours, theirs) in row.iter_mut().zip(other) {
+        *ours = (*ours).max(*theirs);
     }
 }
 
@@ -550,8 +734,8 @@ impl History {
             self.index_of(*id);
         }
 
-        for (incarnation, (ours, theirs)) in (0..).zip(self.known.iter().zip(&source.known)) {
-            if incarnation != me && ours != theirs {
+        for (incarnation, _) in source.differences_from(self.matrix.known()) {
+            if incarnation != me {
                 self.times.follow_row(incarnation, &source.times);
             }
         }
@@ -562,8 +746,9 @@ impl History {
     /// The versions that other incarnations had seen are not copied: a draft folds no increments, and each frame
     /// carries those versions.
     pub(crate) fn follow(&mut self, source: &Self, me: Incarnation) {
-        for at in (0..source.ids.len()).filter(|at| *at != usize::from(me)) {
-            self.known[at] = source.known[at];
+        let changed: Vec<_> = source.differences_from(self.all_known()).collect();
+        for (at, _) in changed.into_iter().filter(|(at, _)| *at != me) {
+            self.set_known(at, source.known(at));
         }
 
         if source.stable.is_alone {
@@ -628,19 +813,35 @@ impl History {
         }
 
         let indexes: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
-        let ours = self.known.clone();
-        let mut theirs = vec![0; self.ids.len()];
+        let ours = self.all_known().to_vec();
+        let translate = |their_row: &[u64]| {
+            let mut row = vec![0; ours.len()];
+            for (at, number) in indexes.iter().zip(their_row) {
+                row[usize::from(*at)] = *number;
+            }
+            row
+        };
+        let theirs = translate(other.all_known());
 
         for (their_index, our_index) in (0..).zip(&indexes) {
             let at = usize::from(*our_index);
-            theirs[at] = other.known(their_index);
             self.inherited[at] = self.inherited[at].min(other.inherited[usize::from(their_index)]);
-            for (incarnation, number) in indexes.iter().zip(other.seen_by(their_index)) {
-                self.record_seen(*our_index, *incarnation, *number);
+            if theirs[at] <= ours[at] {
+                continue;
             }
-            if theirs[at] > ours[at] {
-                self.known[at] = theirs[at];
-                self.times.copy_row(*our_index, &other.times, their_index);
+
+            // The other store has the incarnation's latest frame.
+            self.set_known(*our_index, theirs[at]);
+            self.times.copy_row(*our_index, &other.times, their_index);
+            self.record_row(*our_index, &translate(&other.seen_by(their_index)));
+        }
+
+        self.finish_superseded();
+        for (their_index, our_index) in (0..).zip(&indexes) {
+            if !self.matrix.has_first_row(*our_index)
+                && let Some(baseline) = other.matrix.first_row(their_index)
+            {
+                self.matrix.set_first_row(*our_index, &translate(&baseline));
             }
         }
 

@@ -62,6 +62,12 @@ impl Times {
         self.latest = self.latest.max(time);
     }
 
+    pub(crate) fn clear_row(&mut self, incarnation: Incarnation) {
+        if let Some(row) = self.rows.get_mut(usize::from(incarnation)) {
+            row.clear();
+        }
+    }
+
     /// Replaces the times of an incarnation with those in `other`, where it has the index `other_index`.
     pub(crate) fn copy_row(
         &mut self,
@@ -151,6 +157,10 @@ impl Times {
             if old > 1 {
                 row.drain(..old - 1);
                 row[0].0 = 0;
+                if row.len() == 1 {
+                    // The incarnation may never write again.
+                    row.shrink_to_fit();
+                }
                 self.forgotten = self.forgotten.max(row[0].1);
             }
         }

@@ -51,7 +51,8 @@ pub(crate) struct Header {
     /// The author's clock in ms since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The author's new causal dependencies: the latest seen change of each other incarnation, listed only
-    /// if it has advanced since the author's previous frame.
+    /// if it has advanced since the author's previous frame. Since format 8, a first frame omits those that the
+    /// [baseline](crate::Store::baseline) of a listed incarnation implies.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
 
@@ -91,7 +92,8 @@ impl Frame {
     /// It is never sent, because no peer's version can lack a frame without changes. Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let header = Header {
-            version: FORMAT,
+            // The site can still be downgraded while its cluster has an older format.
+            version: ELECTIONS,
             incarnation: author,
             first: 1,
             count: 0,

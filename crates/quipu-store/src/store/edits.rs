@@ -4,13 +4,13 @@
 //! part of the value. An edit that arrives after that can make sites differ. One site ends such a *conflict* by
 //! rewriting the string.
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::Store;
 use super::races::{RaceKind, record_inexact};
 use super::sums::borrowed;
-use crate::causal::{Dot, History, interval};
+use crate::causal::{Dot, History, Version, interval};
 use crate::keyspace::EditConflict;
 use crate::types::{Change, Scalar, Target};
 
@@ -19,7 +19,7 @@ use crate::types::{Change, Scalar, Target};
 pub struct CommonProgress {
     /// The changes that all of these sites have. This store must also have every change that they had at
     /// that point, so that these changes are causally stable.
-    pub version: VersionVector,
+    pub version: Version,
     /// The time that their clocks had reached by then. None of them can still set an earlier expiry.
     pub time: u64,
 }
@@ -44,7 +44,7 @@ pub fn fold_edits(
     others: &[NodeName],
     all: &CommonProgress,
     present: &CommonProgress,
-    preceding: Option<&VersionVector>,
+    preceding: Option<&Version>,
 ) -> Vec<(Vec<u8>, NodeName)> {
     let history = &store.history;
     let now = store.now;

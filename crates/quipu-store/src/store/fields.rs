@@ -7,14 +7,13 @@
 
 use std::borrow::Cow;
 
-use quipu_crdt::VersionVector;
 use serde_bytes::Bytes;
 
 use super::Store;
 use super::expiry::FoundField;
 use super::sums::borrowed;
 use super::writes::TAKEOVER_DELAY;
-use crate::causal::{Dot, HELD, NEVER, real_expiry};
+use crate::causal::{Dot, HELD, NEVER, Version, real_expiry};
 use crate::format::TIMED_FIELDS;
 use crate::types::expiries::Expiry;
 use crate::types::string::expiry::{
@@ -256,7 +255,7 @@ pub(super) fn free(
     store: &mut Store,
     since: u64,
     until: u64,
-    known_by_all: &VersionVector,
+    known_by_all: &Version,
     max: usize,
 ) -> usize {
     let history = &store.history;

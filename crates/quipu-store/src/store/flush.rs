@@ -194,17 +194,7 @@ impl RecentFrames {
 pub(super) fn seen_at(history: &History, header: &Header) -> Option<Vec<u64>> {
     let author = history.find(header.incarnation)?;
     let mut seen = history.seen_by(author).to_vec();
-    add_seen(&mut seen, history, header);
+    history.add_seen(&mut seen, header.first, &header.seen);
     seen[usize::from(author)] = history.known(author);
     Some(seen)
-}
-
-/// Updates `seen`, the latest seen change of each incarnation, with the dependencies in a frame's header.
-pub(super) fn add_seen(seen: &mut Vec<u64>, history: &History, header: &Header) {
-    seen.resize(history.all_known().len(), 0);
-    for (id, number) in &header.seen {
-        if let Some(incarnation) = history.find(*id) {
-            seen[usize::from(incarnation)] = *number;
-        }
-    }
 }

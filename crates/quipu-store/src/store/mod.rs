@@ -60,9 +60,9 @@ mod writes;
 use std::borrow::Cow;
 use std::fmt;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
 
-use crate::causal::{Dot, History, Incarnation, interval, real_expiry};
+use crate::causal::{Dot, History, Incarnation, Version, interval, real_expiry};
 use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::draft::state::{Draft, DraftSync};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
@@ -108,9 +108,8 @@ const DEFAULT_ID_RETENTION: u64 = 24 * 60 * 60 * 1000;
 /// sites that start concurrently.
 const MAX_STARTS: usize = 65_000;
 
-/// The number of starts that causes a warning. Memory grows with the square of the starts, and is
-/// 100 MB by then.
-const WARN_STARTS: usize = 5_000;
+/// The number of starts that causes a warning.
+const WARN_STARTS: usize = 50_000;
 
 /// The error of [`Store::check_starts`]: the sites of the cluster were started too often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,6 +186,8 @@ pub struct Store {
     format: u8,
     /// The number of times that all keys were replaced. See [`Store::flushes`].
     flushes: u64,
+    /// The number of starts in the snapshot from which the store was restored, or 0.
+    restored_starts: usize,
     /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
     /// True if the store has one range of the keys.
@@ -260,6 +261,7 @@ impl Store {
             lag: 0,
             format: OLDEST,
             flushes: 0,
+            restored_starts: 0,
             known_by_all: Vec::new(),
             is_range: false,
             stream_node: STREAM_NODE,
@@ -481,15 +483,45 @@ impl Store {
     }
 
     /// Returns the version vector of all changes that this store knows.
-    pub fn version(&self) -> VersionVector {
+    pub fn version(&self) -> Version {
         self.history.version()
     }
 
     /// Returns the latest changes that no other known change had seen. Frames are applied in causal order, so
     /// a store that knows these changes knows the whole [version](Store::version). There are few of them,
     /// however often the sites were restarted.
-    pub fn frontier(&self) -> VersionVector {
+    pub fn frontier(&self) -> Version {
         self.history.frontier()
+    }
+
+    /// Returns the *baseline* of an incarnation: the version that its first frame had seen. Every store that has a
+    /// change of the incarnation knows it, unless that frame is older than format 8.
+    pub fn baseline(&self, incarnation: ReplicaId) -> Option<Version> {
+        self.history.baseline(incarnation)
+    }
+
+    /// Returns the latest incarnation that passes a test and has a [baseline](Self::baseline), with that baseline.
+    pub fn latest_baseline(
+        &self,
+        test: impl Fn(ReplicaId) -> bool,
+    ) -> Option<(ReplicaId, Version)> {
+        let history = &self.history;
+        let id = history.id(history.latest_with_baseline(|at| test(history.id(at)))?);
+        Some((id, history.baseline(id)?))
+    }
+
+    /// Returns the [version](Self::version) without the entries that a baseline implies. A store that knows the
+    /// remaining changes restores it with [`Self::with_baselines`].
+    pub fn abridged_version(&self) -> Version {
+        match self.latest_baseline(|_| true) {
+            Some((_, baseline)) => self.version().difference(&baseline),
+            None => self.version(),
+        }
+    }
+
+    /// Returns a version together with the baselines of its incarnations, as far as this store knows them.
+    pub fn with_baselines(&self, version: &Version) -> Version {
+        self.history.with_baselines(version)
     }
 
     /// Returns the index of the incarnation that this store writes as.
@@ -503,8 +535,8 @@ impl Store {
     }
 
     /// Returns true if the store knows all changes of `version`.
-    pub fn knows(&self, version: &VersionVector) -> bool {
-        version.iter().all(|change| self.knows_change(change))
+    pub fn knows(&self, version: &Version) -> bool {
+        self.version().includes(version)
     }
 
     /// Returns true if the store knows a change.
@@ -552,7 +584,7 @@ impl Store {
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
     /// grow. `known_by_all` must be causally stable: every member has these changes, and this store has
     /// every change that the members had at that point.
-    pub fn fold_previous_incarnations(&mut self, known_by_all: &VersionVector) {
+    pub fn fold_previous_incarnations(&mut self, known_by_all: &Version) {
         self.known_by_all = self
             .history
             .ids()
@@ -564,7 +596,7 @@ impl Store {
     /// Forgets some of the increment ids whose retention time is over. `others` are the other members. `known_by_all`
     /// must be causally stable: every member has these changes, and this store has every change that the members had
     /// at that point. While a forgotten site may return, an id stays until that site has reported seeing it.
-    pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
+    pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &Version) {
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
         let ended = self.homes.ended_raft_group(self.now);
@@ -592,6 +624,17 @@ impl Store {
         self.history.ids().len()
     }
 
+    /// Returns the number of starts that this store knows from frames, and not from its snapshot.
+    pub fn replayed_starts(&self) -> usize {
+        self.starts().saturating_sub(self.restored_starts)
+    }
+
+    /// Returns the number of starts of this site that have written within the last `millis` milliseconds.
+    pub fn recent_starts(&self, millis: u64) -> usize {
+        self.history
+            .starts_since(self.me, self.now.saturating_sub(millis).max(1))
+    }
+
     /// Returns a warning if the number of starts is high. Fails if the site must not start.
     pub fn check_starts(&self) -> Result<Option<String>, TooManyStarts> {
         let starts = self.starts();
@@ -602,8 +645,8 @@ impl Store {
             return Ok(None);
         }
         Ok(Some(format!(
-            "the sites of this cluster were started {starts} times; each start takes more memory than the last, and none is \
-             possible after {MAX_STARTS}: copy the data to a new cluster with SAVE and `quipu import`"
+            "the sites of this cluster were started {starts} times, and no start is possible after {MAX_STARTS}: \
+             copy the data to a new cluster with SAVE and `quipu import`"
         )))
     }
 

@@ -1,8 +1,9 @@
 //! The store's side of an elected home: starting a Raft group, and reading its applied entries.
 
-use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
 
 use super::Store;
+use crate::causal::Version;
 use crate::format::ELECTIONS;
 use crate::protocol::Result;
 use crate::types::Change;
@@ -128,24 +129,11 @@ impl RaftGroupReport {
     }
 
     /// Returns the changes that the entry has seen, with its own, if a Raft group is active.
-    pub fn version(store: &Store) -> Option<VersionVector> {
-        let history = &store.history;
-        let mut version = VersionVector::default();
-        let Some(group) = history.find(store.homes.raft_group()?.id) else {
-            return Some(version);
-        };
-
-        for (at, id) in (0..).zip(history.ids()) {
-            let number = if at == group {
-                history.known(at)
-            } else {
-                history.seen_of(group, at)
-            };
-            if let Ok(number) = number.try_into() {
-                version.join(&VersionVector::up_to(Dot::new(*id, number)));
-            }
-        }
-        Some(version)
+    pub fn version(store: &Store) -> Option<Version> {
+        let group = store.history.find(store.homes.raft_group()?.id);
+        Some(group.map_or_else(Version::default, |group| {
+            store.history.version_seen_by(group)
+        }))
     }
 
     /// Returns the Raft group `id` with the position of its latest entry, even if it has ended. Returns `None` unless

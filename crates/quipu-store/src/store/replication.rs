@@ -15,14 +15,14 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::events::{EventOrigin, FILTER_FIELD, class};
-use super::flush::{add_seen, seen_at};
+use super::flush::seen_at;
 use super::missing::{Patched, patched, strings_of};
 use super::races::{find_races, report_forgotten_times, report_survivors};
 use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::{EVENTS, RETAINED_EXPIRIES, TIMED};
+use crate::format::{BASELINES, EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
@@ -198,8 +198,9 @@ impl Store {
 
         self.history.set_known(self.me, known + increments);
         let first = known + increments + 1 - count;
-        let seen = self.history.newer_than_seen_by(self.me);
-        self.history.record_frame(self.me, first, &seen);
+        let seen = self.history.dependencies(self.me, first, self.format);
+        self.history
+            .record_frame(self.me, first, &seen, self.format);
         let incarnation = self.id();
         let header = Header {
             version: self.format,
@@ -432,7 +433,7 @@ impl Store {
         // The author knows that all sites can read this format.
         self.upgrade_format(header.version);
         self.history
-            .record_frame(incarnation, header.first, &header.seen);
+            .record_frame(incarnation, header.first, &header.seen, header.version);
         if header.version >= TIMED {
             self.history
                 .times
@@ -471,6 +472,12 @@ impl Store {
         let previous = (header.incarnation, header.first - 1);
         for (id, number) in header.seen.iter().copied().chain([previous]) {
             let incarnation = self.history.index_of(id);
+            if header.version >= BASELINES && number > 0 && self.history.known(incarnation) == 0 {
+                // Later frames rely on the baseline in the lost first frame. It had seen about what precedes it.
+                let seen = self.history.dependencies(incarnation, 1, header.version);
+                self.history
+                    .record_frame(incarnation, 1, &seen, header.version);
+            }
             self.history.raise_known(incarnation, number);
         }
         self.receive(frame)
@@ -725,7 +732,8 @@ impl Store {
             };
 
             let row = &mut rows[usize::from(incarnation)];
-            add_seen(row, &self.history, &parsed.header);
+            self.history
+                .add_seen(row, parsed.header.first, &parsed.header.seen);
             if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
                 self.keys

@@ -45,11 +45,11 @@ pub struct Cursor {
     moves: u64,
 }
 
+/// The beginning of a head. The [`History`] follows.
 #[derive(Serialize, Deserialize)]
 struct SnapshotHead {
     version: u8,
     now: u64,
-    history: History,
 }
 
 /// The part of a head that format 5 has added: what a flush of another site needs.
@@ -115,10 +115,10 @@ impl Store {
         let head = SnapshotHead {
             version: self.format,
             now: self.now,
-            history: self.history.clone(),
         };
         let mut bytes = Rope::default();
         bytes.encode(&head);
+        self.history.encode(self.format, &mut bytes);
         if self.format < TIMED {
             return bytes.into_vec();
         }
@@ -186,7 +186,7 @@ impl Store {
             .iter()
             .map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
         let chunk = SnapshotChunk {
-            ids: self.history.ids().to_vec(),
+            ids: self.ids_for_chunk(),
             continues,
             keys: keys.collect(),
         };
@@ -220,12 +220,26 @@ impl Store {
         (bytes, (cell < end).then_some(next))
     }
 
+    /// Returns the ids by index. If this incarnation has not written, another id takes its place. No key refers to that
+    /// index, and a reader would keep the unused id for good.
+    fn ids_for_chunk(&self) -> Vec<ReplicaId> {
+        let mut ids = self.history.ids().to_vec();
+        let has_written = self.last_number() > 0 || self.keys.has_pending();
+        if !has_written
+            && let Some(other) = self.history.all_known().iter().position(|known| *known > 0)
+        {
+            ids[usize::from(self.me)] = ids[other];
+        }
+        ids
+    }
+
     /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in
     /// [`Store::new`]. Fails if the bytes are not those of [`Store::snapshot_head`].
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
         let corrupt = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| corrupt)?;
+        let (history, rest) = History::decode(rest, format).ok_or(corrupt)?;
         let (more, rest) = if format < TIMED {
             Default::default()
         } else {
@@ -234,13 +248,15 @@ impl Store {
         let (times, HeadExtension { removed, recent }, homes, answers) = more;
 
         let mut store = Self::new(me, seed);
-        store.history = History::restored(head.history, times).ok_or(corrupt)?;
+        store.history = history;
+        store.history.times = times;
         let frames = recent
             .into_iter()
             .map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = RecentFrames::restored(removed, frames.collect::<Result<_, _>>()?);
-        store.me = store.history.index_of(me);
+        store.me = store.history.index_of_writer(me);
         store.keys = Keyspace::new(seed, store.me);
+        store.restored_starts = store.starts();
         store.format = format;
         store.homes = HomeMap::restore(homes, rest, format, me).ok_or(corrupt)?;
         store.answers = answers;

@@ -155,7 +155,10 @@ pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: 
         return;
     }
 
-    let seen = store.history.seen_with(incarnation, &frame.header.seen);
+    let mut seen = store.history.seen_by(incarnation).into_owned();
+    store
+        .history
+        .add_seen(&mut seen, frame.header.first, &frame.header.seen);
     let author = Author {
         dot: Dot::new(incarnation, frame.header.first),
         seen: &seen,

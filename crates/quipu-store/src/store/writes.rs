@@ -5,7 +5,6 @@
 //! An expiry that has passed stays stored for a while, and hides the values that were written before it: see
 //! [`crate::types::expiries`]. A counter keeps one *sum* of increments for each incarnation: see [`super::sums`].
 
-use quipu_crdt::VersionVector;
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
@@ -14,7 +13,7 @@ use super::eviction::{EvictionPool, Policy};
 use super::expiry::kept_expiries;
 use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use super::{class, fields};
-use crate::causal::{Dot, HELD};
+use crate::causal::{Dot, HELD, Version};
 use crate::database::{Databases, RESERVED};
 use crate::format::{RANKED_EXPIRIES, TIMED};
 use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED, plain};
@@ -303,7 +302,7 @@ impl Store {
         &mut self,
         since: u64,
         until: u64,
-        known_by_all: &VersionVector,
+        known_by_all: &Version,
         max: usize,
     ) -> usize {
         let until = until.min(self.now);

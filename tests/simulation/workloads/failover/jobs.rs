@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{ReplicaId, VersionVector};
-use quipu_store::{Frame, Reply, results_of};
+use quipu_crdt::ReplicaId;
+use quipu_store::{Frame, Reply, Version, results_of};
 
 use crate::workloads::decode_reply;
 use crate::workloads::text;
@@ -75,7 +75,7 @@ impl Jobs {
     pub(crate) fn check(
         &mut self,
         remaining: &Reply,
-        version: &VersionVector,
+        version: &Version,
         alive: &[ReplicaId],
     ) -> Result<(), String> {
         let mut found = self.received.clone();

@@ -8,9 +8,9 @@
 //!
 //! With `--fsync always` or `log`, the reply to a read makes the same promise for all that it has shown.
 
-use quipu_crdt::{ReplicaId, VersionVector};
+use quipu_crdt::ReplicaId;
 use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
-use quipu_store::FORMAT;
+use quipu_store::{FORMAT, Version};
 
 use super::Cause;
 use super::history::{History, Operation};
@@ -134,7 +134,7 @@ impl Cluster {
             return;
         }
 
-        let mut versions: Vec<VersionVector> = Vec::new();
+        let mut versions: Vec<Version> = Vec::new();
         for other in self.running() {
             self.sync(other);
             versions.push(self.site(other).inspect().version());

@@ -10,8 +10,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{ReplicaId, VersionVector};
-use quipu_store::Frame;
+use quipu_crdt::ReplicaId;
+use quipu_store::{Frame, Version};
 
 use super::durability::OpenBarrier;
 
@@ -81,7 +81,7 @@ pub(crate) struct Operation {
     /// The last change number of the frame that has the change, or `None` until it is committed.
     pub(crate) frame: Option<u64>,
     /// The site's version before the command. It excludes the site's uncommitted changes.
-    pub(crate) seen: VersionVector,
+    pub(crate) seen: Version,
     /// The site's clock.
     pub(crate) time: u64,
     /// The number of the batch of commands that share one reply.
@@ -124,7 +124,7 @@ impl History {
     pub(crate) fn known_operations(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
         let is_known = |op: &&(usize, &Operation)| match op.1.frame {
@@ -143,7 +143,7 @@ impl History {
     pub(crate) fn live_operations(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
         let known = self.known_operations(key, version, incarnation);
@@ -159,7 +159,7 @@ impl History {
     pub(crate) fn content(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> (String, u64) {
         let alive: Vec<&Operation> = self
@@ -206,7 +206,7 @@ impl History {
     pub(crate) fn time_of_edit(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         by: ReplicaId,
         now: u64,
     ) -> u64 {
@@ -238,7 +238,7 @@ impl History {
     pub(crate) fn check_order(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
         shown: &[usize],
     ) -> Result<(), String> {
@@ -273,7 +273,7 @@ impl History {
     pub(crate) fn longer_expiry(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
         until: u64,
     ) -> Option<&Operation> {
@@ -313,7 +313,7 @@ impl History {
     pub(crate) fn early_removal(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> Option<&Operation> {
         let here = self.live_operations(key, version, incarnation);
@@ -336,7 +336,7 @@ impl History {
     pub(crate) fn has_orphaned_expiry(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> bool {
         let is_own =
@@ -352,7 +352,7 @@ impl History {
     pub(crate) fn is_stale(
         &self,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
         now: u64,
     ) -> bool {
@@ -363,7 +363,7 @@ impl History {
 
 impl Operation {
     /// Returns true if the operation is committed, and a site with this version has it.
-    pub(super) fn is_in(&self, version: &VersionVector) -> bool {
+    pub(super) fn is_in(&self, version: &Version) -> bool {
         self.frame
             .is_some_and(|last| version.of(self.incarnation) >= last)
     }

@@ -14,11 +14,10 @@ mod history;
 mod once;
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU64;
 
-use quipu_crdt::{Dot, Lattice as _, ReplicaId, VersionVector};
+use quipu_crdt::ReplicaId;
 use quipu_site::{Site, WallTime};
-use quipu_store::{Frame, Reply};
+use quipu_store::{Frame, Reply, Version};
 
 use crate::cluster::{Cluster, Machine};
 use crate::faults::Fault;
@@ -484,7 +483,7 @@ impl Cluster {
     }
 
     /// Adds an operation to the history. `seen` is the site's version before the operation.
-    pub(crate) fn record(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
+    pub(crate) fn record(&mut self, site: usize, key: String, change: Change, seen: Version) {
         let store = self.site(site).inspect();
         let incarnation = store.id();
         let time = store.now();
@@ -503,7 +502,7 @@ impl Cluster {
     }
 
     /// Records that a site removes its own expiries from keys whose content other sites have removed.
-    fn record_orphaned_expiries(&mut self, site: usize, version: &VersionVector) {
+    fn record_orphaned_expiries(&mut self, site: usize, version: &Version) {
         let incarnation = self.site(site).id();
         for key in ["e0", "e1"] {
             if self.history.has_orphaned_expiry(key, version, incarnation) {
@@ -525,7 +524,7 @@ impl Cluster {
         &mut self,
         site: usize,
         frames: &[Frame],
-        mut version: VersionVector,
+        mut version: Version,
         cause: Cause,
     ) {
         let incarnation = self.machines[site].incarnation();
@@ -542,8 +541,7 @@ impl Cluster {
                     .assign_frame(frame, frames.iter().any(is_later));
             }
 
-            let last = NonZeroU64::new(frame.last).map(|last| Dot::new(frame.incarnation, last));
-            version.join(&last.map(VersionVector::up_to).unwrap_or_default());
+            version.raise(frame.incarnation, frame.last);
         }
     }
 
@@ -556,7 +554,7 @@ impl Cluster {
     }
 
     /// Records the removal of expired keys. No client of another member may have extended the TTL of such a key.
-    fn record_purges(&mut self, site: usize, frame: &Frame, version: &VersionVector) {
+    fn record_purges(&mut self, site: usize, frame: &Frame, version: &Version) {
         for key in frame.removed_keys() {
             let key = String::from_utf8_lossy(&key).into_owned();
             let members = self.site(site).members();
@@ -655,7 +653,7 @@ impl Cluster {
         &mut self,
         site: usize,
         key: &str,
-        version: &VersionVector,
+        version: &Version,
         incarnation: ReplicaId,
     ) -> Result<(), String> {
         let is_missing = self

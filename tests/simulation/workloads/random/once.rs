@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{ReplicaId, VersionVector};
-use quipu_store::Reply;
+use quipu_crdt::ReplicaId;
+use quipu_store::{Reply, Version};
 
 use super::history::{Change, History, Operation, had_seen, value};
 use crate::cluster::Cluster;
@@ -62,12 +62,7 @@ fn number(reply: &Reply) -> i64 {
 impl History {
     /// Returns the expected value of a counter with idempotency ids. Concurrent increments with the same id count once,
     /// and not at all if a removal has seen one of them.
-    pub(crate) fn once(
-        &self,
-        key: &str,
-        version: &VersionVector,
-        incarnation: ReplicaId,
-    ) -> String {
+    pub(crate) fn once(&self, key: &str, version: &Version, incarnation: ReplicaId) -> String {
         let alive = self.live_operations(key, version, incarnation);
         let alive_indexes: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
         let known = self.known_operations(key, version, incarnation);

@@ -1,7 +1,7 @@
 //! `SUBSCRIBE`, `PUBLISH` and related commands.
 
-use quipu_crdt::wire;
 use quipu_site::{Publication, SWITCH_MASTER, TopicKind};
+use quipu_store::Version;
 
 use super::{Response, Result, SYNTAX, wrong_subcommand};
 use crate::client::session::Session;
@@ -96,7 +96,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             let Some(Signal::After { range, version }) = Signal::decode(stamp) else {
                 return Err(SYNTAX.into());
             };
-            let version = wire::decode(version).map_err(|_| SYNTAX)?;
+            let version = Version::decode(version).map_err(|_| SYNTAX)?;
 
             // If this server lacks the range or is still loading it, no client can read stale data here.
             let shard = server

@@ -1,8 +1,8 @@
 //! Commands about the sites of the cluster.
 
-use quipu_crdt::{NodeName, wire};
+use quipu_crdt::NodeName;
 use quipu_site::{Barrier, ElectionStatus, Site, WalOffset};
-use quipu_store::{ELECTED, Output, flag};
+use quipu_store::{ELECTED, Output, Version, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::client::error::Rejection;
@@ -148,7 +148,7 @@ fn begin_barrier(server: &mut Server, session: &Session, range: u16, barrier: Ba
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
-    Ok(hex(&wire::encode(&shard.host.site.frontier())).into())
+    Ok(hex(&shard.host.site.frontier().encode()).into())
 }
 
 /// `QUIPU.READ-AFTER`: waits until this site has all changes of a token.
@@ -158,7 +158,7 @@ pub(super) fn read_after(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let version = decode_hex(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
+    let version = decode_hex(args[0]).and_then(|bytes| Version::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
     session.wait(
         server,

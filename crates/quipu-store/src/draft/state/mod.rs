@@ -367,7 +367,7 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     draft.inherit_format(header.version);
     draft
         .history
-        .record_frame(draft.me(), header.first, &header.seen);
+        .record_frame(draft.me(), header.first, &header.seen, header.version);
     draft
         .history
         .times

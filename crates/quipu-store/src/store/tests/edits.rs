@@ -1,7 +1,5 @@
 //! Edits of strings. Random executions of three sites are compared with one store that runs the commands in order.
 
-use quipu_crdt::{Dot as WireDot, Lattice};
-
 use super::*;
 use crate::RaceKind;
 use crate::testing::{call, receive_all};
@@ -13,7 +11,7 @@ struct Command {
     line: String,
     /// The time that orders it, its site, and the number of its change.
     rank: (u64, usize, u64),
-    seen: VersionVector,
+    seen: Version,
 }
 
 struct Editors {
@@ -28,7 +26,7 @@ impl Command {
         !self.line.starts_with("SET ") && !self.line.starts_with("DEL ")
     }
 
-    fn is_in(&self, version: &VersionVector) -> bool {
+    fn is_in(&self, version: &Version) -> bool {
         version.of(id(NAMES[self.rank.1], 1)) >= self.rank.2
     }
 }
@@ -123,10 +121,7 @@ impl Editors {
                 .map(|version| version.of(id(name, 1)))
                 .min()
                 .unwrap();
-            if let Ok(number) = common.try_into() {
-                all.version
-                    .join(&VersionVector::up_to(WireDot::new(id(name, 1), number)));
-            }
+            all.version.raise(id(name, 1), common);
         }
         receive_all(&mut self.stores[site], &self.frames);
         assert_eq!(fold(&mut self.stores[site], &all), Vec::<Vec<u8>>::new());
@@ -134,7 +129,7 @@ impl Editors {
 
     /// Returns the commands of a version that no `SET` or `DEL` in it had seen. The edits come last, and each group is
     /// sorted by rank.
-    fn alive(&self, version: &VersionVector) -> Vec<&Command> {
+    fn alive(&self, version: &Version) -> Vec<&Command> {
         let known = || {
             self.commands
                 .iter()
@@ -149,7 +144,7 @@ impl Editors {
 
     /// Asserts that `store` has the value that a single store gets from the [`alive`](Self::alive) commands.
     #[track_caller]
-    fn check(&self, store: &mut Store, version: &VersionVector, seed: u64) {
+    fn check(&self, store: &mut Store, version: &Version, seed: u64) {
         let mut model = old_store("model");
         let alive = self
             .alive(version)

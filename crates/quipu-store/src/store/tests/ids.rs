@@ -83,18 +83,14 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
     apply(&mut site, &frames_of(&mut other));
     say(&mut site, "QUIPU.INCRBY k 1 ID x");
 
-    let mut forgets = |now: u64, others: &[NodeName], known_by_all: &VersionVector| {
+    let mut forgets = |now: u64, others: &[NodeName], known_by_all: &Version| {
         site.set_time(now);
         site.forget_ids(others, known_by_all);
         say(&mut site, "QUIPU.INCRBY k 1 ID x") == Reply::Integer(2)
     };
-    assert!(!forgets(
-        3_000_000,
-        &["b".into()],
-        &VersionVector::default()
-    ));
+    assert!(!forgets(3_000_000, &["b".into()], &Version::default()));
     // A forgotten site can return within a month.
-    let all = VersionVector::up_to(quipu_crdt::Dot::new(id("a", 1), 99.try_into().unwrap()));
+    let all = Version::up_to(id("a", 1), 99);
     assert!(!forgets(4_000_000, &[], &all));
     assert!(forgets(32 * 24 * 3_600_000, &[], &all));
 }

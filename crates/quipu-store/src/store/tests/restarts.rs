@@ -179,3 +179,51 @@ fn a_store_works_up_to_the_limit_and_warns_long_before() {
     assert_eq!(next.receive(&frames[0].bytes), Ok(Receipt::Known));
     assert!(next.has(b"k") && next.check_starts().is_err());
 }
+
+/// Returns a site that has started this often from its own snapshot, and has written at each start.
+fn aged(starts: u64) -> Store {
+    let mut paris = store("paris", 0);
+    for incarnation in 1..=starts {
+        say(&mut paris, &format!("SADD s {incarnation}"));
+        frames_of(&mut paris);
+        paris = restored(&paris, "paris", incarnation);
+    }
+    paris
+}
+
+#[test]
+fn a_start_without_a_write_uses_up_no_incarnation() {
+    let mut paris = aged(3);
+    for incarnation in 10..30 {
+        paris = restored(&paris, "paris", incarnation);
+    }
+    assert_eq!(paris.starts(), 4);
+    assert_eq!(say(&mut paris, "SCARD s"), Reply::Integer(3));
+}
+
+#[test]
+fn the_head_of_a_snapshot_grows_linearly_with_the_starts() {
+    let [young, old] = [30, 300].map(|starts| {
+        let mut paris = aged(starts);
+        paris.recent.set_max_bytes(0);
+        paris.snapshot_head().len()
+    });
+    assert!(old < 15 * young, "{young} and {old} bytes");
+}
+
+#[test]
+fn a_first_frame_names_few_incarnations_and_has_seen_all() {
+    let mut paris = aged(50);
+    let mut tokyo = restored(&paris, "tokyo", 1);
+    say(&mut paris, "DEL s");
+    let frames = frames_of(&mut paris);
+    assert_eq!(frames[0].seen().unwrap().len(), 1);
+
+    say(&mut tokyo, "SADD s concurrent");
+    assert_eq!(tokyo.receive(&frames[0].bytes), Ok(Receipt::Applied));
+    assert_eq!(say(&mut tokyo, "SCARD s"), Reply::Integer(1));
+
+    let abridged = paris.abridged_version();
+    assert_eq!(abridged.iter().count(), 1);
+    assert_eq!(tokyo.with_baselines(&abridged), paris.version());
+}

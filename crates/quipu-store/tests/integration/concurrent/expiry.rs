@@ -1,7 +1,9 @@
 //! Expiries that pass while two sites are partitioned, since format 5.
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, execute};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{
+    Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, Version, execute,
+};
 
 use super::{BEGIN, Sites, show};
 
@@ -32,7 +34,7 @@ fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2
 
 /// Lets both sites remove what has expired up to a time, and then exchange their changes.
 fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
-    let version: VersionVector = sites.stores[0].version();
+    let version: Version = sites.stores[0].version();
     for store in &mut sites.stores {
         store.remove_expired(since, until, &version, 100);
     }

@@ -1,0 +1,248 @@
+//! Ageing: three sites with an elected home and small disks live through restarts, replaced disks, outages of weeks
+//! and constant expiry, without an operator. The costs at the end are compared with those at the beginning.
+//!
+//! ```sh
+//! QUIPU_RESTARTS=10000 cargo test --release -p quipu-simulation -- --nocapture ageing
+//! ```
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use quipu_crdt::ReplicaId;
+use quipu_site::Durability;
+use quipu_site::data_dir::open;
+
+use crate::cluster::Cluster;
+use crate::cluster::disk::Disk;
+use crate::failover::USUAL;
+use crate::profile::Profile;
+use crate::run::ensure;
+use crate::search::setting;
+use crate::workloads::failover::Work;
+use crate::workloads::{Workload, text};
+
+/// The number of restarts in an ordinary run.
+const RESTARTS: u64 = 300;
+
+/// The number of restarts in a *period*. Each period has one outage and one replaced disk.
+const PERIOD: u64 = 100;
+
+/// The number of a period's restarts that happen during its outage. A day passes before each.
+const OUTAGE: u64 = 20;
+
+const DAY: u64 = 24 * 60 * 60 * 1000;
+
+/// The bytes that a start may leave behind for good at each site: in memory, and on disk.
+const MEMORY_PER_START: usize = 600;
+const DISK_PER_START: usize = 120;
+
+const AGEING: Profile = Profile {
+    name: "ageing",
+    durabilities: &[Durability::Synced],
+    timeouts: &[300],
+    latencies: &[5],
+    syncs: &[2],
+    skews: &[5],
+    snapshots: &[50_000],
+    chunk: 20_000,
+    segment: 20_000,
+    recovery: 60_000,
+    workload: Workload::Failover {
+        work: &[Work::Count],
+        flushed: 1,
+    },
+    ..USUAL
+};
+
+/// The costs of a cluster at rest, in bytes.
+struct Costs {
+    /// The traffic on all links for one `INCR`, for an idle second, and for the two seconds after a restart.
+    write: usize,
+    idle: usize,
+    restart: usize,
+    /// The memory of one site's data and metadata.
+    memory: usize,
+    /// The size of its directory after a snapshot. A start reads all of it.
+    disk: usize,
+}
+
+/// An increment of the counter `likes`.
+struct Increment {
+    change: (ReplicaId, u64),
+    is_acknowledged: Rc<Cell<bool>>,
+}
+
+#[test]
+fn a_cluster_lives_without_an_operator() {
+    let seed = setting("QUIPU_SEED").unwrap_or(1);
+    let restarts = setting("QUIPU_RESTARTS").unwrap_or(RESTARTS);
+    let starts = usize::try_from(restarts).expect("a small number");
+    let profile = Profile {
+        disk: Some(500_000 + 4 * starts * DISK_PER_START),
+        ..AGEING
+    };
+
+    let mut cluster = Cluster::new(&profile, seed, setting("QUIPU_SEED").is_some());
+    let result = cluster.play(|cluster| {
+        let mut increments = Vec::new();
+        let first = measure(cluster, &mut increments)?;
+        for period in 1..=restarts / PERIOD {
+            live_period(cluster, &mut increments)?;
+            println!("{} of {restarts} restarts", period * PERIOD);
+        }
+        compare(&first, &measure(cluster, &mut increments)?, starts)
+    });
+
+    for event in cluster.events.iter().flatten() {
+        println!("{event}");
+    }
+    println!("{:?}", cluster.tally);
+    assert_eq!(result, Ok(()), "QUIPU_SEED={seed} shows the events");
+}
+
+fn live_period(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+    for _ in OUTAGE..PERIOD {
+        restart(cluster, increments)?;
+    }
+
+    // The absent site has a write that no other site knows. The others write more than their disks can hold.
+    let absent = cluster.rng.usize(..3);
+    cluster.disconnect(&[absent]);
+    work(cluster, increments);
+    cluster.run(100)?;
+    cluster.crash(absent, true, None);
+
+    let size = cluster.profile.disk.expect("the disks are small");
+    let page = format!("SET page {} EX 60", "p".repeat(size / 50));
+    for _ in 0..OUTAGE {
+        cluster.skipped += DAY;
+        restart(cluster, increments)?;
+        for _ in 0..3 {
+            cluster.await_links()?;
+            cluster.call_and_commit((absent + 1) % 3, &page);
+            cluster.run(200)?;
+        }
+    }
+    settle(cluster, increments)?;
+
+    let replaced = cluster.rng.usize(..3);
+    cluster.crash(replaced, true, None);
+    cluster.machines[replaced].disk = Disk::of(&cluster.profile);
+    settle(cluster, increments)
+}
+
+/// Kills a site or cuts its power while clients write, and waits until all running sites accept writes again.
+fn restart(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+    work(cluster, increments);
+    let delay = cluster.rng.u64(..20);
+    cluster.run(delay)?;
+
+    let at = cluster.draw(&cluster.running());
+    let loses_power = cluster.rng.u8(..4) == 0;
+    cluster.crash(at, loses_power, None);
+    cluster.start(at);
+    cluster.await_links()?;
+    cluster.run(150)
+}
+
+/// Lets a client of each site increment the counter and create a session.
+fn work(cluster: &mut Cluster, increments: &mut Vec<Increment>) {
+    for at in cluster.serving() {
+        cluster.set_time(at);
+        cluster.call(at, &format!("SET session{} value EX 2", increments.len()));
+        cluster.call(at, "INCR likes");
+
+        let is_acknowledged = Rc::new(Cell::new(false));
+        let flag = Rc::clone(&is_acknowledged);
+        cluster.reply_to_write(at, move |_| flag.set(true));
+        cluster.commit(at);
+
+        let store = cluster.site(at).inspect();
+        increments.push(Increment {
+            change: (store.id(), store.version().of(store.id())),
+            is_acknowledged,
+        });
+    }
+}
+
+/// Starts all sites, and checks that they elect a leader, decide, free all expired keys and count exactly.
+fn settle(cluster: &mut Cluster, increments: &[Increment]) -> Result<(), String> {
+    cluster.recover()?;
+    cluster.converge()?;
+    cluster.skipped += DAY;
+    cluster.check_failover()?;
+
+    let store = cluster.site(0).inspect();
+    let (known, lost): (Vec<_>, Vec<_>) = increments
+        .iter()
+        .partition(|increment| store.knows_change(increment.change));
+    ensure(lost.iter().all(|lost| !lost.is_acknowledged.get()), || {
+        "an acknowledged increment is lost".to_owned()
+    })?;
+
+    (0..3).try_for_each(|at| {
+        let count = text(cluster.call(at, "GET likes"));
+        ensure(count == Some(known.len().to_string()), || {
+            format!("s{at} counts {count:?} of {}", known.len())
+        })
+    })
+}
+
+fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Costs, String> {
+    work(cluster, increments);
+    settle(cluster, increments)?;
+    cluster.run(2000)?;
+
+    let idle = cluster.traffic_of(|cluster| cluster.run(1000))?;
+    let follower = (cluster.leader().ok_or("there is no leader")? + 1) % 3;
+    let write = cluster.traffic_of_write(follower)?;
+    cluster.run(2000)?;
+    let restart = cluster.traffic_of(|cluster| {
+        cluster.crash(follower, false, Some(100));
+        cluster.run(1000)?;
+        work(cluster, increments);
+        cluster.run(1000)
+    })?;
+
+    settle(cluster, increments)?;
+    cluster.site(follower).request_snapshot();
+    cluster.run(2000)?;
+
+    let disk = cluster.machines[follower].disk.copy();
+    let id = ReplicaId::new(cluster.machines[follower].name, 0);
+    let mut opened = None;
+    let allocations = allocation_counter::measure(|| opened = open(&disk, id, 0).ok());
+    ensure(opened.is_some(), || {
+        "the directory does not open".to_owned()
+    })?;
+
+    Ok(Costs {
+        write,
+        idle,
+        restart,
+        memory: usize::try_from(allocations.bytes_current).expect("a site takes memory"),
+        disk: disk.used(),
+    })
+}
+
+/// Prints the costs, and checks that none has grown by more than a fifth, apart from the record of each start.
+fn compare(first: &Costs, last: &Costs, starts: usize) -> Result<(), String> {
+    let rows = [
+        ("traffic for a write", first.write, last.write, 0),
+        ("idle traffic a second", first.idle, last.idle, 0),
+        ("traffic around a restart", first.restart, last.restart, 0),
+        ("memory", first.memory, last.memory, MEMORY_PER_START),
+        ("disk space", first.disk, last.disk, DISK_PER_START),
+    ];
+
+    println!("| bytes | new | after {starts} restarts |");
+    for (name, first, last, _) in rows {
+        println!("| {name} | {first} | {last} |");
+    }
+    rows.into_iter()
+        .try_for_each(|(name, first, last, per_start)| {
+            ensure(last <= first + first / 5 + starts * per_start, || {
+                format!("{name} has grown from {first} to {last} bytes")
+            })
+        })
+}

@@ -1,0 +1,401 @@
+//! Scripted runs with an exact outcome. The seed varies only their timing.
+//!
+//! A test belongs here, and not in `tests/server`, unless it needs a socket, a flag, a signal or a real file.
+
+use quipu_site::Role::Voter;
+use quipu_site::{Barrier, Durability, Wal as _};
+use quipu_store::Reply;
+
+use crate::class::FIXED;
+use crate::cluster::Cluster;
+use crate::faults::Fault;
+use crate::profile::{NEVER, Profile, Scenario};
+use crate::run::ensure;
+use crate::search::search_with;
+use crate::workloads::text;
+
+const SEEDS: u64 = 10;
+
+const SCRIPTED: Profile = Profile {
+    name: "a scripted run",
+    durabilities: &[Durability::Written],
+    latencies: &[2, 40],
+    syncs: &[2],
+    chunk: 5000,
+    segment: 5000,
+    ..FIXED
+};
+
+const TWO_SITES: Profile = Profile {
+    roles: &[Voter; 2],
+    ..SCRIPTED
+};
+
+/// The size of the values that [`fill`] writes, in bytes.
+const FILLED: usize = 200_000;
+
+#[test]
+fn sites_converge_after_partitions() {
+    play(&SCRIPTED, |cluster| {
+        for round in 0..4 {
+            cluster.disconnect(&[round % 3]);
+            for at in 0..3 {
+                cluster.call_and_commit(at, "INCRBY sum 7");
+                cluster.call_and_commit(at, "HINCRBY cart apples 1");
+                cluster.call_and_commit(at, &format!("SADD visitors {at}-{round}"));
+            }
+            cluster.run(1000)?;
+        }
+
+        cluster.heal();
+        expect(
+            cluster,
+            &[
+                ("GET sum", "84"),
+                ("HGET cart apples", "12"),
+                ("SCARD visitors", "12"),
+            ],
+        )
+    });
+}
+
+#[test]
+fn counters_converge_while_a_site_is_killed_and_restarted() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(1, "INCRBY likes 1");
+        cluster.converge()?;
+
+        cluster.crash(1, false, None);
+        cluster.call_and_commit(0, "INCRBY likes 10");
+        cluster.call_and_commit(2, "INCRBY likes 100");
+        cluster.recover()?;
+        cluster.call_and_commit(1, "INCRBY likes 1000");
+        expect(cluster, &[("GET likes", "1111")])
+    });
+}
+
+#[test]
+fn a_forgotten_site_that_returns_soon_is_a_member_again() {
+    play(&TWO_SITES, |cluster| {
+        cluster.disconnect(&[1]);
+        cluster.crash(1, false, None);
+        assert_eq!(cluster.site(0).forget("s1"), Ok(true));
+
+        cluster.recover()?;
+        cluster.converge()?;
+        cluster.run_until_goal(|cluster| check_members(cluster, 2))
+    });
+}
+
+#[test]
+fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
+    let profile = Profile {
+        faults: &[Fault::Schism],
+        ..TWO_SITES
+    };
+    play(&profile, |cluster| {
+        cluster.call_and_commit(0, "SADD set old0 old1");
+        cluster.call_and_commit(0, "INCRBY n 1");
+        cluster.converge()?;
+
+        cluster.disconnect(&[0]);
+        for (at, other) in [(0, "s1"), (1, "s0")] {
+            assert_eq!(cluster.site(at).forget(other), Ok(true));
+            cluster.call_and_commit(at, "INCRBY n 5");
+            cluster.call_and_commit(at, &format!("SADD set s{at}"));
+            cluster.call_and_commit(at, &format!("SREM set old{at}"));
+            overwrite(cluster, at)?;
+        }
+
+        cluster.heal();
+        cluster.converge()?;
+        assert!(cluster.nemesis.has_merged);
+        cluster.crash(1, false, Some(1));
+        expect(cluster, &[("GET n", "11"), ("SORT_RO set ALPHA", "s0 s1")])
+    });
+}
+
+#[test]
+fn a_blackout_right_after_a_join_leaves_the_member_known() {
+    let profile = Profile {
+        snapshots: &[NEVER],
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        join(cluster)?;
+        cluster.run(150)?;
+        (0..4).for_each(|at| cluster.crash(at, true, None));
+        (0..4).for_each(|at| cluster.start(at));
+        check_members(cluster, 4)
+    });
+}
+
+#[test]
+fn a_joining_site_gets_the_data_once() {
+    play(&SCRIPTED, |cluster| {
+        fill(cluster, &[0])?;
+        cluster.run(1000)?;
+        check_sent_once(cluster.traffic_of(join)?)
+    });
+}
+
+#[test]
+fn a_returning_site_gets_its_backlog_once() {
+    let profile = Profile {
+        roles: &[Voter; 4],
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        cluster.crash(3, false, None);
+        fill(cluster, &[0, 1, 2])?;
+        cluster.run(1000)?;
+
+        cluster.start(3);
+        check_sent_once(cluster.traffic_of(Cluster::converge)?)
+    });
+}
+
+#[test]
+fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
+    play(&SCRIPTED, |cluster| {
+        fill(cluster, &[0])?;
+        cluster.converge()?;
+
+        // Only s0 reaches the new site. Its snapshot has writes that no other site gets.
+        let new = cluster.add_machine(Voter);
+        cluster.disconnect(&[0, new]);
+        cluster.start(new);
+        let is_late = cluster.rng.bool();
+        while !cluster.site(new).is_receiving_snapshot() || is_late {
+            cluster.call_and_commit(0, "INCR lost");
+            let is_installed = |cluster: &Cluster| {
+                cluster.machines[new]
+                    .site()
+                    .is_some_and(|site| site.cluster() != 0)
+            };
+            if cluster.run_until(1, &is_installed)? {
+                break;
+            }
+            assert!(
+                cluster.now < cluster.profile.recovery,
+                "no snapshot arrives"
+            );
+        }
+
+        cluster.disconnect(&[0]);
+        assert!(cluster.site(new).is_loading());
+        cluster.run_until_goal(|cluster| {
+            ensure(cluster.is_serving(new), || {
+                "the site keeps loading".to_owned()
+            })
+        })
+    });
+}
+
+#[test]
+fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
+    let by_dataset = Profile {
+        min_wal_limit: 0,
+        ..SCRIPTED
+    };
+    let by_disk = Profile {
+        disk: Some(FILLED / 2),
+        ..SCRIPTED
+    };
+    for profile in [by_dataset, by_disk] {
+        play(&profile, |cluster| {
+            cluster.disconnect(&[2]);
+            cluster.call_and_commit(2, "INCRBY n 1");
+            cluster.call_and_commit(0, "INCRBY n 10");
+            let written = cluster.host(0).wal.end();
+            overwrite(cluster, 0)?;
+            let disk = &cluster.machines[0].disk;
+            assert!(
+                disk.used() < FILLED / 2 && disk.faults() == 0,
+                "{} bytes",
+                disk.used()
+            );
+
+            // `WAIT` does not count the site before it has the snapshot.
+            cluster.heal();
+            cluster.run_until_goal(|cluster| {
+                let has_passed = cluster
+                    .host(0)
+                    .has_passed(Barrier::Replicated { sites: 2 }, written);
+                ensure(has_passed, || "WAIT does not end".to_owned())
+            })?;
+            assert!(cluster.site(2).inspect().has(b"overwritten"));
+            expect(cluster, &[("GET n", "11")])
+        });
+    }
+}
+
+#[test]
+fn expired_keys_are_freed_while_a_site_is_away_and_the_others_restart() {
+    let profile = Profile {
+        tick: 500,
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        cluster.crash(2, false, None);
+        cluster.run(13_000)?;
+        cluster.call_and_commit(0, "SET xsession value EX 5");
+        cluster.run(1000)?;
+
+        (0..2).for_each(|at| cluster.crash(at, false, Some(100)));
+        cluster.run(100)?;
+        cluster.run_until_goal(|cluster| {
+            let is_freed = (0..2).all(|at| cluster.site(at).inspect().keys.expiring() == 0);
+            ensure(is_freed, || "the session stays".to_owned())
+        })
+    });
+}
+
+#[test]
+fn a_site_that_has_returned_for_a_moment_can_extend_a_ttl() {
+    let profile = Profile {
+        tick: 500,
+        ..TWO_SITES
+    };
+    play(&profile, |cluster| {
+        cluster.disconnect(&[1]);
+        cluster.run(13_000)?;
+        cluster.call_and_commit(0, "SET xsession value EX 8");
+
+        cluster.heal();
+        let has_arrived = |cluster: &Cluster| {
+            cluster.machines[1]
+                .site()
+                .is_some_and(|site| site.inspect().has(b"xsession"))
+        };
+        assert!(cluster.run_until(5000, &has_arrived)?);
+        cluster.crash(0, false, Some(100));
+        cluster.disconnect(&[1]);
+        cluster.call_and_commit(1, "PERSIST xsession");
+
+        cluster.run(40_000)?;
+        cluster.heal();
+        expect(cluster, &[("GET xsession", "value")])
+    });
+}
+
+#[test]
+fn the_traffic_for_a_write_grows_linearly_with_the_sites() {
+    let [few, many] = [&[Voter; 3][..], &[Voter; 9]].map(|roles| {
+        let profile = Profile {
+            roles,
+            latencies: &[2],
+            ..SCRIPTED
+        };
+        let mut traffic = 0;
+        let result = Cluster::new(&profile, 1, false).play(|cluster| {
+            cluster.await_links()?;
+            cluster.run(1000)?;
+            traffic = cluster.traffic_of_write(0)?;
+            Ok(())
+        });
+        assert_eq!(result, Ok(()));
+        traffic / (roles.len() - 1)
+    });
+
+    println!("bytes for each receiver: {few} with 3 sites, {many} with 9");
+    assert!(many < few + few / 5);
+}
+
+#[test]
+fn a_write_of_a_third_site_is_confirmed_at_once_to_a_client_that_waits() {
+    let profile = Profile {
+        latencies: &[2],
+        tick: 500,
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        for _ in 0..3 {
+            // Like the result of a command that s1 has forwarded to its home.
+            cluster.call_and_commit(0, "INCR n");
+            cluster.run(10)?;
+
+            let barrier = Barrier::Replicated { sites: 2 };
+            let position = cluster.drive(1, |host, cx| {
+                host.begin_barrier(barrier, host.wal.end(), cx)
+            });
+            cluster.run(10)?;
+            assert!(cluster.host(1).has_passed(barrier, position));
+        }
+        Ok(())
+    });
+}
+
+/// Runs a scenario on a cluster whose sites are all linked.
+fn play(profile: &Profile, scenario: Scenario) {
+    search_with(
+        SEEDS,
+        |_| *profile,
+        |cluster, _| {
+            cluster.await_links()?;
+            cluster.run(2 * profile.tick)?;
+            scenario(cluster)
+        },
+    );
+}
+
+/// Waits until the sites converge, and checks the replies of commands at each.
+fn expect(cluster: &mut Cluster, commands: &[(&str, &str)]) -> Result<(), String> {
+    cluster.converge()?;
+    for at in cluster.running() {
+        for (line, expected) in commands {
+            let reply = show(cluster.call(at, line));
+            ensure(reply == *expected, || {
+                format!("s{at}: {line} gives {reply}")
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn show(reply: Reply) -> String {
+    match reply {
+        Reply::Integer(number) => number.to_string(),
+        Reply::Array(parts) => parts.into_iter().map(show).collect::<Vec<_>>().join(" "),
+        other => text(other).unwrap_or_default(),
+    }
+}
+
+fn join(cluster: &mut Cluster) -> Result<(), String> {
+    let new = cluster.add_machine(Voter);
+    cluster.start(new);
+    cluster.converge()
+}
+
+/// Writes [`FILLED`] bytes to distinct keys, at these sites in turn.
+fn fill(cluster: &mut Cluster, sites: &[usize]) -> Result<(), String> {
+    let value = "v".repeat(FILLED / 50);
+    (0..50).zip(sites.iter().cycle()).try_for_each(|(key, at)| {
+        cluster.call_and_commit(*at, &format!("SET filled{key} {value}"));
+        cluster.run(2)
+    })
+}
+
+/// Writes [`FILLED`] bytes to one key, slowly enough for snapshots to be saved.
+fn overwrite(cluster: &mut Cluster, at: usize) -> Result<(), String> {
+    let line = format!("SET overwritten {}", "v".repeat(FILLED / 100));
+    (0..100).try_for_each(|_| {
+        cluster.call_and_commit(at, &line);
+        cluster.run(50)
+    })
+}
+
+fn check_sent_once(traffic: usize) -> Result<(), String> {
+    ensure((FILLED..FILLED + FILLED / 4).contains(&traffic), || {
+        format!("{traffic} bytes are sent for {FILLED}")
+    })
+}
+
+fn check_members(cluster: &mut Cluster, count: usize) -> Result<(), String> {
+    cluster.running().into_iter().try_for_each(|at| {
+        let members = cluster.site(at).members();
+        ensure(members.len() == count, || {
+            format!("s{at} knows {members:?}")
+        })
+    })
+}
