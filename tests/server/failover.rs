@@ -1,5 +1,6 @@
 //! Failover of an elected home: clients see no error when a site fails, and no job or lock is handed out twice.
 
+mod ageing;
 mod clients;
 mod memory;
 mod operating;

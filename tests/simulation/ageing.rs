@@ -1,9 +1,7 @@
 //! Ageing: three sites with an elected home and small disks live through restarts, replaced disks, outages of weeks
 //! and constant expiry, without an operator. The costs at the end are compared with those at the beginning.
 //!
-//! ```sh
-//! QUIPU_RESTARTS=10000 cargo test --release -p quipu-simulation -- --nocapture ageing
-//! ```
+//! `QUIPU_RESTARTS` sets the number of restarts. `cargo xtask test ageing` runs 10,000.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -78,7 +76,7 @@ fn a_cluster_lives_without_an_operator() {
     let restarts = setting("QUIPU_RESTARTS").unwrap_or(RESTARTS);
     let starts = usize::try_from(restarts).expect("a small number");
     let profile = Profile {
-        disk: Some(500_000 + 4 * starts * DISK_PER_START),
+        disk: Some(2_000_000 + 4 * starts * DISK_PER_START),
         ..AGEING
     };
 
@@ -142,7 +140,13 @@ fn restart(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(),
     cluster.crash(at, loses_power, None);
     cluster.start(at);
     cluster.await_links()?;
-    cluster.run(150)
+    cluster.run(150)?;
+
+    let running = cluster.running();
+    let has_space = |at| cluster.site(at).rejection(true).is_none();
+    ensure(running.into_iter().all(has_space), || {
+        "a disk is full".to_owned()
+    })
 }
 
 /// Lets a client of each site increment the counter and create a session.

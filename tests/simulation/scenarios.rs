@@ -199,7 +199,8 @@ fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
         ..SCRIPTED
     };
     let by_disk = Profile {
-        disk: Some(FILLED / 2),
+        // The smallest reserve has a megabyte.
+        disk: Some((1 << 20) + FILLED / 2),
         ..SCRIPTED
     };
     for profile in [by_dataset, by_disk] {

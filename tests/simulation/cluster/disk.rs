@@ -92,7 +92,12 @@ impl Disk {
 
     /// Returns the size of all files, in bytes.
     pub(crate) fn used(&self) -> usize {
-        self.0.borrow().used()
+        self.size_of(|_| true)
+    }
+
+    /// Returns the size of the files whose names pass a test, in bytes.
+    pub(crate) fn size_of(&self, test: impl Fn(&str) -> bool) -> usize {
+        self.0.borrow().size_of(test)
     }
 
     /// Returns the free bytes, if the disk has a size.
@@ -293,15 +298,14 @@ impl Files for Disk {
 }
 
 impl State {
-    fn used(&self) -> usize {
-        self.names
-            .values()
-            .map(|node| self.nodes[node].bytes.len())
-            .sum()
+    fn size_of(&self, test: impl Fn(&str) -> bool) -> usize {
+        let files = self.names.iter().filter(|(name, _)| test(name));
+        files.map(|(_, node)| self.nodes[node].bytes.len()).sum()
     }
 
     fn free(&self) -> Option<usize> {
-        self.size.map(|size| size.saturating_sub(self.used()))
+        self.size
+            .map(|size| size.saturating_sub(self.size_of(|_| true)))
     }
 
     /// Draws whether the next sync fails, and counts the fault.

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Backlog, Class, Disk as _, Input, Message, Peer, RaftMessage};
+use quipu_site::{Backlog, Class, Input, Intake, Message, Peer, RaftMessage};
 
 use super::{Cluster, Event, Task};
 
@@ -147,11 +147,7 @@ impl Cluster {
     pub(crate) fn release_packets(&mut self) {
         for from in 0..self.machines.len() {
             for to in 0..self.machines.len() {
-                while !self.is_blocked(from, to)
-                    && let Some(packet) = self.network.routes[from][to].held.pop_front()
-                {
-                    self.receive(packet);
-                }
+                self.release_route(from, to);
             }
         }
     }
@@ -261,9 +257,14 @@ impl Cluster {
     /// Delivers a packet that has arrived, or holds it back if its direction is blocked.
     pub(crate) fn deliver(&mut self, packet: Packet) {
         let Packet { from, to, .. } = packet;
-        if self.is_blocked(from, to) || !self.network.routes[from][to].held.is_empty() {
-            self.network.routes[from][to].held.push_back(packet);
-        } else {
+        self.network.routes[from][to].held.push_back(packet);
+        self.release_route(from, to);
+    }
+
+    fn release_route(&mut self, from: usize, to: usize) {
+        while !self.is_blocked(from, to)
+            && let Some(packet) = self.network.routes[from][to].held.pop_front()
+        {
             self.receive(packet);
         }
     }
@@ -379,16 +380,21 @@ impl Cluster {
         }
     }
 
-    /// Returns true if a direction is cut or delayed, or its receiver does not read: it is suspended, or cannot write
-    /// its WAL.
+    /// Returns true if a direction is cut or delayed, or its receiver does not read: it is suspended, or the next
+    /// message must wait for its disk.
     fn is_blocked(&self, from: usize, to: usize) -> bool {
         let route = &self.network.routes[from][to];
         let receiver = &self.machines[to];
-        let has_disk_error = receiver
+        let next = route
+            .held
+            .front()
+            .and_then(|packet| packet.message.as_ref());
+        let awaits_disk = receiver
             .host
             .as_ref()
-            .is_some_and(|host| host.wal.has_error());
-        route.is_cut || route.delayed_until.max(receiver.paused_until) > self.now || has_disk_error
+            .zip(next)
+            .is_some_and(|(host, next)| host.intake(next) == Intake::Wait);
+        route.is_cut || route.delayed_until.max(receiver.paused_until) > self.now || awaits_disk
     }
 
     fn receive(&mut self, packet: Packet) {
@@ -405,7 +411,9 @@ impl Cluster {
         ) {
             (Some(socket), Some(message)) => {
                 socket.last_received = self.now;
-                self.step(to, Input::Received(self.machines[from].name, &message));
+                if self.host(to).intake(&message) == Intake::Deliver {
+                    self.step(to, Input::Received(self.machines[from].name, &message));
+                }
             }
             (Some(_), None) => {
                 self.trace(|| format!("s{to} finds its link to s{from} closed"));

@@ -12,7 +12,8 @@ use quipu_site::data_dir::{
     identify, is_behind, mark_behind, open, read_absences, record, records, write_absences,
 };
 use quipu_site::{
-    Absences, Durability, Entry, MonotonicTime, Opened, SnapshotStep, Wal, WalOffset,
+    Absences, DiskSpace, Durability, Entry, MonotonicTime, Opened, SnapshotStep, SpacePlan, Wal,
+    WalOffset,
 };
 use quipu_store::{Frame, Rope};
 
@@ -36,6 +37,8 @@ pub(crate) struct Storage {
     /// The sync that is running. Later records wait for its end.
     running_sync: Option<PendingSync<OpenFile>>,
     has_error: bool,
+    /// The free space outside the host's reserve, if the disk has a size.
+    spare: Option<u64>,
 
     /// The position up to which the newest snapshot covers the WAL.
     last_snapshot: WalOffset,
@@ -85,6 +88,7 @@ impl Storage {
             is_sync_requested: false,
             running_sync: None,
             has_error: false,
+            spare: None,
             last_snapshot: found.content.last_snapshot,
             saved_snapshot: None,
         };
@@ -230,7 +234,7 @@ impl Wal for Storage {
     }
 
     fn free_space(&self) -> Option<u64> {
-        self.disk.free().map(|free| free as u64)
+        self.spare
     }
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
@@ -297,6 +301,23 @@ impl quipu_site::Disk for Storage {
 
     fn take_saved_snapshot(&mut self) -> Option<(WalOffset, Option<u64>)> {
         self.saved_snapshot.take()
+    }
+
+    fn space(&self) -> Option<DiskSpace> {
+        let free = self.disk.free()?;
+        let unfinished = self.disk.size_of(|name| name.ends_with("unfinished"));
+        let snapshot = file_name("copy", self.last_snapshot.0);
+        Some(DiskSpace {
+            capacity: (free + self.disk.used()) as u64,
+            free: ((free + unfinished) as u64).saturating_sub(self.end().since(self.written())),
+            snapshot: self.disk.size_of(|name| name == snapshot) as u64,
+            last_segment: WalOffset(self.writer.segments().last().copied().unwrap_or(0)),
+        })
+    }
+
+    fn set_space_plan(&mut self, plan: SpacePlan) {
+        self.spare = Some(plan.spare);
+        self.writer.limit_segment_size(plan.segment_size);
     }
 
     fn absences(&self) -> Absences {

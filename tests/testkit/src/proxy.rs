@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
@@ -29,6 +29,7 @@ struct State {
     /// Both sockets of each connection since the last cut.
     open: Vec<TcpStream>,
     shape: Arc<Mutex<Shape>>,
+    traffic: Arc<AtomicU64>,
 }
 
 /// The delay and the bandwidth limit. They apply to each direction of each connection separately.
@@ -77,6 +78,11 @@ impl Proxy {
         self.state.lock().unwrap().target = port;
     }
 
+    /// Returns the number of bytes that have arrived in both directions.
+    pub fn traffic(&self) -> u64 {
+        self.state.lock().unwrap().traffic.load(Ordering::Relaxed)
+    }
+
     /// Discards everything that the server sends, until the next cut.
     pub fn drop_replies(&self) {
         self.state
@@ -116,18 +122,8 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     to.set_nodelay(true)?;
     state.open.extend([from.try_clone()?, to.try_clone()?]);
 
-    spawn_relay(
-        from.try_clone()?,
-        to.try_clone()?,
-        Arc::default(),
-        Arc::clone(&state.shape),
-    );
-    spawn_relay(
-        to,
-        from,
-        Arc::clone(&state.drops_replies),
-        Arc::clone(&state.shape),
-    );
+    spawn_relay(from.try_clone()?, to.try_clone()?, Arc::default(), &state);
+    spawn_relay(to, from, Arc::clone(&state.drops_replies), &state);
     Ok(())
 }
 
@@ -138,14 +134,17 @@ fn spawn_relay(
     mut from: TcpStream,
     mut to: TcpStream,
     discards_data: Arc<AtomicBool>,
-    shape: Arc<Mutex<Shape>>,
+    state: &State,
 ) {
+    let shape = Arc::clone(&state.shape);
+    let traffic = Arc::clone(&state.traffic);
     let (sender, in_flight) = mpsc::sync_channel(WINDOW);
 
     // Either end may close the connection at any time.
     std::thread::spawn(move || {
         let mut bytes = vec![0; CHUNK];
         while let Ok(length @ 1..) = from.read(&mut bytes) {
+            traffic.fetch_add(length as u64, Ordering::Relaxed);
             let Shape {
                 delay,
                 bytes_per_second,

@@ -204,6 +204,7 @@ const LONG: &[Step] = &[
         .reading(LIBRARY),
     step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds)
         .reading(CODE),
+    step("ageing", "Restart a simulated cluster 10,000 times, and a real one 200 times", &[], ageing).reading(CODE),
     step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[])))
         .reading(CODE),
     step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root)))
@@ -384,6 +385,16 @@ fn seeds(root: &Path) -> Result<()> {
         "faults",
     ]);
     run(sites.env("QUIPU_SEEDS", "1000"))
+}
+
+/// Runs the long versions of both ageing tests, which print their tables.
+fn ageing(root: &Path) -> Result<()> {
+    for (program, restarts) in [("faults", "10000"), ("serve", "200")] {
+        run(rust_tests::cargo_test(root)
+            .args(["--test", program, "--", "--nocapture", "ageing::"])
+            .env("QUIPU_RESTARTS", restarts))?;
+    }
+    Ok(())
 }
 
 /// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
