@@ -247,3 +247,19 @@ tests:
             exp_annotations:
               summary: The disk of paris will be full within a day
               description: Enlarge the disk, or delete keys or other files.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_log_retention_limit_bytes{instance="paris"}', values: "200x20" }
+      - { series: 'quipu_peer_lag_bytes{instance="paris", site="tokyo"}', values: "0+10x20" }
+      - { series: 'quipu_peer_up{instance="paris", site="tokyo"}', values: "0x20" }
+      - { series: 'quipu_peer_lag_bytes{instance="paris", site="oslo"}', values: "150x20" }
+      - { series: 'quipu_peer_up{instance="paris", site="oslo"}', values: "1x20" }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: QuipuLogNearLimit }
+      - eval_time: 13m
+        alertname: QuipuLogNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, site: tokyo }
+            exp_annotations:
+              summary: tokyo lacks more than half of the log that paris keeps for it
+              description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.

@@ -99,6 +99,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no link to {{ $labels.site }}"
           description: Both sites keep serving, and their data diverges until the link is back. If the site will not return, run quipu forget.
+      - alert: QuipuLogNearLimit
+        # The lag grows steadily, whereas quipu_log_retained_bytes grows only with each snapshot.
+        expr: (quipu_peer_lag_bytes > ignoring (site) group_left quipu_log_retention_limit_bytes / 2) and quipu_peer_up == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.site }} lacks more than half of the log that {{ $labels.instance }} keeps for it"
+          description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.
       - alert: QuipuSiteBehind
         expr: quipu_peer_lag_bytes > 100e6 and on (instance, site) quipu_peer_up == 1
         for: 10m

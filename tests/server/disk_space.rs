@@ -82,3 +82,33 @@ fn sites_in_their_reserves_elect_a_leader_and_forget_a_lost_one() {
         (!members.contains(lost)).then_some(())
     });
 }
+
+#[test]
+fn the_log_for_an_absent_site_is_reported_before_its_limit_and_dropped_beyond_it() {
+    let paris = Site::start("paris", "--wal-retention 4mb");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+    tokyo.kill();
+    let warns = || run_quipu_at(&paris, "doctor").1.contains("tokyo lacks");
+    assert!(!warns());
+
+    let mut client = paris.client();
+    for _ in 0..60 {
+        client.expect(&[(&format!("SET k {}", "v".repeat(50_000)), "+OK")]);
+    }
+    assert!(warns());
+    client.call("BGREWRITEAOF");
+    wait_for("the snapshot", || {
+        (paris.metric("quipu_log_retained_bytes") > 3_000_000).then_some(())
+    });
+    assert_eq!(paris.metric("quipu_log_retention_limit_bytes"), 4 << 20);
+
+    client.expect(&[("CONFIG SET wal-retention 1mb", "+OK")]);
+    wait_for("a shorter log", || {
+        (paris.info("log_bytes") < 2_500_000).then_some(())
+    });
+    assert_eq!(paris.info("log_retained_bytes"), 0);
+
+    tokyo.restart();
+    tokyo.client().until("EXISTS k", |reply| reply == ":1");
+}

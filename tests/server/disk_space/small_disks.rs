@@ -64,16 +64,15 @@ fn deletions_free_a_disk_that_the_data_has_filled() {
 
 #[test]
 #[ignore = "needs unshare"]
-fn forgetting_a_site_frees_a_disk_that_its_log_has_filled() {
-    let paris = start_on_small_disk("--wal-retention 1gb");
+fn the_log_for_an_absent_site_never_fills_a_small_disk() {
+    let paris = start_on_small_disk("");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
     tokyo.kill();
-    assert!(write_to(&paris, 20).unwrap().starts_with(FULL));
+    assert_eq!(write_to(&paris, 20), None);
 
-    let mut client = paris.client();
-    client.expect(&[("QUIPU.FORGET tokyo", ":1")]);
-    client.until("INCR n", |reply| reply == ":1");
+    tokyo.restart();
+    tokyo.client().until("DBSIZE", |reply| reply == ":20");
 }
 
 #[test]

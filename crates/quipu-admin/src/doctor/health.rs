@@ -30,6 +30,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 
     for site in &survey.sites {
         findings.extend(lagging_peers(site));
+        findings.extend(retention_near_limit(site));
         findings.extend(weakened_channels(site));
         findings.extend(incomplete_migration(site));
         findings.extend(wrong_clock(site));
@@ -168,7 +169,7 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             String::new()
         };
         let detail = format!(
-            "They keep their writes for it until it returns{so_far}. Their logs have the reason. If it will \
+            "They keep their writes for it{so_far}, within --wal-retention. Their logs have the reason. If it will \
              not return, remove it with `quipu forget`."
         );
         Finding::new(Warning, "link", summary, &detail)
@@ -182,6 +183,31 @@ fn lagging_peers(site: &SiteStatus) -> impl Iterator<Item = Finding> {
         let detail = "Its reads are stale, and races are more likely. If the lag stays, the network or its \
                       disk cannot keep up with the writes.";
         Finding::new(Warning, "lag", summary, detail)
+    })
+}
+
+/// Reports the absent members that lack more than half of the WAL that a site may retain. Their lag grows steadily,
+/// whereas the retained WAL grows only with each snapshot, and can pass its limit in one step.
+fn retention_near_limit(site: &SiteStatus) -> impl Iterator<Item = Finding> {
+    let limit = site
+        .text("log_retention_limit_bytes")
+        .parse()
+        .unwrap_or(u64::MAX);
+    let links = site
+        .links()
+        .filter(move |link| !link.is_up && link.lag_bytes > limit / 2);
+
+    links.map(move |link| {
+        let summary = format!(
+            "{} lacks {} of the log of {}, which keeps at most {} for it",
+            link.to,
+            format_size(link.lag_bytes),
+            site.name(),
+            format_size(limit)
+        );
+        let detail = "Beyond that limit, the site needs a snapshot when it returns. Bring it back, or raise \
+                      --wal-retention and provide the disk space for it.";
+        Finding::new(Warning, "retention", summary, detail)
     })
 }
 

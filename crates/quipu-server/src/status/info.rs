@@ -419,6 +419,11 @@ fn disk_space(shards: &Shards, info: &mut Info) {
     info.add("disk_size_bytes", space.capacity);
     info.add("disk_free_bytes", space.spare());
     info.add("disk_reserve_bytes", space.reserve);
+
+    if let Some(wal) = super::wal_retention(shards) {
+        info.add("log_retained_bytes", wal.retained);
+        info.add("log_retention_limit_bytes", wal.limit);
+    }
 }
 
 /// Writes the progress of a start or a join, in the fields of Redis.

@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_site::{IN_SYNC, SpaceStatus};
+use quipu_site::{IN_SYNC, SpaceStatus, WalRetention};
 use quipu_store::Lookups;
 
 use crate::server::{Server, Shards};
@@ -33,6 +33,14 @@ fn disk_space(shards: &Shards) -> SpaceStatus {
     let all = shards.iter().map(|shard| shard.host.space_status());
     all.max_by_key(|status| (status.level, Reverse(status.spare())))
         .unwrap_or_default()
+}
+
+/// Returns the WAL that is retained for other sites, in the range that is closest to its limit. Returns `None` if no
+/// limit applies, as at a witness.
+fn wal_retention(shards: &Shards) -> Option<WalRetention> {
+    let all = shards.iter().map(|shard| shard.host.site.wal_retention());
+    all.filter(|wal| wal.limit != u64::MAX)
+        .min_by_key(|wal| wal.limit.saturating_sub(wal.retained))
 }
 
 /// Returns the status of each home. If its ranges differ, a status with a problem wins.

@@ -10,7 +10,7 @@ use quipu_store::RaceKind;
 use super::election::{ShardElection, awaits_voters, elections};
 use super::{
     clock_error, disk_space, home_statuses, lacks_home, lookups, peer_clocks, races,
-    shared_log_state,
+    shared_log_state, wal_retention,
 };
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
@@ -264,6 +264,19 @@ fn disk(shards: &Shards, page: &mut Page) {
     .value(space.reserve);
     page.metric("quipu_disk_low", "1 if the disk is full or nearly full")
         .value(u8::from(space.level != SpaceLevel::Ok));
+
+    if let Some(wal) = wal_retention(shards) {
+        page.metric(
+            "quipu_log_retained_bytes",
+            "Write-ahead log that is kept only for other sites",
+        )
+        .value(wal.retained);
+        page.metric(
+            "quipu_log_retention_limit_bytes",
+            "Size beyond which the log is no longer kept for other sites",
+        )
+        .value(wal.limit);
+    }
 }
 
 fn pubsub(broker: &Broker, page: &mut Page) {

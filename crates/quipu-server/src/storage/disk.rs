@@ -331,6 +331,10 @@ impl Disk {
             .space(end, WalOffset(last_segment.unwrap_or(0)))
     }
 
+    pub(super) fn space_plan(&self) -> Option<SpacePlan> {
+        self.state.gauge.plan()
+    }
+
     pub(super) fn set_space_plan(&self, plan: SpacePlan) {
         self.state.gauge.set_plan(plan);
     }

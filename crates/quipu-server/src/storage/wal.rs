@@ -1,7 +1,7 @@
 //! The write-ahead log (WAL): every frame that this site has made or received, in the order in which it applied them.
 //!
 //! This is the main thread's side. [`quipu_site::data_dir`] describes the files. A segment is deleted once a
-//! snapshot covers it and every member has its frames, or can get them from the shared log.
+//! snapshot covers it and the site no longer retains it for other members.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -279,6 +279,10 @@ impl Wal for FileWal {
 
     fn synced(&self) -> WalOffset {
         WalOffset(self.disk.synced())
+    }
+
+    fn free_space(&self) -> Option<u64> {
+        self.disk.space_plan().map(|plan| plan.spare)
     }
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {

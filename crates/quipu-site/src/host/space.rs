@@ -233,6 +233,8 @@ fn default_margin(capacity: u64) -> u64 {
 impl<D: Disk, C> Host<D, C> {
     /// Sets the inputs to the decisions about disk space. Call this before each tick.
     pub fn set_space_settings(&mut self, settings: SpaceSettings) {
+        self.site.replica.set_wal_limit(settings.wal_limit);
+
         let space = &mut self.space;
         space.settings = settings;
         space.settings_at = self.wal.end();

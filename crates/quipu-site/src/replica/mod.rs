@@ -142,6 +142,11 @@ impl Replica {
         self.is_disk_full = is_full;
     }
 
+    /// Changes [`Settings::wal_limit`].
+    pub(crate) const fn set_wal_limit(&mut self, bytes: Option<u64>) {
+        self.settings.wal_limit = bytes;
+    }
+
     /// Changes [`Settings::snapshot_every`], from the next snapshot on.
     pub(crate) const fn set_snapshot_interval(&mut self, millis: u64) {
         self.settings.snapshot_every = millis;
