@@ -25,7 +25,8 @@ impl<D: Disk, C> Host<D, C> {
             site, wal, space, ..
         } = self;
         // A peer's snapshot can replace the site's files only after the frames that complete it.
-        let completes_snapshot = || site.replica.has_reached_target(&site.store) == Some(false);
+        let completes_snapshot =
+            || site.replica.has_reached_target(&site.store) == Some(false) && !space.is_exhausted();
         !wal.has_error()
             && (!space.refuses_frames(site.is_snapshot_in_progress()) || completes_snapshot())
     }

@@ -151,6 +151,7 @@ impl<D: Disk, C> Host<D, C> {
     /// Passes an event to the site. The next commit writes the frames that it appends.
     pub fn step(&mut self, input: Input<'_>, cx: HostContext) {
         self.run_step(input, cx);
+        self.check_space_after_growth(cx);
         if self.site.syncs.is_due(&self.wal) {
             self.actions.push_back(Action::Commit);
         }

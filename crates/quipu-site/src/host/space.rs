@@ -124,9 +124,14 @@ impl Space {
         protects_snapshot || self.status.free < self.preallocated() / 2
     }
 
-    /// Returns true if the entries of an elected home would take the last free space.
+    /// Returns true if the entries of an elected home would take the last free space, which a small snapshot needs.
     pub(super) fn refuses_entries(&self) -> bool {
-        self.status.free < self.preallocated() / 8
+        self.status.free < self.preallocated() / 4
+    }
+
+    /// Returns true if not even the frames that complete a peer's snapshot may be written.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.status.free < self.preallocated() / 16
     }
 
     fn is_deep_in_reserve(&self) -> bool {
@@ -289,6 +294,10 @@ impl<D: Disk, C> Host<D, C> {
         site.replica
             .set_disk_full(space.status.level == SpaceLevel::Full);
         wal.set_space_plan(space.plan());
+        if space.refuses_entries() {
+            // Only a tick ends this state, because it can have other causes too.
+            site.election.set_unwritable(true);
+        }
         Some(disk)
     }
 

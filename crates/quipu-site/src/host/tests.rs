@@ -275,3 +275,16 @@ fn frames_take_neither_the_room_of_a_running_snapshot_nor_the_last_space() {
     assert_eq!(intake(&mut host, 15), Intake::Deliver);
     assert_eq!(intake(&mut host, 7), Intake::Discard);
 }
+
+#[test]
+fn a_voter_refuses_entries_before_the_next_tick_if_its_wal_takes_the_last_space() {
+    let mut host = host();
+    let me = host.site.name();
+    tick_with_free(&mut host, 5, 100);
+    assert!(!host.site.election.is_stalled(me, me));
+
+    set(&mut host, 2 << 20);
+    host.wal.space.as_mut().unwrap().free = 3 << 20;
+    host.commit(IDLE);
+    assert!(host.site.election.is_stalled(me, me));
+}
