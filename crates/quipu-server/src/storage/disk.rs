@@ -97,6 +97,8 @@ struct DiskState {
     /// The file that records the position of the latest sync, so that a truncated WAL is detected.
     watermark: Watermark,
     gauge: SpaceGauge,
+    /// The size of a segment in the host's latest plan. Every write checks it, so it takes no lock.
+    segment_size: AtomicU64,
     progress: watch::Sender<DiskProgress>,
     /// The positions up to which the WAL was passed to [`Disk::append`], written to the operating system, and synced.
     sent: AtomicU64,
@@ -134,6 +136,7 @@ impl DiskState {
     /// Calls a function with the `WalWriter`, and publishes its progress.
     fn with_writer<T>(&self, operation: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
+        writer.limit_segment_size(self.segment_size.load(Ordering::Relaxed));
         let synced = writer.synced();
         let result = operation(&mut writer);
 
@@ -182,6 +185,7 @@ impl Disk {
         let state = Arc::new(DiskState {
             watermark: Watermark::create(&directory.0, writer.synced()),
             gauge: SpaceGauge::new(&directory.0, snapshot, writer.written()),
+            segment_size: u64::MAX.into(),
             progress: sender,
             sent: writer.end().into(),
             written: writer.written().into(),
@@ -337,6 +341,9 @@ impl Disk {
 
     pub(super) fn set_space_plan(&self, plan: SpacePlan) {
         self.state.gauge.set_plan(plan);
+        self.state
+            .segment_size
+            .store(plan.segment_size, Ordering::Relaxed);
     }
 
     pub(crate) fn snapshots(&self) -> SnapshotResults {
@@ -490,15 +497,7 @@ impl WalThread {
     /// Starts one background sync when the current segment becomes full. The sync that ends the segment, which clients
     /// wait for, is then short.
     fn prepare_next_file(&mut self) {
-        let size = self
-            .state
-            .gauge
-            .plan()
-            .map_or(u64::MAX, |plan| plan.segment_size);
-        let is_full = self.state.with_writer(|writer| {
-            writer.limit_segment_size(size);
-            writer.is_file_full()
-        });
+        let is_full = self.state.with_writer(|writer| writer.is_file_full());
         if is_full && !self.was_full && self.fsync != Fsync::Always {
             self.sync_in_background();
         }

@@ -27,8 +27,7 @@ impl<D: Disk, C> Host<D, C> {
         // A peer's snapshot can replace the site's files only after the frames that complete it.
         let completes_snapshot =
             || site.replica.has_reached_target(&site.store) == Some(false) && !space.is_exhausted();
-        !wal.has_error()
-            && (!space.refuses_frames(site.is_snapshot_in_progress()) || completes_snapshot())
+        !wal.has_error() && (!space.refuses_frames() || completes_snapshot())
     }
 
     /// Decides about an encoded message from a linked site.
@@ -39,6 +38,7 @@ impl<D: Disk, C> Host<D, C> {
 
         match Message::decode(message) {
             Some(Message::Frame(_)) => Intake::Discard,
+            Some(Message::Entries { .. }) if self.space.protects_snapshot() => Intake::Discard,
             // These need the disk too, and are sent only once on a link.
             Some(
                 Message::Requests { .. }

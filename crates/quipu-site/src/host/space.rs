@@ -22,6 +22,10 @@ const MIN_PREALLOCATED: u64 = 256 << 10;
 /// The smallest segment of the WAL. The space is also checked whenever the WAL has grown by this much.
 const MIN_SEGMENT: u64 = 64 << 10;
 
+/// The bytes that one message can add to the WAL, because it releases the frames and entries that have waited for it.
+/// A small disk allows a third of its size for that.
+const MAX_BURST: u64 = 16 << 20;
+
 /// The spare space that is not low on a disk of any size, unless the reserve is larger.
 const AMPLE: u64 = 1 << 30;
 
@@ -90,11 +94,15 @@ pub(super) struct Space {
     status: SpaceStatus,
     /// The end of the WAL at the latest check.
     checked_at: WalOffset,
-    /// The time since which there is no spare space.
-    short_since: Option<MonotonicTime>,
+    /// The time since which there is no spare space, and the end of the WAL at that time.
+    short_since: Option<(MonotonicTime, WalOffset)>,
     /// The configured minimum time between two snapshots, in milliseconds.
     snapshot_interval: u64,
     has_failed_snapshot: bool,
+    /// The growth of the WAL since the running snapshot began, or 0.
+    written_while_saving: u64,
+    /// True if a snapshot is running, or the WAL is so long that a lack of space would begin one.
+    expects_snapshot: bool,
     /// The most memory since the latest snapshot that a lack of space has caused. `None` before the first one.
     peak_memory: Option<u64>,
     next_handover: MonotonicTime,
@@ -118,10 +126,22 @@ impl Space {
         self.short_since.is_some() && self.status.level != SpaceLevel::Full
     }
 
-    /// Returns true if the remaining space is needed for this site's own records, or for its running snapshot.
-    pub(super) fn refuses_frames(&self, is_saving: bool) -> bool {
-        let protects_snapshot = is_saving && !self.has_failed_snapshot && self.is_deep_in_reserve();
-        protects_snapshot || self.status.free < self.preallocated() / 2
+    /// Returns true if the remaining space is needed for a snapshot that is running or about to begin.
+    pub(super) fn protects_snapshot(&self) -> bool {
+        let SpaceStatus {
+            capacity,
+            free,
+            reserve,
+            ..
+        } = self.status;
+        let headroom = MAX_BURST.min(capacity / 3).max(self.margin() / 2);
+        let is_at_risk = reserve > 0 && free.saturating_sub(headroom) < reserve - self.margin();
+        self.expects_snapshot && !self.has_failed_snapshot && is_at_risk
+    }
+
+    /// Returns true if the remaining space is needed for a snapshot, or for this site's own records.
+    pub(super) fn refuses_frames(&self) -> bool {
+        self.protects_snapshot() || self.status.free < self.preallocated() / 2
     }
 
     /// Returns true if the entries of an elected home would take the last free space, which a small snapshot needs.
@@ -132,10 +152,6 @@ impl Space {
     /// Returns true if not even the frames that complete a peer's snapshot may be written.
     pub(super) fn is_exhausted(&self) -> bool {
         self.status.free < self.preallocated() / 16
-    }
-
-    fn is_deep_in_reserve(&self) -> bool {
-        self.status.free < self.status.reserve.saturating_sub(self.margin() / 2)
     }
 
     fn margin(&self) -> u64 {
@@ -162,10 +178,12 @@ impl Space {
             .map(|memory| memory + end.since(self.settings_at));
         let next_snapshot = by_files.min(by_memory.unwrap_or(u64::MAX));
 
+        // Data that is added during a snapshot can be in that snapshot too, and stays in the WAL until the next one.
+        let needed = next_snapshot + self.written_while_saving;
         let reserve = self
             .settings
             .reserve
-            .unwrap_or(next_snapshot + default_margin(disk.capacity));
+            .unwrap_or(needed + default_margin(disk.capacity));
         self.status.capacity = disk.capacity;
         self.status.free = disk.free;
         self.status.reserve = reserve;
@@ -174,12 +192,14 @@ impl Space {
         let was_full = self.status.level == SpaceLevel::Full;
         let hysteresis = if was_full { self.margin() / 4 } else { 0 };
         let is_short = disk.free < reserve.saturating_add(hysteresis);
-        self.short_since = is_short.then_some(self.short_since.unwrap_or(now));
+        self.short_since = is_short.then_some(self.short_since.unwrap_or((now, end)));
 
-        let has_waited = self
-            .short_since
-            .is_some_and(|since| was_full || now.since(since) >= MAX_WAIT);
-        self.status.level = if has_waited || self.is_deep_in_reserve() {
+        // The commands of other sites do not wait, so the WAL can keep growing.
+        let is_full = self.short_since.is_some_and(|(since, position)| {
+            let cannot_wait = end.since(position) > self.margin() / 2 || disk.free < reserve / 2;
+            was_full || cannot_wait || now.since(since) >= MAX_WAIT
+        });
+        self.status.level = if is_full {
             SpaceLevel::Full
         } else if self.status.spare() < reserve.max(AMPLE.min(disk.capacity / 10)) {
             SpaceLevel::Low
@@ -211,7 +231,7 @@ impl Space {
         if self.short_since.is_none() {
             // The other half of the space takes the writes during the snapshot.
             let threshold = self.share_of(self.status.spare()).max(disk.snapshot / 16);
-            return frees_segment && end.since(covered) > threshold;
+            return frees_segment && (end.since(covered) > threshold || self.protects_snapshot());
         }
 
         let memory = self.settings.memory.unwrap_or(0);
@@ -277,6 +297,7 @@ impl<D: Disk, C> Host<D, C> {
         if can_save && space.needs_snapshot(disk, site.snapshots.newest(), wal.end()) {
             space.peak_memory = Some(space.settings.memory.unwrap_or(0));
             site.request_snapshot();
+            space.expects_snapshot = true;
         }
 
         self.hand_over_if_full(cx);
@@ -290,10 +311,21 @@ impl<D: Disk, C> Host<D, C> {
         space.checked_at = wal.end();
         let disk = wal.space()?;
 
-        space.update(disk, site.snapshots.newest(), wal.end(), cx.now.monotonic);
+        let (covered, end) = (site.snapshots.newest(), wal.end());
+        let running = site
+            .snapshots
+            .begun()
+            .filter(|_| site.is_snapshot_in_progress());
+        space.written_while_saving = running.map_or(0, |begun| end.since(begun));
+        space.update(disk, covered, end, cx.now.monotonic);
+
+        let plan = space.plan();
+        wal.set_space_plan(plan);
+        let is_long = end.since(covered) > 2 * plan.segment_size;
+        space.expects_snapshot = running.is_some() || is_long && !site.is_loading();
+
         site.replica
             .set_disk_full(space.status.level == SpaceLevel::Full);
-        wal.set_space_plan(space.plan());
         if space.refuses_entries() {
             // Only a tick ends this state, because it can have other causes too.
             site.election.set_unwritable(true);

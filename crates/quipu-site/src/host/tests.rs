@@ -267,7 +267,7 @@ fn frames_take_neither_the_room_of_a_running_snapshot_nor_the_last_space() {
         assert_eq!(host.intake(&Message::Stuck.encode()), Intake::Deliver);
         host.intake(&frame)
     };
-    assert_eq!(intake(&mut host, 20), Intake::Deliver);
+    assert_eq!(intake(&mut host, 30), Intake::Deliver);
     assert_eq!(intake(&mut host, 15), Intake::Discard);
 
     // If no snapshot fits, only the deletions of other sites can help.
@@ -287,4 +287,26 @@ fn a_voter_refuses_entries_before_the_next_tick_if_its_wal_takes_the_last_space(
     host.wal.space.as_mut().unwrap().free = 3 << 20;
     host.commit(IDLE);
     assert!(host.site.election.is_stalled(me, me));
+}
+
+#[test]
+fn frames_stop_before_the_tick_that_begins_the_snapshot() {
+    let mut host = host();
+    tick_with_free(&mut host, 100, 100);
+
+    set(&mut host, 5 << 20);
+    host.wal.space.as_mut().unwrap().free = 20 << 20;
+    host.commit(IDLE);
+    assert!(!host.site.is_snapshot_in_progress() && !host.accepts_frames());
+}
+
+#[test]
+fn the_reserve_counts_the_writes_during_a_snapshot_twice() {
+    let mut host = host();
+    host.site.request_snapshot();
+    tick_with_free(&mut host, 100, 100);
+
+    set(&mut host, 1 << 20);
+    host.commit(IDLE);
+    assert_eq!(host.space_status().reserve >> 20, 28);
 }

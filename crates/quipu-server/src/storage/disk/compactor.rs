@@ -94,7 +94,8 @@ impl Compactor {
                     .with_writer(|writer| writer.drop_before(position));
                 self.state.publish_segments();
                 self.update_manifest();
-                self.state.gauge.on_wal_trimmed();
+                let written = self.state.written.load(Ordering::Relaxed);
+                self.state.gauge.on_wal_trimmed(written);
             }
             CompactorJob::Finish(done) => {
                 _ = self.request_sync().recv();

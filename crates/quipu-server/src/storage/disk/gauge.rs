@@ -124,8 +124,13 @@ impl SpaceGauge {
         state.snapshot = bytes;
     }
 
-    pub(super) fn on_wal_trimmed(&self) {
-        lock(&self.state).growth = (0, 0);
+    /// Measures the disk at once, after segments were deleted.
+    pub(super) fn on_wal_trimmed(&self, written: u64) {
+        let mut state = lock(&self.state);
+        state.growth = (0, 0);
+        state.next_measurement = 0;
+        drop(state);
+        self.refresh(written);
     }
 
     pub(super) fn plan(&self) -> Option<SpacePlan> {
