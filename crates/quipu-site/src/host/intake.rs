@@ -3,8 +3,14 @@
 //! Its links must keep working. Without heartbeats, it could neither send a peer what that lacks, nor learn which part
 //! of its WAL it may delete.
 
+use quipu_store::Frame;
+
 use super::{Disk, Host};
 use crate::protocol::Message;
+
+/// The size in bytes up to which entries need no room of their own. A new leader commits the earlier ones with such an
+/// entry.
+const SMALL_ENTRIES: u64 = 256;
 
 /// The treatment of a message from a linked site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,13 +38,21 @@ impl<D: Disk, C> Host<D, C> {
 
     /// Decides about an encoded message from a linked site.
     pub fn intake(&self, message: &[u8]) -> Intake {
-        if self.accepts_frames() {
+        let size = message.len() as u64;
+        let unapplied = || self.site.uncommitted_bytes() as u64;
+        let has_room = size <= SMALL_ENTRIES || self.space.has_room_for_entries(unapplied(), size);
+        let accepts_frames = self.accepts_frames();
+        if accepts_frames && has_room && !self.space.may_have_gap() {
             return Intake::Deliver;
         }
 
         match Message::decode(message) {
-            Some(Message::Frame(_)) => Intake::Discard,
-            Some(Message::Entries { .. }) if self.space.protects_snapshot() => Intake::Discard,
+            Some(Message::Frame(frame)) if !accepts_frames || self.is_early(frame) => {
+                Intake::Discard
+            }
+            Some(Message::Entries { .. }) if !has_room || self.space.protects_snapshot() => {
+                Intake::Discard
+            }
             // These need the disk too, and are sent only once on a link.
             Some(
                 Message::Requests { .. }
@@ -48,5 +62,19 @@ impl<D: Disk, C> Host<D, C> {
             ) if self.wal.has_error() => Intake::Wait,
             _ => Intake::Deliver,
         }
+    }
+
+    /// Returns true if a frame depends on changes that have not arrived. Such frames would pile up in memory behind a
+    /// discarded one, and then reach the disk all at once.
+    fn is_early(&self, bytes: &[u8]) -> bool {
+        let (Ok(frame), Ok(seen)) = (Frame::from_bytes(bytes), Frame::seen_by(&bytes.into()))
+        else {
+            return false;
+        };
+        let previous = (frame.first > 1).then(|| (frame.incarnation, frame.first - 1));
+        !seen
+            .into_iter()
+            .chain(previous)
+            .all(|change| self.site.store.knows_change(change))
     }
 }

@@ -32,6 +32,9 @@ const AMPLE: u64 = 1 << 30;
 /// The time for which writes wait for spare space before they are refused, in milliseconds.
 const MAX_WAIT: u64 = 2000;
 
+/// The time within which other sites repeat the frames that were discarded, in milliseconds.
+const REPEAT_TIME: u64 = 5000;
+
 /// The highest expected growth of the WAL, in bytes per millisecond. Snapshots must be frequent enough for it.
 const MAX_WRITE_RATE: u64 = 400_000;
 
@@ -103,6 +106,8 @@ pub(super) struct Space {
     written_while_saving: u64,
     /// True if a snapshot is running, or the WAL is so long that a lack of space would begin one.
     expects_snapshot: bool,
+    /// The time until which discarded frames may still be missing.
+    gap_until: Option<MonotonicTime>,
     /// The most memory since the latest snapshot that a lack of space has caused. `None` before the first one.
     peak_memory: Option<u64>,
     next_handover: MonotonicTime,
@@ -147,6 +152,21 @@ impl Space {
     /// Returns true if the entries of an elected home would take the last free space, which a small snapshot needs.
     pub(super) fn refuses_entries(&self) -> bool {
         self.status.free < self.preallocated() / 4
+    }
+
+    /// Returns true if entries of `size` bytes may follow `unapplied` bytes of earlier ones. Each is written twice, and
+    /// all can become due at once. A single one may use the reserve, because it can be a deletion.
+    pub(super) fn has_room_for_entries(&self, unapplied: u64, size: u64) -> bool {
+        let room = match unapplied {
+            0 => self.status.free,
+            _ => self.status.spare() + self.margin() / 2,
+        };
+        self.status.reserve == 0 || 2 * (unapplied + size) <= room
+    }
+
+    /// Returns true if frames were refused recently.
+    pub(super) const fn may_have_gap(&self) -> bool {
+        self.gap_until.is_some()
     }
 
     /// Returns true if not even the frames that complete a peer's snapshot may be written.
@@ -323,6 +343,10 @@ impl<D: Disk, C> Host<D, C> {
         wal.set_space_plan(plan);
         let is_long = end.since(covered) > 2 * plan.segment_size;
         space.expects_snapshot = running.is_some() || is_long && !site.is_loading();
+        space.gap_until.take_if(|until| *until <= cx.now.monotonic);
+        if space.refuses_frames() {
+            space.gap_until = Some(cx.now.monotonic + REPEAT_TIME);
+        }
 
         site.replica
             .set_disk_full(space.status.level == SpaceLevel::Full);

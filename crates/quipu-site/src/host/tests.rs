@@ -298,6 +298,13 @@ fn frames_stop_before_the_tick_that_begins_the_snapshot() {
     host.wal.space.as_mut().unwrap().free = 20 << 20;
     host.commit(IDLE);
     assert!(!host.site.is_snapshot_in_progress() && !host.accepts_frames());
+
+    // Once there is space again, a frame behind a discarded one is discarded too.
+    tick_with_free(&mut host, 100, 200);
+    let mut tokyo = store("tokyo", 1);
+    let frames = ["INCR a", "INCR b"].map(|line| crate::testing::write(&mut tokyo, line).remove(0));
+    let intakes = frames.map(|frame| host.intake(&Message::encode_frame(&frame.bytes)));
+    assert_eq!(intakes, [Intake::Deliver, Intake::Discard]);
 }
 
 #[test]
@@ -309,4 +316,17 @@ fn the_reserve_counts_the_writes_during_a_snapshot_twice() {
     set(&mut host, 1 << 20);
     host.commit(IDLE);
     assert_eq!(host.space_status().reserve >> 20, 28);
+}
+
+#[test]
+fn only_a_single_entry_may_use_the_room_for_the_snapshot() {
+    let mut host = host();
+    tick_with_free(&mut host, 26, 100);
+    let has_room = |(unapplied, size): (u64, u64)| {
+        host.space.has_room_for_entries(unapplied << 20, size << 20)
+    };
+    assert_eq!(
+        [(1, 1), (4, 1), (0, 10), (0, 14)].map(has_room),
+        [true, false, true, false]
+    );
 }
