@@ -11,6 +11,7 @@ use quipu_site::data_dir::DataDirWriter;
 use quipu_store::Rope;
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::gauge::SpaceGauge;
 use super::{Disk, DiskJob, DiskState};
 use crate::clock::instant;
 use crate::storage::files::Directory;
@@ -93,9 +94,9 @@ impl Compactor {
                 self.state
                     .with_writer(|writer| writer.drop_before(position));
                 self.state.publish_segments();
-                self.update_manifest();
+                self.delete_replaced_files(SpaceGauge::on_wal_trimmed);
                 let written = self.state.written.load(Ordering::Relaxed);
-                self.state.gauge.on_wal_trimmed(written);
+                self.state.gauge.refresh(written);
             }
             CompactorJob::Finish(done) => {
                 _ = self.request_sync().recv();
@@ -147,8 +148,7 @@ impl Compactor {
         if let Some(size) = self.while_busy(|dir_writer| dir_writer.end_snapshot(position)) {
             lock(&self.state.status).snapshots.size = size;
             lock(&self.state.status).snapshots.completed = Some(position);
-            self.update_manifest();
-            self.state.gauge.set_snapshot_size(size);
+            self.delete_replaced_files(|gauge| gauge.set_snapshot_size(size));
         }
 
         if let Some(error) = self.dir_writer.take_error() {
@@ -157,6 +157,15 @@ impl Compactor {
             ));
         }
         lock(&self.state.status).snapshots.ended = Some(position);
+    }
+
+    /// Updates the manifest, which deletes the files that it no longer lists, and tells the gauge.
+    fn delete_replaced_files(&mut self, report: impl FnOnce(&SpaceGauge)) {
+        let state = Arc::clone(&self.state);
+        state.gauge.while_deleting(|| {
+            self.update_manifest();
+            report(&state.gauge);
+        });
     }
 
     /// Asks the WAL thread to sync everything that was handed over. Returns the receiver of its confirmation.

@@ -37,6 +37,8 @@ struct GaugeState {
     /// The bytes by which the newest snapshot exceeds the previous one, and the monotonic time until which they count
     /// as free. The WAL has the same data until it is trimmed, and the disk must not seem full for that moment.
     growth: (u64, u64),
+    /// The number of beginnings and ends of [deletions](SpaceGauge::while_deleting). It is odd during one.
+    deletions: u64,
     plan: Option<SpacePlan>,
     /// The monotonic times from which the next steps are due.
     next_measurement: u64,
@@ -66,7 +68,7 @@ impl SpaceGauge {
     pub(super) fn refresh(&self, written: u64) {
         let before = *lock(&self.state);
         let now = monotonic();
-        if now < before.next_measurement {
+        if now < before.next_measurement || before.deletions % 2 == 1 {
             return;
         }
         let Some(mut usage) = reserve::measure(&self.directory) else {
@@ -84,9 +86,19 @@ impl SpaceGauge {
         usage.free = usage.free.saturating_add(before.unfinished.max(growth));
 
         let mut state = lock(&self.state);
-        state.usage = Some(usage);
-        state.written = written;
-        state.next_measurement = now + MEASURE_INTERVAL;
+        if state.deletions == before.deletions {
+            state.usage = Some(usage);
+            state.written = written;
+            state.next_measurement = now + MEASURE_INTERVAL;
+        }
+    }
+
+    /// Runs work that deletes files and then reports that here. Their space already counts as free, so a measurement
+    /// in between would count it twice.
+    pub(super) fn while_deleting(&self, work: impl FnOnce()) {
+        lock(&self.state).deletions += 1;
+        work();
+        lock(&self.state).deletions += 1;
     }
 
     /// Returns the space that is left when the WAL is written up to `end`.
@@ -122,15 +134,14 @@ impl SpaceGauge {
             monotonic() + TRIM_DELAY,
         );
         state.snapshot = bytes;
+        state.unfinished = 0;
     }
 
-    /// Measures the disk at once, after segments were deleted.
-    pub(super) fn on_wal_trimmed(&self, written: u64) {
+    /// Makes the next measurement due, after segments were deleted.
+    pub(super) fn on_wal_trimmed(&self) {
         let mut state = lock(&self.state);
         state.growth = (0, 0);
         state.next_measurement = 0;
-        drop(state);
-        self.refresh(written);
     }
 
     pub(super) fn plan(&self) -> Option<SpacePlan> {
