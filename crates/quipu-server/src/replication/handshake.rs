@@ -41,6 +41,9 @@ use crate::tasks::spawn;
 /// The maximum size of a message before the other end is authenticated, in bytes.
 const MAX_HELLO: usize = 16 << 10;
 
+/// The first format whose releases use a [key of its own](dialer_proof) for the proof of the dialing site.
+const DIALER_KEY: u8 = 8;
+
 /// The time for which a stop waits for all links.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -116,11 +119,18 @@ pub(crate) async fn accept(
 
     let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
     // The other end receives no content unless it knows the secret.
-    if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
+    if answer != dialer_proof(secret.as_deref(), &theirs, &ours, &binding) {
         return Err(io::Error::new(
             ErrorKind::PermissionDenied,
             "a site without the cluster's secret",
         ));
+    }
+
+    // The proof of an older release can be obtained without the secret. Once the cluster has a newer format, it refuses
+    // such sites anyway. An older witness may still be in use, and gets its link when this site dials it.
+    let is_older_witness = theirs.role == Role::Witness && theirs.formats.1 < DIALER_KEY;
+    if is_older_witness && shard.get()?.host.site.format() >= DIALER_KEY {
+        return Err(ErrorKind::PermissionDenied.into());
     }
 
     if ends_after_hellos(&shard, &ours, &theirs) {
@@ -201,7 +211,7 @@ async fn authenticate(
         let error = "the site does not have the cluster's secret";
         return Err(io::Error::new(ErrorKind::PermissionDenied, error));
     }
-    let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
+    let answer = dialer_proof(secret.as_deref(), ours, &theirs, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
 
     shard
@@ -217,6 +227,23 @@ async fn authenticate(
         return Ok(());
     }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
+}
+
+/// Returns the dialing site's answer to the accepting site's challenge.
+///
+/// An accepting site answers any challenge. If both ends used the same key, a stranger could get the answer for one
+/// connection by opening a second one (a reflection attack).
+fn dialer_proof(secret: Option<&str>, dialer: &Hello, acceptor: &Hello, binding: &[u8]) -> Vec<u8> {
+    let has_own_key = dialer.formats.1.min(acceptor.formats.1) >= DIALER_KEY;
+    let key = secret
+        .filter(|secret| has_own_key && !secret.is_empty())
+        .map(|secret| format!("dialer {secret}"));
+    proof(
+        key.as_deref().or(secret),
+        acceptor.challenge,
+        &acceptor.site,
+        binding,
+    )
 }
 
 /// Returns true if a connection ends after the hellos, without an error: it is between two sites that are
@@ -434,4 +461,29 @@ pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_crdt::ReplicaId;
+    use quipu_site::{Settings, Site};
+    use quipu_store::Store;
+
+    use super::*;
+
+    #[test]
+    fn the_answer_of_an_accepting_site_is_no_proof_for_a_dialing_one() {
+        let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
+        let current = Site::open(store.into(), Settings::new("paris"), 7).hello(42, Vec::new());
+        let older = Hello {
+            formats: (4, 7),
+            ..current.clone()
+        };
+
+        let reflected = proof(Some("secret"), 42, "paris", &[]);
+        let is_valid =
+            |dialer, acceptor| dialer_proof(Some("secret"), dialer, acceptor, &[]) == reflected;
+        assert!(!is_valid(&current, &current));
+        assert!(is_valid(&older, &current) && is_valid(&current, &older));
+    }
 }
