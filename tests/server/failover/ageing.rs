@@ -1,11 +1,6 @@
 //! Real processes live through many kills, replaced disks and constant expiry. `QUIPU_RESTARTS` sets the number of
 //! restarts. The simulator has the long version of this test.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "the costs are the result of a long run"
-)]
-
 use std::time::Duration;
 
 use quipu_testkit::{Proxy, Site};

@@ -37,6 +37,8 @@ pub(crate) struct Storage {
     /// The sync that is running. Later records wait for its end.
     running_sync: Option<PendingSync<OpenFile>>,
     has_error: bool,
+    /// The highest position that was written when a sync could have failed.
+    written_before_sync: WalOffset,
     /// The free space outside the host's reserve, if the disk has a size.
     spare: Option<u64>,
 
@@ -88,6 +90,7 @@ impl Storage {
             is_sync_requested: false,
             running_sync: None,
             has_error: false,
+            written_before_sync: WalOffset::ZERO,
             spare: None,
             last_snapshot: found.content.last_snapshot,
             saved_snapshot: None,
@@ -103,6 +106,7 @@ impl Storage {
             return false;
         }
 
+        self.written_before_sync = self.written_before_sync.max(self.written());
         self.has_error = self.writer.write().is_err();
         if !self.has_error && std::mem::take(&mut self.is_sync_requested) {
             self.running_sync = self.writer.begin_sync();
@@ -112,6 +116,7 @@ impl Storage {
 
     /// Completes the running sync, if there is one. Returns false if it fails. Its records are then written again.
     pub(super) fn end_sync(&mut self) -> bool {
+        self.written_before_sync = self.written_before_sync.max(self.written());
         let sync = self.running_sync.take();
         sync.is_none_or(|sync| self.writer.end_sync(sync.run()).is_ok())
     }
@@ -164,11 +169,19 @@ impl Storage {
         is_behind(&self.disk).expect("names can be listed")
     }
 
-    /// Returns the frames that a power cut may lose.
-    pub(crate) fn unsynced_frames(&self) -> impl Iterator<Item = &Frame> {
+    /// Returns the frames that a crash may lose whatever the server does. A power cut loses the unsynced ones. A kill
+    /// loses those that the operating system has dropped in a failed sync, until they are written again.
+    pub(crate) fn frames_at_risk(&self, loses_power: bool) -> impl Iterator<Item = &Frame> {
+        let (after, until) = if loses_power {
+            (self.synced(), self.end())
+        } else {
+            (self.written(), self.written_before_sync)
+        };
+
         let stored = self.frames.iter().rev();
         stored
-            .take_while(|stored| stored.next > self.synced())
+            .take_while(move |stored| stored.next > after)
+            .filter(move |stored| stored.next <= until)
             .map(|stored| &stored.frame)
     }
 

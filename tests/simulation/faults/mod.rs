@@ -228,9 +228,7 @@ impl Cluster {
 
         self.nemesis.stops.remove(&at);
         self.machines[at].has_power = !loses_power;
-        if loses_power {
-            self.excuse_unsynced_writes(at);
-        }
+        self.excuse_unsynced_writes(at, loses_power);
         self.end_process(at);
 
         if loses_power {

@@ -73,7 +73,7 @@ fn copy<F: Files>(
     synced: u64,
     progress: &mut impl FnMut(CopyStep),
 ) -> Result<u64, CopyError> {
-    let site = site_name(from)?;
+    let owner = site_name(from)?;
     let mut manifest = needed_files(from, synced)?;
 
     let mut size = 0;
@@ -96,7 +96,7 @@ fn copy<F: Files>(
 
     // The manifest gets the exact end of the WAL, so that any later truncation is detected.
     let verified = verify_records(to, &manifest, &mut |size| {
-        progress(CopyStep::Verifying(size))
+        progress(CopyStep::Verifying(size));
     })?;
     manifest.synced = verified.end;
     if let Some(base) = manifest.segments.last().filter(|_| verified.is_torn) {
@@ -117,7 +117,7 @@ fn copy<F: Files>(
     let is_behind = identity::is_behind(from).map_err(failed)?;
     identity::mark_behind(to, is_behind || verified.is_torn)?;
 
-    write_name(to, &site)?;
+    write_name(to, &owner)?;
     manifest.write(to)?;
     Ok(verified.size)
 }

@@ -113,11 +113,11 @@ impl Cluster {
         }
     }
 
-    /// Before a power cut: lets the site's unsynced writes be lost, unless a reply has promised that they are on disk.
-    pub(crate) fn excuse_unsynced_writes(&mut self, at: usize) {
+    /// Before a crash: lets the writes be lost that it puts at risk, unless a reply has promised that they are on disk.
+    pub(crate) fn excuse_unsynced_writes(&mut self, at: usize, loses_power: bool) {
         let machine = &self.machines[at];
         let host = machine.host.as_ref().expect("the site runs");
-        let frames = host.wal.unsynced_frames();
+        let frames = host.wal.frames_at_risk(loses_power);
 
         for frame in frames.filter(|frame| frame.incarnation.node == machine.name) {
             let operations = self.history.operations_of(frame.incarnation);
