@@ -7,8 +7,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_crdt::ReplicaId;
-use quipu_site::Durability;
-use quipu_site::data_dir::open;
+use quipu_site::data_dir::{file_name, open};
+use quipu_site::{Disk as _, Durability};
 
 use crate::cluster::Cluster;
 use crate::cluster::disk::Disk;
@@ -60,7 +60,7 @@ struct Costs {
     restart: usize,
     /// The memory of one site's data and metadata.
     memory: usize,
-    /// The size of its directory after a snapshot. A start reads all of it.
+    /// The size of its directory after a snapshot, without the open segment of the WAL. A start reads all of it.
     disk: usize,
 }
 
@@ -220,12 +220,18 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
         "the directory does not open".to_owned()
     })?;
 
+    let space = cluster
+        .host(follower)
+        .wal
+        .space()
+        .expect("the disk has a size");
+    let open_segment = file_name("log", space.last_segment.0);
     Ok(Costs {
         write,
         idle,
         restart,
         memory: usize::try_from(allocations.bytes_current).expect("a site takes memory"),
-        disk: disk.used(),
+        disk: disk.size_of(|name| name != open_segment),
     })
 }
 

@@ -33,6 +33,7 @@ pub(crate) struct TestWal {
     pub(crate) written: Option<WalOffset>,
     /// The position of a frame that cannot be read.
     pub(crate) corrupt: Option<u64>,
+    pub(crate) free_space: Option<u64>,
 }
 
 impl Wal for TestWal {
@@ -46,6 +47,10 @@ impl Wal for TestWal {
 
     fn written(&self) -> WalOffset {
         self.written.unwrap_or(self.end())
+    }
+
+    fn free_space(&self) -> Option<u64> {
+        self.free_space
     }
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {

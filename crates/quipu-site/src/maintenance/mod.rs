@@ -20,7 +20,6 @@ use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
 pub use retention::WalRetention;
-pub(crate) use retention::trim_wal;
 pub(crate) use values::ValueRequests;
 
 /// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values. Also

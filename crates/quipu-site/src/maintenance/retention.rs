@@ -9,12 +9,19 @@
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{Effect, WalOffset};
+use crate::protocol::{Effect, MonotonicTime, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
 /// The multiple of a snapshot's size up to which frames are retained. A snapshot is then much cheaper to send.
 const SNAPSHOTS_RETAINED: u64 = 2;
+
+/// The number of [chunks](crate::Settings::chunk) that are retained even on a full disk. Dropping them would free
+/// little, and the disks on both sides of a partition tend to fill together.
+const MIN_CHUNKS: u64 = 4;
+
+/// The time for which a linked site may need more of the WAL than the disk allows, in milliseconds.
+const MAX_LAG: u64 = 30_000;
 
 /// The part of the WAL that is kept only for other sites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +30,8 @@ pub struct WalRetention {
     pub retained: u64,
     /// The size beyond which it is dropped, or `u64::MAX` if no limit is known.
     pub limit: u64,
+    /// The time since which linked sites need more than the disk allows.
+    exceeded_since: Option<MonotonicTime>,
 }
 
 impl Default for WalRetention {
@@ -30,48 +39,60 @@ impl Default for WalRetention {
         Self {
             retained: 0,
             limit: u64::MAX,
+            exceeded_since: None,
         }
     }
 }
 
-/// Tells the host to drop the WAL before `releasable`, except for the part that a peer may still need and the limit
-/// allows. `snapshot_size` is the size of the newest snapshot, if that is known.
-pub(crate) fn trim_wal(
-    releasable: WalOffset,
-    snapshot_size: Option<u64>,
-    others: &[NodeName],
-    peers: &mut Peers,
-    cx: &mut Cx<'_>,
-) -> WalRetention {
-    let mut on_links = others.to_vec();
-    if cx.replica.uses_shared_log() {
-        // The shared log keeps frames for the members that use it.
-        let on_shared_log = members::on_shared_log(cx.store);
-        on_links.retain(|name| !on_shared_log.contains(name));
-    }
-    let mut needed = peers.update_needed_offset(&on_links, cx.store);
+impl WalRetention {
+    /// Tells the host to drop the WAL before `releasable`, except for the part that a peer may still need and the limit
+    /// allows. `snapshot_size` is the size of the newest snapshot, if that is known.
+    pub(crate) fn trim(
+        &mut self,
+        releasable: WalOffset,
+        snapshot_size: Option<u64>,
+        others: &[NodeName],
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        let mut on_links = others.to_vec();
+        if cx.replica.uses_shared_log() {
+            // The shared log keeps frames for the members that use it.
+            let on_shared_log = members::on_shared_log(cx.store);
+            on_links.retain(|name| !on_shared_log.contains(name));
+        }
+        let mut needed = peers.update_needed_offset(&on_links, cx.store);
 
-    let retained_from = |position: WalOffset| releasable.since(position.max(cx.wal.begin()));
-    let disk_limit = disk_limit(retained_from(needed), cx);
-    let limit = disk_limit.min(absence_limit(snapshot_size, others, peers, cx));
-    if retained_from(needed) > limit {
-        // A linked site is catching up. Without the frames since its snapshot, it would need another one.
-        needed = peers.needed_by_linked();
-    }
-    if retained_from(needed) > disk_limit {
-        needed = releasable;
-    }
+        let retained_from = |position: WalOffset| releasable.since(position.max(cx.wal.begin()));
+        let disk_limit = disk_limit(retained_from(needed), cx);
+        let limit = disk_limit.min(absence_limit(snapshot_size, others, peers, cx));
+        if retained_from(needed) > limit {
+            // A linked site is catching up. Without the frames since its snapshot, it would need another one.
+            needed = peers.needed_by_linked();
+        }
 
-    let retained = retained_from(needed);
-    cx.out.push(Effect::DropWalBefore(releasable.min(needed)));
-    WalRetention { retained, limit }
+        let now = cx.now.monotonic;
+        let is_exceeded = retained_from(needed) > disk_limit;
+        self.exceeded_since = is_exceeded.then_some(self.exceeded_since.unwrap_or(now));
+        if self
+            .exceeded_since
+            .is_some_and(|since| now.since(since) >= MAX_LAG)
+        {
+            needed = releasable;
+        }
+
+        self.retained = retained_from(needed);
+        self.limit = limit;
+        cx.out.push(Effect::DropWalBefore(releasable.min(needed)));
+    }
 }
 
 /// Returns half of the disk space that neither the site's own data nor the reserve needs.
 fn disk_limit(retained: u64, cx: &Cx<'_>) -> u64 {
+    let min = MIN_CHUNKS * cx.replica.settings().chunk as u64;
     cx.wal
         .free_space()
-        .map_or(u64::MAX, |free| free.saturating_add(retained) / 2)
+        .map_or(u64::MAX, |free| min.max(free.saturating_add(retained) / 2))
 }
 
 /// Returns the limit for the members without a link, whatever the size of the disk.
@@ -98,4 +119,48 @@ fn is_in_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> bool {
         members.partition(|name| *name == me || peers.is_linked(*name));
     present.len() > absent.len()
         || present.len() == absent.len() && present.iter().min() < absent.iter().min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::TestSite;
+    use crate::{Input, Wal};
+
+    /// Returns a site with a full disk, and a snapshot that covers this many frames which tokyo lacks.
+    fn full_site(frames: usize) -> TestSite {
+        let mut paris = TestSite::new("paris");
+        paris.add_member("tokyo");
+        paris.wal.free_space = Some(0);
+        for _ in 0..frames {
+            paris.call("INCR n");
+            paris.cx().commit();
+        }
+
+        let end = paris.wal.end();
+        paris.step(Input::SnapshotSaved(end, Some(1)));
+        paris
+    }
+
+    fn retains(site: &mut TestSite, time: u64) -> bool {
+        site.at(time)
+            .step(Input::Tick)
+            .contains(&Effect::DropWalBefore(WalOffset::ZERO))
+    }
+
+    #[test]
+    fn a_full_disk_drops_the_wal_for_an_absent_site_unless_it_is_short() {
+        assert!(retains(&mut full_site(10), 0));
+        assert!(!retains(&mut full_site(500), 0));
+    }
+
+    #[test]
+    fn a_full_disk_gives_a_linked_site_time_to_catch_up() {
+        let mut paris = full_site(500);
+        paris.link_to("tokyo", 1);
+        assert_eq!(
+            [0, MAX_LAG - 1, MAX_LAG].map(|time| retains(&mut paris, time)),
+            [true, true, false]
+        );
+    }
 }

@@ -548,7 +548,8 @@ impl Site {
         }
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
-        self.retention = maintenance::trim_wal(releasable, snapshots.size(), others, peers, cx);
+        self.retention
+            .trim(releasable, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
 
         let sources = Sources {
