@@ -135,6 +135,7 @@ impl Storage {
 
                 if size.is_some() {
                     self.last_snapshot = WalOffset(position);
+                    self.write_manifest();
                 }
                 self.saved_snapshot = Some((WalOffset(position), size));
             }

@@ -34,7 +34,7 @@ use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{Effect, Input, Message, Now, SnapshotStep, WalOffset};
+use crate::protocol::{Effect, Input, Message, MonotonicTime, Now, SnapshotStep, WalOffset};
 use crate::replication::Backlog;
 use crate::site::Site;
 use absences::AbsenceRecord;
@@ -55,6 +55,7 @@ pub struct Host<D, C> {
     /// The WAL, on the runtime's disk.
     pub wal: D,
     held: Vec<HeldReply<C>>,
+    last_commit: MonotonicTime,
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
     behind_mark: BehindMark,
@@ -110,6 +111,7 @@ impl<D: Disk, C> Host<D, C> {
             site,
             wal,
             held: Vec::new(),
+            last_commit: MonotonicTime::ZERO,
             is_backlogged: false,
             behind_mark: BehindMark::Inherited,
             due_sync: None,
@@ -132,6 +134,7 @@ impl<D: Disk, C> Host<D, C> {
         }
 
         let end = self.wal.end();
+        self.last_commit = cx.now.monotonic;
         self.site.commit(&mut self.wal, cx.now);
         if self.site.needs_poll() {
             self.run_step(Input::Poll, cx);

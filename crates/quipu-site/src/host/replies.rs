@@ -14,8 +14,8 @@ pub struct Dependency {
     /// A position within the frame that has the client's latest write, or zero. If that write changed nothing, no such
     /// frame is made.
     wrote: WalOffset,
-    /// The end of the WAL when the latest result of a home arrived. It matters if the client's command made no frame.
-    decided: WalOffset,
+    /// The end of the WAL at that write, which covers the client's earlier ones. It matters if no frame is made.
+    preceding: WalOffset,
     /// True if the client has read something that must be linearizable.
     is_linearizable: bool,
 }
@@ -56,8 +56,10 @@ impl<C> HeldReply<C> {
         };
 
         // A command that changed nothing has not made a frame.
-        let Dependency { wrote, decided, .. } = self.dependency;
-        let own = if wrote <= position { wrote } else { decided };
+        let Dependency {
+            wrote, preceding, ..
+        } = self.dependency;
+        let own = if wrote <= position { wrote } else { preceding };
         durable >= position || (is_stuck && durable >= own)
     }
 }
@@ -68,13 +70,19 @@ impl<D: Disk, C> Host<D, C> {
     #[inline]
     pub fn record_write(&mut self, dependency: &mut Dependency) {
         self.is_backlogged |= self.has_large_commit();
-        dependency.wrote = self.wal.end() + 1;
+
+        // A full frame, or one of an earlier time, is sealed already. The position must lie after those.
+        for frame in self.site.store.pending_frames.take_sealed() {
+            self.wal.append(frame, self.last_commit);
+            self.actions.push_back(Action::Progress);
+        }
+        dependency.preceding = self.wal.end();
+        dependency.wrote = dependency.preceding + 1;
     }
 
     /// Records that a client's request has its result. The reply waits until the WAL has that result, and all that the
     /// home knew. If this site has become the home meanwhile, the changes are still to be committed.
     pub fn record_result(&mut self, dependency: &mut Dependency) {
-        dependency.decided = self.wal.end();
         self.record_write(dependency);
     }
 

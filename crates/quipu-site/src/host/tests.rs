@@ -25,6 +25,7 @@ struct TestDisk {
     written: WalOffset,
     synced: WalOffset,
     has_sync_request: bool,
+    has_error: bool,
     space: Option<DiskSpace>,
 }
 
@@ -60,7 +61,9 @@ impl Disk for TestDisk {
     }
 
     fn write(&mut self, _: bool) {
-        self.written = self.end;
+        if !self.has_error {
+            self.written = self.end;
+        }
     }
 
     fn request_sync(&mut self) {
@@ -72,7 +75,7 @@ impl Disk for TestDisk {
     }
 
     fn has_error(&self) -> bool {
-        false
+        self.has_error
     }
 
     fn free_frames(&mut self, _: WalOffset) {}
@@ -142,6 +145,31 @@ fn notifications_of_a_commit_precede_its_replies() {
     ];
     assert_eq!(actions(&mut host), expected);
     assert!(!host.must_hold(wrote));
+}
+
+#[test]
+fn a_write_without_effect_does_not_release_an_earlier_one_that_the_disk_lacks() {
+    let mut host = host();
+    let mut dependency = set(&mut host, 1);
+    host.wal.has_error = true;
+    host.commit(IDLE);
+
+    host.record_write(&mut dependency);
+    host.hold("alice", dependency);
+    host.commit(IDLE);
+    assert!(!actions(&mut host).contains(&Action::Release("alice")));
+
+    host.wal.has_error = false;
+    host.commit(IDLE);
+    assert!(actions(&mut host).contains(&Action::Release("alice")));
+}
+
+#[test]
+fn the_position_of_a_write_lies_after_the_frames_that_were_sealed_before_it() {
+    let mut host = host();
+    let first = set(&mut host, 1000).wrote();
+    host.site.set_trusted_time(WallTime(60_000));
+    assert!(set(&mut host, 1).wrote() > first + 1000);
 }
 
 #[test]
