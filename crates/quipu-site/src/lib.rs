@@ -18,16 +18,24 @@
 //! let hello = (paris.hello(1, Vec::new()), tokyo.hello(2, Vec::new()));
 //! assert_eq!((paris.link(&hello.1), tokyo.link(&hello.0)), (Ok(true), Ok(true)));
 //!
-//! // A command runs at once. The link then offers room, and the site says what to send.
+//! // A command runs at once.
 //! paris.execute(Database::STORED, &[b"INCR", b"likes"], &mut Replies::default());
-//! let (mut wals, mut effects) = ([MemoryWal::default(), MemoryWal::default()], Vec::new());
-//! paris.step(Input::Writable("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
-//! for effect in effects {
-//!     if let Effect::Send(_, message) = effect {
-//!         let input = Input::Received("paris".into(), &message);
-//!         tokyo.step(input, &mut wals[1], Now::default(), &mut Vec::new());
+//!
+//! // A link offers room, and the site says what to send.
+//! fn send(from: &mut Site, to: &mut Site, [ours, theirs]: [&mut MemoryWal; 2]) {
+//!     let mut effects = Vec::new();
+//!     from.step(Input::Writable(to.name(), 1 << 20), ours, Now::default(), &mut effects);
+//!     for effect in effects {
+//!         if let Effect::Send(_, message) = effect {
+//!             to.step(Input::Received(from.name(), &message), theirs, Now::default(), &mut Vec::new());
+//!         }
 //!     }
 //! }
+//!
+//! // Tokyo's heartbeat shows what it lacks, and Paris sends that.
+//! let (mut paris_wal, mut tokyo_wal) = (MemoryWal::default(), MemoryWal::default());
+//! send(&mut tokyo, &mut paris, [&mut tokyo_wal, &mut paris_wal]);
+//! send(&mut paris, &mut tokyo, [&mut paris_wal, &mut tokyo_wal]);
 //! assert!(tokyo.has_key(b"likes"));
 //! ```
 //!

@@ -22,7 +22,8 @@ impl<D: Disk, C> Host<D, C> {
     /// Returns true if the changes of a running transaction or script are so large that it must [spill](Self::spill).
     #[inline]
     pub fn must_spill(&self, max_memory: u64) -> bool {
-        self.site.pending_bytes() as u64 > max_unsynced(max_memory) && !self.wal.has_error()
+        let size = self.sealed_bytes + self.site.pending_bytes();
+        size as u64 > max_unsynced(max_memory) && !self.wal.has_error()
     }
 
     /// Moves the complete frames of a running transaction or script to the disk, and leaves the open one. A
@@ -33,6 +34,7 @@ impl<D: Disk, C> Host<D, C> {
             self.wal.append(frame, now);
         }
 
+        self.sealed_bytes = 0;
         self.wal.write(true);
         self.wal.sync_blocking();
         self.wal.free_frames(WalOffset::ZERO);

@@ -56,6 +56,8 @@ pub struct Host<D, C> {
     pub wal: D,
     held: Vec<HeldReply<C>>,
     last_commit: MonotonicTime,
+    /// The size of the frames that [`Host::record_write`] has appended since the latest commit or spill.
+    sealed_bytes: usize,
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
     behind_mark: BehindMark,
@@ -112,6 +114,7 @@ impl<D: Disk, C> Host<D, C> {
             wal,
             held: Vec::new(),
             last_commit: MonotonicTime::ZERO,
+            sealed_bytes: 0,
             is_backlogged: false,
             behind_mark: BehindMark::Inherited,
             due_sync: None,
@@ -135,6 +138,7 @@ impl<D: Disk, C> Host<D, C> {
 
         let end = self.wal.end();
         self.last_commit = cx.now.monotonic;
+        self.sealed_bytes = 0;
         self.site.commit(&mut self.wal, cx.now);
         if self.site.needs_poll() {
             self.run_step(Input::Poll, cx);

@@ -73,6 +73,7 @@ impl<D: Disk, C> Host<D, C> {
 
         // A full frame, or one of an earlier time, is sealed already. The position must lie after those.
         for frame in self.site.store.pending_frames.take_sealed() {
+            self.sealed_bytes += frame.bytes.len();
             self.wal.append(frame, self.last_commit);
             self.actions.push_back(Action::Progress);
         }
