@@ -169,8 +169,8 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             String::new()
         };
         let detail = format!(
-            "They keep their writes for it{so_far}, within --wal-retention. Their logs have the reason. If it will \
-             not return, remove it with `quipu forget`."
+            "It misses their writes{so_far}, and catches up when it returns. Their logs have the reason. If it \
+             will not return, remove it with `quipu forget`."
         );
         Finding::new(Warning, "link", summary, &detail)
     };

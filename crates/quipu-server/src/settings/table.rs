@@ -128,7 +128,7 @@ const STORAGE: &[Setting] = &[
 
     setting("wal-retention", "SIZE")
         .help("Maximum size of the write-ahead log that is kept for unreachable sites, which then need a snapshot")
-        .details("With sharding, it applies to each range.")
+        .details("It applies to each range, and on the majority side of a partition. Segments of at least 1 MB are dropped as a whole.")
         .default("auto, by the size of the data and the free disk space")
         .see("[Unreachable sites](monitoring.md#unreachable-sites)")
         .field(live!(config.wal_retention, values::bytes_or_auto))

@@ -209,7 +209,7 @@ fn totals(server: &Server, page: &mut Page) {
         ),
         (
             "quipu_starts",
-            "Starts of all sites of the cluster",
+            "Starts of all sites that count towards the limit of 65,000",
             starts.unwrap_or(0) as u64,
         ),
         ("quipu_log_bytes", "Size of the write-ahead log", wal_size),

@@ -4,8 +4,7 @@
 //! are dropped. When that member returns, it sends its own frames, loads a snapshot, and applies its WAL on top.
 //!
 //! That is exact as long as one side still has its frames. Otherwise the two must merge their snapshots. So only the
-//! majority side of a partition applies the limit that follows the dataset. The other side retains frames for as long
-//! as its disk has room.
+//! majority side of a partition applies that limit. The other side retains frames while its disk has room.
 
 use quipu_crdt::NodeName;
 
@@ -102,17 +101,17 @@ fn absence_limit(
     peers: &Peers,
     cx: &Cx<'_>,
 ) -> u64 {
-    let settings = cx.replica.settings();
-    match (settings.wal_limit, snapshot_size) {
-        (Some(limit), _) => limit,
-        (None, Some(size)) if is_in_majority(cx.name(), others, peers) => {
-            settings.min_wal_limit.max(SNAPSHOTS_RETAINED * size)
-        }
-        _ => u64::MAX,
+    if !is_in_majority(cx.name(), others, peers) {
+        return u64::MAX;
     }
+
+    let settings = cx.replica.settings();
+    let by_dataset =
+        snapshot_size.map(|size| settings.min_wal_limit.max(SNAPSHOTS_RETAINED * size));
+    settings.wal_limit.or(by_dataset).unwrap_or(u64::MAX)
 }
 
-/// Returns true if this site and its linked members are more than half of all, or half with the first name.
+/// Returns true if this site and its linked members are more than half of all, or half with the name that sorts first.
 fn is_in_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> bool {
     let members = others.iter().copied().chain([me]);
     let (present, absent): (Vec<_>, Vec<_>) =

@@ -794,6 +794,7 @@ impl Peer {
         }
 
         // A heartbeat can be overtaken by a later one.
+        let mut is_known = false;
         if !self.writes_as(incarnation) || sent >= self.arrived {
             self.has_heartbeat = true;
             self.last_seen = cx.store.now();
@@ -803,22 +804,26 @@ impl Peer {
 
             // Cap the time, because the peer would correct a clock that is further ahead.
             let time = time.min((cx.now.wall + MAX_CLOCK_SKEW).0);
-            if self.advance_version(version, time, cx.store) {
-                self.has_caught_up = true;
-                self.was_in_sync = self.was_in_sync || self.version.includes(at_start);
-                if !cx.replica.is_loading() {
-                    let state = if cx.replica.clock().is_wrong(name) {
-                        CLOCKS_DIFFER
-                    } else {
-                        IN_SYNC
-                    };
-                    cx.show_link_state(name, state);
-                }
-            }
+            is_known = self.advance_version(version, time, cx.store);
         }
 
         // Clients in `WAIT` depend on the confirmed position. A read error is left to the next `send_frames`.
         self.skip_confirmed(cx);
+        if !is_known {
+            return;
+        }
+
+        self.has_caught_up = true;
+        self.was_in_sync = self.was_in_sync || self.version.includes(at_start);
+        let needs_snapshot = self.confirmed < cx.wal.begin();
+        if !needs_snapshot && !cx.replica.is_loading() {
+            let state = if cx.replica.clock().is_wrong(name) {
+                CLOCKS_DIFFER
+            } else {
+                IN_SYNC
+            };
+            cx.show_link_state(name, state);
+        }
     }
 
     /// Adopts the version and the time of the latest heartbeat whose changes have all arrived. Returns false if there

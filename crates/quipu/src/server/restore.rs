@@ -77,14 +77,16 @@ impl RestoreCommand {
         }
 
         let noun = if keys == 1 { "key" } else { "keys" };
-        print_line(format!("{data} has the site {site}, with {keys} {noun}"));
+        print_line(format!(
+            "the directory {data} has the site {site}, with {keys} {noun}"
+        ));
         print_line(if self.new_cluster {
             "It is the only member of a new cluster. Other sites join it with empty directories."
         } else {
             "It stays in its cluster, and gets all newer writes from the other sites."
         });
         eprint_line(format!(
-            "start it with its usual settings: quipu serve --data {data}"
+            "start the server with its usual settings and --data {data}"
         ));
         Ok(ExitCode::SUCCESS)
     }
