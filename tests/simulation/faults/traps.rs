@@ -79,13 +79,18 @@ pub(crate) fn lost_past(cluster: &mut Cluster, leader: usize) -> Result<(), Inte
 pub(crate) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(), Interruption> {
     cluster.partition(&[first]);
     // These entries fill several messages, so that a follower can get some without that of a later term.
-    (0..20).for_each(|_| cluster.run_work(first, Work::Script));
+    for _ in 0..20 {
+        cluster.run_work(first, Work::Script);
+        // Requests that arrive together would share one entry.
+        cluster.run(5)?;
+    }
 
     let rival = await_leader(cluster, first)?;
     let [follower] = others(cluster, &[first, rival])?;
     cluster.partition(&[rival]);
+    // When the follower hears of the next term, the candidate's own vote is on its way to the disk.
     await_state(cluster, |cluster| {
-        status(cluster, first).term > status(cluster, rival).term
+        status(cluster, follower).term > status(cluster, rival).term
     })?;
 
     // The first entry of the new term does not reach the disk.
