@@ -11,9 +11,10 @@
 //! the baselines, and messages can omit the entries that they imply.
 
 use std::borrow::Cow;
-use std::cell::{Cell, OnceCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
+use std::sync::OnceLock;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -119,7 +120,7 @@ pub(crate) struct History {
     index: BTreeMap<ReplicaId, Incarnation>,
     matrix: Matrix,
     /// The changes of the finished incarnations, which all versions of this store share.
-    finished: OnceCell<Version>,
+    finished: OnceLock<Version>,
     /// For each incarnation, its latest change that all later incarnations of its site knew when they started.
     /// `u64::MAX` while there is no later one.
     inherited: Vec<u64>,
