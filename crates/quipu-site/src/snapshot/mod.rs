@@ -1,6 +1,6 @@
 //! Snapshots: a site saves one on disk, and receives one if it lacks more than a peer's WAL has.
 //!
-//! `rejoin.rs` decides when a received snapshot is merged. `replication/peers.rs` sends them.
+//! `rejoin.rs` decides when a received snapshot is merged. `replication/peer.rs` sends them.
 //!
 //! A snapshot begins with a *head*, which has its version and metadata. *Chunks* with the keys follow.
 
