@@ -45,6 +45,19 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
     }
 }
 
+/// Better candidates would give way to it.
+#[test]
+fn a_voter_that_receives_nothing_asks_for_no_pre_vote() {
+    let mut cluster = TestCluster::led("vvvvv");
+    for wires in &mut cluster.wires {
+        wires[E].is_silent = true;
+    }
+
+    cluster.run(3 * TIMEOUT);
+    assert_eq!(cluster.raft(E).status().leader, None);
+    assert!(cluster.raft(E).role.ballot().is_none());
+}
+
 #[test]
 #[should_panic(expected = "a second vote in term 1")]
 fn a_planted_double_vote_stops_at_an_assertion() {
