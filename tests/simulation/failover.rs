@@ -42,6 +42,28 @@ fn single_faults() {
     println!("{table}");
 }
 
+/// A trap that always gives up would test nothing.
+#[test]
+fn every_trap_reaches_its_end_with_some_seed() {
+    for profile in THREE_VOTERS.iter().chain(&OTHER_VOTERS) {
+        let without_faults = Profile {
+            duration: 0,
+            ..*profile
+        };
+        let is_complete = |seed| {
+            let mut cluster = Cluster::new(&without_faults, seed, false);
+            assert_eq!(
+                cluster.play(profile.scenario),
+                Ok(()),
+                "{}, seed {seed}",
+                profile.name
+            );
+            !cluster.tally.contains_key(traps::ABANDONED)
+        };
+        assert!((1..20).any(is_complete), "{}", profile.name);
+    }
+}
+
 /// Returns the workload of clients that draw from these actions, and flush database 1.
 const fn clients(work: &'static [Work]) -> Workload {
     Workload::Failover { work, flushed: 1 }

@@ -13,6 +13,9 @@ use crate::workloads::failover::Work;
 /// A sequence of faults. Its second argument is the index of the leader.
 pub(crate) type Trap = fn(&mut Cluster, usize) -> Result<(), Interruption>;
 
+/// The event of a trap that has given up.
+pub(crate) const ABANDONED: &str = "abandoned traps";
+
 /// The longest time for which a trap waits for its next step, in milliseconds.
 const STEP_TIMEOUT: u64 = 5000;
 
@@ -35,7 +38,7 @@ pub(crate) fn run(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
     let leader = cluster.leader().ok_or("the first leader has resigned")?;
     match trap(cluster, leader) {
         Ok(()) => cluster.count_event("completed traps"),
-        Err(Interruption::Diverged) => cluster.count_event("abandoned traps"),
+        Err(Interruption::Diverged) => cluster.count_event(ABANDONED),
         Err(Interruption::Violation(violation)) => return Err(violation),
     }
     cluster.run(3 * cluster.timing.timeout)?;
