@@ -7,16 +7,18 @@ use quipu_store::Store;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
-const MONTH: u64 = 30 * 24 * HOUR;
+const DAY: u64 = 24 * HOUR;
+const MONTH: u64 = 30 * DAY;
 
-/// The number of writing starts within an hour from which a site is in a crash loop.
+/// The numbers of writing starts within an hour, or a day, from which a site is in a crash loop.
 const STARTS_PER_HOUR: usize = 10;
+const STARTS_PER_DAY: usize = 30;
 
-/// The number of writing starts within 30 days beyond which each further start is delayed by a second more.
+/// The number of writing starts within 30 days beyond which each further start is delayed by five seconds more.
 const STARTS_PER_MONTH: usize = 1000;
 
-/// The longest delay, which is that of Kubernetes's `CrashLoopBackOff`.
-const MAX_DELAY: u64 = 5 * MINUTE;
+/// The longest delay. It allows 48 starts a day.
+const MAX_DELAY: u64 = 30 * MINUTE;
 
 /// The state of a site that has started too often.
 #[derive(Clone, Copy)]
@@ -30,10 +32,10 @@ pub(crate) struct CrashLoop {
 impl CrashLoop {
     /// Examines the store of a starting site.
     pub(super) fn detect(store: &Store) -> Option<Self> {
-        let excess = store.recent_starts(MONTH).saturating_sub(STARTS_PER_MONTH);
-        (store.recent_starts(HOUR) >= STARTS_PER_HOUR).then(|| Self {
+        let delay = delay_after(|period| store.recent_starts(period))?;
+        Some(Self {
             started: store.now(),
-            delay: MAX_DELAY.min(1000 * excess as u64),
+            delay,
         })
     }
 
@@ -42,6 +44,13 @@ impl CrashLoop {
         store.now().abs_diff(self.started) < self.delay + MINUTE
             && !store.knows_change((store.id(), 1))
     }
+}
+
+/// Returns the delay of a start, or `None` without a crash loop. `starts_within` counts the recent writing starts.
+fn delay_after(starts_within: impl Fn(u64) -> usize) -> Option<u64> {
+    let is_loop = starts_within(HOUR) >= STARTS_PER_HOUR || starts_within(DAY) >= STARTS_PER_DAY;
+    let excess = starts_within(MONTH).saturating_sub(STARTS_PER_MONTH);
+    is_loop.then_some(MAX_DELAY.min(5000 * excess as u64))
 }
 
 #[cfg(test)]
@@ -96,6 +105,21 @@ mod tests {
 
     #[test]
     fn a_long_crash_loop_is_slowed_down() {
-        assert_eq!(after_starts(STARTS_PER_MONTH + 3).start_delay(), 3000);
+        assert_eq!(after_starts(STARTS_PER_MONTH + 3).start_delay(), 15_000);
+    }
+
+    #[test]
+    fn a_year_in_a_crash_loop_takes_under_a_third_of_the_starts() {
+        for uptime in [1000, MINUTE, 7 * MINUTE, 30 * MINUTE] {
+            let mut starts: Vec<u64> = Vec::new();
+            let mut now = 0;
+            while now < 365 * DAY {
+                let within =
+                    |period| starts.len() - starts.partition_point(|time| time + period < now);
+                now += delay_after(within).unwrap_or(0) + uptime;
+                starts.push(now);
+            }
+            assert!(starts.len() < 65_000 / 3, "{} starts", starts.len());
+        }
     }
 }
