@@ -77,6 +77,30 @@ fn the_log_for_an_absent_site_never_fills_a_small_disk() {
 
 #[test]
 #[ignore = "needs unshare"]
+fn a_voter_with_a_small_disk_survives_a_burst_of_strong_writes() {
+    let options = "--failover --consistency strong,likes=local";
+    let tokyo = Site::start("tokyo", options);
+    let options = format!("{options} --peer 127.0.0.1:{}", tokyo.port);
+    let paris = start_on_small_disk(&options);
+    let oslo = Site::start("oslo", &options);
+    oslo.client().until("INFO replication", |info| {
+        info.contains("home_spare_voters:1")
+    });
+
+    let mut client = oslo.client();
+    let value = "v".repeat(50_000);
+    for _ in 0..20 {
+        client.try_send(&[["SET", "page", &value]; 20]).unwrap();
+        (0..20).for_each(|_| drop(client.reply()));
+    }
+
+    client.expect(&[("INCR likes", ":1")]);
+    paris.client().until("GET likes", |reply| reply == "\"1\"");
+    paris.client().until("INCR likes", |reply| reply == ":2");
+}
+
+#[test]
+#[ignore = "needs unshare"]
 fn another_program_cannot_take_the_space_for_deletions_and_a_snapshot() {
     let site = start_on_small_disk("");
     let mut client = site.client();

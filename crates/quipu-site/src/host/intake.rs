@@ -42,7 +42,10 @@ impl<D: Disk, C> Host<D, C> {
         let unapplied = || self.site.uncommitted_bytes() as u64;
         let has_room = size <= SMALL_ENTRIES || self.space.has_room_for_entries(unapplied(), size);
         let accepts_frames = self.accepts_frames();
-        if accepts_frames && has_room && !self.space.may_have_gap() {
+        let may_buffer = self
+            .space
+            .may_buffer(self.site.replica.buffer().bytes() + size);
+        if accepts_frames && has_room && may_buffer {
             return Intake::Deliver;
         }
 
@@ -64,8 +67,8 @@ impl<D: Disk, C> Host<D, C> {
         }
     }
 
-    /// Returns true if a frame depends on changes that have not arrived. Such frames would pile up in memory behind a
-    /// discarded one, and then reach the disk all at once.
+    /// Returns true if a frame depends on changes that have not arrived. Such frames pile up in memory, and
+    /// then reach the disk all at once.
     fn is_early(&self, bytes: &[u8]) -> bool {
         let (Ok(frame), Ok(seen)) = (Frame::from_bytes(bytes), Frame::seen_by(&bytes.into()))
         else {

@@ -22,8 +22,10 @@ const MIN_PREALLOCATED: u64 = 256 << 10;
 /// The smallest segment of the WAL. The space is also checked whenever the WAL has grown by this much.
 const MIN_SEGMENT: u64 = 64 << 10;
 
-/// The bytes that one message can add to the WAL, because it releases the frames and entries that have waited for it.
-/// A small disk allows a third of its size for that.
+/// How often an entry can be written: when it is accepted, in the checkpoint of a snapshot, and when it is applied.
+const ENTRY_COPIES: u64 = 3;
+
+/// The bytes that one large message can add to the WAL. A small disk allows a third of its size for that.
 const MAX_BURST: u64 = 16 << 20;
 
 /// The spare space that is not low on a disk of any size, unless the reserve is larger.
@@ -104,6 +106,8 @@ pub(super) struct Space {
     has_failed_snapshot: bool,
     /// The growth of the WAL since the running snapshot began, or 0.
     written_while_saving: u64,
+    /// The bytes that waiting frames and entries will add to the WAL. One message can release them all.
+    pending: u64,
     /// True if a snapshot is running, or the WAL is so long that a lack of space would begin one.
     expects_snapshot: bool,
     /// The time until which discarded frames may still be missing.
@@ -139,7 +143,7 @@ impl Space {
             reserve,
             ..
         } = self.status;
-        let headroom = MAX_BURST.min(capacity / 3).max(self.margin() / 2);
+        let headroom = MAX_BURST.min(capacity / 3).max(self.margin() / 2) + self.pending;
         let is_at_risk = reserve > 0 && free.saturating_sub(headroom) < reserve - self.margin();
         self.expects_snapshot && !self.has_failed_snapshot && is_at_risk
     }
@@ -154,19 +158,19 @@ impl Space {
         self.status.free < self.preallocated() / 4
     }
 
-    /// Returns true if entries of `size` bytes may follow `unapplied` bytes of earlier ones. Each is written twice, and
-    /// all can become due at once. A single one may use the reserve, because it can be a deletion.
+    /// Returns true if entries of `size` bytes may follow `unapplied` bytes of earlier ones. All can become due at once.
+    /// A single one may use the reserve, because it can be a deletion.
     pub(super) fn has_room_for_entries(&self, unapplied: u64, size: u64) -> bool {
-        let room = match unapplied {
-            0 => self.status.free,
-            _ => self.status.spare() + self.margin() / 2,
-        };
-        self.status.reserve == 0 || 2 * (unapplied + size) <= room
+        match unapplied {
+            _ if self.status.reserve == 0 => true,
+            0 => 2 * size <= self.status.free,
+            _ => ENTRY_COPIES * (unapplied + size) <= (self.status.spare() + self.margin()) / 2,
+        }
     }
 
-    /// Returns true if frames were refused recently.
-    pub(super) const fn may_have_gap(&self) -> bool {
-        self.gap_until.is_some()
+    /// Returns true if this many bytes of frames may wait for their dependencies. None may after frames were refused.
+    pub(super) const fn may_buffer(&self, bytes: u64) -> bool {
+        self.gap_until.is_none() && (self.status.reserve == 0 || bytes <= self.status.spare() / 8)
     }
 
     /// Returns true if not even the frames that complete a peer's snapshot may be written.
@@ -337,6 +341,8 @@ impl<D: Disk, C> Host<D, C> {
             .begun()
             .filter(|_| site.is_snapshot_in_progress());
         space.written_while_saving = running.map_or(0, |begun| end.since(begun));
+        space.pending =
+            site.replica.buffer().bytes() + ENTRY_COPIES * site.uncommitted_bytes() as u64;
         space.update(disk, covered, end, cx.now.monotonic);
 
         let plan = space.plan();

@@ -336,6 +336,24 @@ fn frames_stop_before_the_tick_that_begins_the_snapshot() {
 }
 
 #[test]
+fn early_frames_wait_only_while_the_disk_can_take_them_all_at_once() {
+    let mut host = host();
+    tick_with_free(&mut host, 100, 100);
+
+    let mut tokyo = store("tokyo", 1);
+    let line = format!("SET k {}", "v".repeat(1 << 20));
+    crate::testing::write(&mut tokyo, "SET lost v");
+    for _ in 0..20 {
+        let frame = crate::testing::write(&mut tokyo, &line).remove(0);
+        let message = Message::encode_frame(&frame.bytes);
+        if host.intake(&message) == Intake::Deliver {
+            host.step(crate::Input::Received("tokyo".into(), &message), IDLE);
+        }
+    }
+    assert_eq!(host.site.replica.buffer().len(), 9);
+}
+
+#[test]
 fn the_reserve_counts_the_writes_during_a_snapshot_twice() {
     let mut host = host();
     host.site.request_snapshot();

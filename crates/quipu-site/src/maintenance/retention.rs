@@ -69,6 +69,11 @@ impl WalRetention {
             // A linked site is catching up. Without the frames since its snapshot, it would need another one.
             needed = peers.needed_by_linked();
         }
+        if retained_from(needed) > disk_limit {
+            // A site that lags keeps confirmed frames only for a `FLUSHALL` that may be on its way. They must not take
+            // the space that it needs to catch up, and a snapshot can deliver that flush too.
+            needed = peers.confirmed_by_linked();
+        }
 
         let now = cx.now.monotonic;
         let is_exceeded = retained_from(needed) > disk_limit;
@@ -151,6 +156,16 @@ mod tests {
     fn a_full_disk_drops_the_wal_for_an_absent_site_unless_it_is_short() {
         assert!(retains(&mut full_site(10), 0));
         assert!(!retains(&mut full_site(500), 0));
+    }
+
+    #[test]
+    fn a_full_disk_drops_the_confirmed_wal_although_this_site_lags() {
+        let mut paris = full_site(500);
+        let tokyo = paris.link_to("tokyo", 1);
+        let mut ahead = paris.store.version();
+        ahead.raise(tokyo, 1);
+        paris.receive_heartbeat(tokyo, &ahead, 1);
+        assert!(!retains(&mut paris, 0));
     }
 
     #[test]

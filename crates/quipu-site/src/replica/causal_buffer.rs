@@ -13,6 +13,8 @@ pub struct CausalBuffer {
     early: BTreeMap<ReplicaId, BTreeMap<u64, Frame>>,
     /// The author whose first waiting frame is [stuck](Self::stuck).
     stuck: Option<ReplicaId>,
+    /// The size of the waiting frames.
+    bytes: usize,
 }
 
 impl CausalBuffer {
@@ -65,6 +67,7 @@ impl CausalBuffer {
         if let Some(mut stuck) = frames.and_then(BTreeMap::first_entry)
             && store.receive_flush(&stuck.get_mut().bytes, unseen) == Ok(Receipt::Applied)
         {
+            self.bytes -= stuck.get().bytes.len();
             learned.push(stuck.remove());
             self.stuck = None;
             self.unblock(store, &mut learned);
@@ -89,6 +92,11 @@ impl CausalBuffer {
         self.early.values().map(BTreeMap::len).sum()
     }
 
+    /// Returns the size of the waiting frames. They can reach the WAL all at once.
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes as u64
+    }
+
     /// True if no frame waits.
     pub fn is_empty(&self) -> bool {
         self.early.is_empty()
@@ -98,6 +106,7 @@ impl CausalBuffer {
     fn apply_ready(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
         for author in self.early.keys().copied().collect::<Vec<_>>() {
             while let Some((_, frame)) = self.early.get_mut(&author).and_then(BTreeMap::pop_first) {
+                self.bytes -= frame.bytes.len();
                 // A waiting frame with corrupt changes is dropped. It is sent again.
                 if self.apply_or_buffer(store, frame, learned) == Ok(true) {
                     break;
@@ -125,10 +134,11 @@ impl CausalBuffer {
             Receipt::Early => {}
         }
 
-        self.early
-            .entry(frame.incarnation)
-            .or_default()
-            .insert(frame.first, frame);
+        self.bytes += frame.bytes.len();
+        let frames = self.early.entry(frame.incarnation).or_default();
+        if let Some(duplicate) = frames.insert(frame.first, frame) {
+            self.bytes -= duplicate.bytes.len();
+        }
         Ok(true)
     }
 }
@@ -156,6 +166,6 @@ mod tests {
             sent.into_iter().rev().flatten().map(learned).sum::<usize>(),
             20_000
         );
-        assert!(buffer.is_empty());
+        assert!(buffer.is_empty() && buffer.bytes() == 0);
     }
 }

@@ -283,6 +283,12 @@ impl Peers {
         needed.min().unwrap_or(WalOffset::MAX)
     }
 
+    /// Returns the WAL position before which all linked sites have every frame.
+    pub(crate) fn confirmed_by_linked(&self) -> WalOffset {
+        let confirmed = self.linked().map(|(_, peer)| peer.confirmed_offset());
+        confirmed.min().unwrap_or(WalOffset::MAX)
+    }
+
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
     /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
