@@ -19,7 +19,7 @@ use std::sync::OnceLock;
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-use super::matrix::Matrix;
+use super::matrix::{Matrix, push_exact};
 use super::times::Times;
 use super::version::Version;
 use crate::buffer::Rope;
@@ -273,10 +273,10 @@ impl History {
 
         let index = Incarnation::try_from(self.ids.len())
             .expect("a cluster has fewer than 65,536 incarnations");
-        self.ids.push(id);
+        push_exact(&mut self.ids, id);
         self.index.insert(id, index);
         self.matrix.add(index);
-        self.inherited.push(u64::MAX);
+        push_exact(&mut self.inherited, u64::MAX);
 
         // Nothing is stable until we learn what the new incarnation has seen.
         self.stable = Stable {

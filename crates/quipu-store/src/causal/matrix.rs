@@ -74,9 +74,9 @@ impl Matrix {
     /// Adds the next incarnation, which has no changes yet.
     pub(super) fn add(&mut self, incarnation: Incarnation) {
         assert_eq!(usize::from(incarnation), self.known.len());
-        self.known.push(0);
-        self.latest.push(Row::Active(Vec::new()));
-        self.first.push(None);
+        push_exact(&mut self.known, 0);
+        push_exact(&mut self.latest, Row::Active(Vec::new()));
+        push_exact(&mut self.first, None);
         self.active.push(incarnation);
     }
 
@@ -255,6 +255,12 @@ impl SparseRow {
                 .iter()
                 .all(|(at, _)| usize::from(*at) < self.len)
     }
+}
+
+/// Appends the entry of a new incarnation. Those are rare, so spare capacity would only take memory.
+pub(super) fn push_exact<T>(list: &mut Vec<T>, entry: T) {
+    list.reserve_exact(1);
+    list.push(entry);
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@
 //! intervals of [`INTERVAL`] ms. A store keeps one list for each incarnation, with the number of its first change
 //! in each interval. Stores that have applied the same frames have the same lists.
 
-use serde::{Deserialize, Serialize};
-
 use super::incarnations::{Dot, Incarnation};
+use super::intervals::{Interval, Intervals};
+use crate::buffer::Rope;
+use crate::format::BASELINES;
 
-/// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While
-/// another site is away, a list grows by at most 16 bytes in each interval.
+/// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval.
 pub(crate) const INTERVAL: u64 = 200;
 
 /// The expiry time that means "never".
@@ -29,15 +29,14 @@ pub(crate) const fn real_expiry(expiry: u64) -> u64 {
 }
 
 /// Maps each change to the interval in which it was made.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Times {
-    /// For each incarnation, its intervals in order, as `(number of the first change, start time)`. The number is 0
-    /// in an entry into which [`Self::forget`] has merged older ones.
-    rows: Vec<Vec<(u64, u64)>>,
+    /// The intervals of each incarnation. One into which [`Self::forget`] has merged older ones begins with the
+    /// number 0.
+    rows: Vec<Intervals>,
     /// The start of the latest interval of any incarnation.
     latest: u64,
     /// The start of the latest interval into which older intervals were merged by [`Self::forget`].
-    #[serde(skip)]
     forgotten: u64,
 }
 
@@ -47,16 +46,42 @@ pub(crate) const fn interval(time: u64) -> u64 {
 }
 
 impl Times {
+    /// Reads what [`Self::encode`] has written, and returns it with the remaining bytes.
+    pub(crate) fn decode(bytes: &[u8], format: u8) -> Option<(Self, &[u8])> {
+        let (rows, rest) = if format >= BASELINES {
+            postcard::take_from_bytes(bytes).ok()?
+        } else {
+            let (rows, rest) = postcard::take_from_bytes::<Vec<Vec<Interval>>>(bytes).ok()?;
+            (rows.into_iter().map(Intervals::from).collect(), rest)
+        };
+
+        let (latest, rest) = postcard::take_from_bytes(rest).ok()?;
+        let times = Self {
+            rows,
+            latest,
+            forgotten: 0,
+        };
+        Some((times, rest))
+    }
+
+    /// Appends the times to the head of a snapshot.
+    pub(crate) fn encode(&self, format: u8, head: &mut Rope) {
+        if format >= BASELINES {
+            head.encode(&self.rows);
+        } else {
+            let rows: Vec<Vec<_>> = self.rows.iter().map(|row| row.iter().collect()).collect();
+            head.encode(&rows);
+        }
+        head.encode(&self.latest);
+    }
+
     /// Records that the changes of an incarnation from `first` on were made at `time` or later. Replaces any
     /// entries for those changes.
     pub(crate) fn record(&mut self, incarnation: Incarnation, first: u64, time: u64) {
-        let at = usize::from(incarnation);
         let time = interval(time);
-        self.rows.resize(self.rows.len().max(at + 1), Vec::new());
-
-        let row = &mut self.rows[at];
-        while row.pop_if(|(number, _)| *number >= first).is_some() {}
-        if row.last().is_none_or(|(_, last)| *last != time) {
+        let row = self.row_mut(incarnation);
+        row.truncate(first);
+        if row.last().is_none_or(|(_, last)| last != time) {
             row.push((first, time));
         }
         self.latest = self.latest.max(time);
@@ -64,7 +89,7 @@ impl Times {
 
     pub(crate) fn clear_row(&mut self, incarnation: Incarnation) {
         if let Some(row) = self.rows.get_mut(usize::from(incarnation)) {
-            row.clear();
+            *row = Intervals::default();
         }
     }
 
@@ -75,32 +100,25 @@ impl Times {
         other: &Self,
         other_index: Incarnation,
     ) {
-        let at = usize::from(incarnation);
-        self.rows.resize(self.rows.len().max(at + 1), Vec::new());
-        self.rows[at] = other
-            .rows
-            .get(usize::from(other_index))
-            .cloned()
-            .unwrap_or_default();
+        *self.row_mut(incarnation) = other.row(other_index).cloned().unwrap_or_default();
         self.latest = self.latest.max(other.latest);
     }
 
     /// Copies the newer times of an incarnation from `source`, of which `self` is an older copy.
     pub(crate) fn follow_row(&mut self, incarnation: Incarnation, source: &Self) {
-        let at = usize::from(incarnation);
         let last = self
-            .rows
-            .get(at)
-            .and_then(|row| row.last())
-            .map_or(0, |(first, _)| *first);
-        let theirs = source.rows.get(at).map_or(&[][..], Vec::as_slice);
+            .row(incarnation)
+            .and_then(Intervals::last)
+            .map_or(0, |(first, _)| first);
+        let theirs = source.row(incarnation).map_or(&[][..], Intervals::recent);
 
         match theirs.partition_point(|(first, _)| *first < last) {
             // The source may have forgotten intervals after our last one.
             0 | 1 => self.copy_row(incarnation, source, incarnation),
             from => {
-                self.rows[at].pop();
-                self.rows[at].extend(&theirs[from..]);
+                let row = self.row_mut(incarnation);
+                row.truncate(last);
+                row.extend(theirs[from..].iter().copied());
                 self.latest = self.latest.max(source.latest);
             }
         }
@@ -113,23 +131,16 @@ impl Times {
 
     /// Returns the start of the interval of a change, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
-        let Some(row) = self.rows.get(usize::from(dot.incarnation())) else {
-            return 0;
-        };
-        match row.last() {
-            // Most changes are recent.
-            Some((first, time)) if *first <= dot.number() => *time,
-            _ => {
-                let later = row.partition_point(|(first, _)| *first <= dot.number());
-                later.checked_sub(1).map_or(0, |at| row[at].1)
-            }
-        }
+        let found = self
+            .row(dot.incarnation())
+            .and_then(|row| row.find(dot.number()));
+        found.map_or(0, |(_, begin)| begin)
     }
 
     /// Returns the number of an incarnation's last change in an interval that began before `time`. Returns
     /// `u64::MAX` if all of its intervals did.
     pub(crate) fn last_before(&self, incarnation: Incarnation, time: u64) -> u64 {
-        let row = self.rows.get(usize::from(incarnation));
+        let row = self.row(incarnation);
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
         // Saturating, because the first number is 0 once older intervals are forgotten.
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
@@ -138,10 +149,9 @@ impl Times {
     /// Returns true if a change made before `time` may be dated later, because its interval was merged into
     /// a later one.
     pub(crate) fn has_forgotten(&self, time: u64) -> bool {
-        self.rows.iter().any(|row| {
-            row.first()
-                .is_some_and(|(first, begin)| *first == 0 && *begin >= time)
-        })
+        self.rows
+            .iter()
+            .any(|row| row.find(0).is_some_and(|(_, begin)| begin >= time))
     }
 
     /// Returns an upper bound for the start times of all intervals.
@@ -152,16 +162,11 @@ impl Times {
     /// Merges the intervals that start before `time` into the last of them. No key may have an
     /// expiry before `time`.
     pub(crate) fn forget(&mut self, time: u64) {
-        for row in &mut self.rows {
-            let old = row.iter().take_while(|(_, begin)| *begin < time).count();
-            if old > 1 {
-                row.drain(..old - 1);
-                row[0].0 = 0;
-                if row.len() == 1 {
-                    // The incarnation may never write again.
-                    row.shrink_to_fit();
-                }
-                self.forgotten = self.forgotten.max(row[0].1);
+        for row in self.rows.iter_mut().filter(|row| row.has_several()) {
+            let old = row.iter().take_while(|(_, begin)| *begin < time);
+            if let Some((count @ 1.., (_, begin))) = old.enumerate().last() {
+                row.merge_oldest(count);
+                self.forgotten = self.forgotten.max(begin);
             }
         }
     }
@@ -173,20 +178,36 @@ impl Times {
             return;
         };
 
-        let end = row.partition_point(|(first, _)| *first <= last);
-        let Some(&(first, begin)) = row[..end].last() else {
+        let Some((first, begin)) = row.find(last) else {
             return;
         };
 
         if begin > time && (first == 0 || begin <= self.forgotten) {
+            let mut intervals: Vec<_> = row.iter().collect();
+            let end = intervals.partition_point(|(first, _)| *first <= last);
+
             // Split the interval, so that the changes after `last` keep their time.
-            if row.get(end).is_none_or(|(next, _)| *next > last + 1) {
-                row.insert(end, (last + 1, begin));
+            if intervals.get(end).is_none_or(|(next, _)| *next > last + 1) {
+                intervals.insert(end, (last + 1, begin));
             }
-            for (_, begin) in &mut row[..end] {
+            for (_, begin) in &mut intervals[..end] {
                 *begin = interval(time).min(*begin);
             }
+            *row = intervals.into();
         }
+    }
+
+    fn row(&self, incarnation: Incarnation) -> Option<&Intervals> {
+        self.rows.get(usize::from(incarnation))
+    }
+
+    fn row_mut(&mut self, incarnation: Incarnation) -> &mut Intervals {
+        let at = usize::from(incarnation);
+        if at >= self.rows.len() {
+            self.rows.reserve_exact(at + 1 - self.rows.len());
+            self.rows.resize_with(at + 1, Intervals::default);
+        }
+        &mut self.rows[at]
     }
 }
 

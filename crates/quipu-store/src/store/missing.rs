@@ -70,6 +70,21 @@ mod tests {
     const PATCHING: u8 = crate::format::EDITS - 1;
 
     #[test]
+    fn an_unloaded_store_keeps_only_the_values_that_no_frame_has() {
+        let mut paris = old_store("paris");
+        paris.upgrade_format(PATCHING);
+        for key in [b"a", b"b"] {
+            call(&mut paris, &[b"SET", key, &vec![b'x'; 1 << 20]]);
+        }
+        say(&mut paris, "APPEND a y");
+        frames_of(&mut paris);
+
+        paris.unload();
+        assert_eq!(patched(&paris.keys, &paris.history, b"a").len(), 1);
+        assert!(!paris.has(b"b"));
+    }
+
+    #[test]
     fn a_patch_has_a_small_frame_and_can_be_replayed_on_a_snapshot_that_contains_it() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let mut head = Vec::new();

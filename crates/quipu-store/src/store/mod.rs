@@ -188,6 +188,8 @@ pub struct Store {
     flushes: u64,
     /// The number of starts in the snapshot from which the store was restored, or 0.
     restored_starts: usize,
+    /// The number of keys that this snapshot had at its beginning, or 0.
+    expected_keys: usize,
     /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
     /// True if the store has one range of the keys.
@@ -262,6 +264,7 @@ impl Store {
             format: OLDEST,
             flushes: 0,
             restored_starts: 0,
+            expected_keys: 0,
             known_by_all: Vec::new(),
             is_range: false,
             stream_node: STREAM_NODE,

@@ -27,9 +27,9 @@ use super::homes::HomeMap;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
 use crate::buffer::Rope;
-use crate::causal::{Dot, History};
+use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
-use crate::format::{SERIES, TIMED};
+use crate::format::{BASELINES, SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PartsSnapshot};
 use crate::types::{Change, EditLog};
@@ -132,12 +132,11 @@ impl Store {
             removed: self.recent.flushed_up_to().to_vec(),
             recent,
         };
-        bytes.encode(&(
-            &self.history.times,
-            flushes,
-            self.homes.all(),
-            &self.answers,
-        ));
+        if self.format >= BASELINES {
+            bytes.encode(&self.keys.stored_len());
+        }
+        self.history.times.encode(self.format, &mut bytes);
+        bytes.encode(&(flushes, self.homes.all(), &self.answers));
         if self.format >= SERIES {
             bytes.encode(&self.homes.head_extension());
         }
@@ -240,12 +239,18 @@ impl Store {
         let corrupt = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| corrupt)?;
         let (history, rest) = History::decode(rest, format).ok_or(corrupt)?;
-        let (more, rest) = if format < TIMED {
+        let (keys, rest) = if format >= BASELINES {
+            postcard::take_from_bytes(rest).map_err(|_| corrupt)?
+        } else {
+            (0, rest)
+        };
+        let (times, (more, rest)) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes(rest).map_err(|_| corrupt)?
+            let (times, rest) = Times::decode(rest, format).ok_or(corrupt)?;
+            (times, postcard::take_from_bytes(rest).map_err(|_| corrupt)?)
         };
-        let (times, HeadExtension { removed, recent }, homes, answers) = more;
+        let (HeadExtension { removed, recent }, homes, answers) = more;
 
         let mut store = Self::new(me, seed);
         store.history = history;
@@ -257,11 +262,42 @@ impl Store {
         store.me = store.history.index_of_writer(me);
         store.keys = Keyspace::new(seed, store.me);
         store.restored_starts = store.starts();
+        store.expected_keys = keys;
         store.format = format;
         store.homes = HomeMap::restore(homes, rest, format, me).ok_or(corrupt)?;
         store.answers = answers;
         store.set_time(head.now);
         Ok(store)
+    }
+
+    /// Returns the number of keys that this store's snapshot had at its beginning, or 0 before format 8.
+    pub const fn expected_keys(&self) -> usize {
+        self.expected_keys
+    }
+
+    /// Frees the keys, to make room for a store that will [replace](Self::take_over_from) this one. The content then
+    /// does not match the version, so the store must not run commands, apply frames or be saved any more.
+    ///
+    /// The reserved key stays, and so do patched strings, whose values may exist nowhere else.
+    pub fn unload(&mut self) {
+        self.end_save();
+        let Some(old) = self.keys.take_all() else {
+            return;
+        };
+
+        let is_patched = |object: &&Object| {
+            object
+                .strings()
+                .any(|string| string.patched().next().is_some())
+        };
+        for (name, content) in old.iter() {
+            if let Some(object) = content.object().filter(is_patched) {
+                self.keys.restore(name, |kept| kept.clone_from(object));
+            }
+        }
+        self.keys.free_later(old);
+        self.tracking.on_all_changed();
+        self.on_flush();
     }
 
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Fails and changes nothing if the bytes cannot
