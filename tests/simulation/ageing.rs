@@ -1,5 +1,6 @@
 //! Ageing: three sites with an elected home and small disks live through restarts, replaced disks, outages of weeks
-//! and constant expiry, without an operator. The costs at the end are compared with those at the beginning.
+//! and constant expiry, without an operator. The costs at the end are compared with those of a new cluster: first almost
+//! without data, which shows what each start leaves behind, and then with the same keys in both.
 //!
 //! `QUIPU_RESTARTS` sets the number of restarts. `cargo xtask test ageing` runs 10,000.
 
@@ -31,8 +32,11 @@ const OUTAGE: u64 = 20;
 const DAY: u64 = 24 * 60 * 60 * 1000;
 
 /// The bytes that a start may leave behind for good at each site: in memory, and on disk.
-const MEMORY_PER_START: usize = 600;
+const MEMORY_PER_START: usize = 450;
 const DISK_PER_START: usize = 120;
+
+/// The size of the dataset in the second comparison. A short run has fewer keys, so that it is as strict as a long one.
+const KEYS_PER_START: usize = 20;
 
 const AGEING: Profile = Profile {
     name: "ageing",
@@ -62,6 +66,8 @@ struct Costs {
     memory: usize,
     /// The size of its directory after a snapshot, without the open segment of the WAL. A start reads all of it.
     disk: usize,
+    /// The work of a start, as the sum of its allocations.
+    start: usize,
 }
 
 /// An increment of the counter `likes`.
@@ -80,6 +86,15 @@ fn a_cluster_lives_without_an_operator() {
         ..AGEING
     };
 
+    let keys = starts * KEYS_PER_START;
+    let mut new = None;
+    let result = Cluster::new(&profile, seed, false).play(|cluster| {
+        fill(cluster, keys)?;
+        new = Some(measure(cluster, &mut Vec::new())?);
+        Ok(())
+    });
+    let new = new.unwrap_or_else(|| panic!("the new cluster fails with seed {seed}: {result:?}"));
+
     let mut cluster = Cluster::new(&profile, seed, setting("QUIPU_SEED").is_some());
     let result = cluster.play(|cluster| {
         let mut increments = Vec::new();
@@ -88,7 +103,13 @@ fn a_cluster_lives_without_an_operator() {
             live_period(cluster, &mut increments)?;
             println!("{} of {restarts} restarts", period * PERIOD);
         }
-        compare(&first, &measure(cluster, &mut increments)?, starts)
+
+        println!("| bytes, almost without data | new | after {starts} restarts |");
+        let without_data = compare(&first, &measure(cluster, &mut increments)?, starts);
+
+        fill(cluster, keys)?;
+        println!("| bytes, with {keys} keys | new | after {starts} restarts |");
+        without_data.and(compare(&new, &measure(cluster, &mut increments)?, 0))
     });
 
     for event in cluster.events.iter().flatten() {
@@ -192,6 +213,22 @@ fn settle(cluster: &mut Cluster, increments: &[Increment]) -> Result<(), String>
     })
 }
 
+/// Enlarges the disks, and writes this many values of 100 bytes.
+fn fill(cluster: &mut Cluster, keys: usize) -> Result<(), String> {
+    for machine in &cluster.machines {
+        machine.disk.resize(1 << 30);
+    }
+
+    for key in 0..keys {
+        cluster.call(0, &format!("SET user:{key} {key:x>100}"));
+        if key % 100 == 99 {
+            cluster.commit(0);
+            cluster.run(10)?;
+        }
+    }
+    cluster.converge()
+}
+
 fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Costs, String> {
     work(cluster, increments);
     settle(cluster, increments)?;
@@ -232,10 +269,11 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
         restart,
         memory: usize::try_from(allocations.bytes_current).expect("a site takes memory"),
         disk: disk.size_of(|name| name != open_segment),
+        start: usize::try_from(allocations.bytes_total).expect("a 64-bit machine"),
     })
 }
 
-/// Prints the costs, and checks that none has grown by more than a fifth, apart from the record of each start.
+/// Prints the costs, and checks that none has grown by more than a fifth, apart from the records of `starts`.
 fn compare(first: &Costs, last: &Costs, starts: usize) -> Result<(), String> {
     let rows = [
         ("traffic for a write", first.write, last.write, 0),
@@ -243,9 +281,14 @@ fn compare(first: &Costs, last: &Costs, starts: usize) -> Result<(), String> {
         ("traffic around a restart", first.restart, last.restart, 0),
         ("memory", first.memory, last.memory, MEMORY_PER_START),
         ("disk space", first.disk, last.disk, DISK_PER_START),
+        (
+            "allocations at a start",
+            first.start,
+            last.start,
+            3 * MEMORY_PER_START,
+        ),
     ];
 
-    println!("| bytes | new | after {starts} restarts |");
     for (name, first, last, _) in rows {
         println!("| {name} | {first} | {last} |");
     }

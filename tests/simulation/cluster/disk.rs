@@ -121,6 +121,11 @@ impl Disk {
         });
     }
 
+    /// Changes the size of the disk, in bytes.
+    pub(crate) fn resize(&self, size: usize) {
+        self.0.borrow_mut().size = Some(size);
+    }
+
     /// Sets the number of bytes that can still be written.
     pub(crate) fn set_room(&self, room: usize) {
         self.0.borrow_mut().room = room;
