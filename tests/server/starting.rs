@@ -76,7 +76,8 @@ fn a_joining_site_shows_its_progress_and_does_not_warn_of_another_new_site() {
     wait_for("progress", || {
         (tokyo.info("loading_loaded_bytes") > first).then_some(())
     });
-    tokyo.process.until_logged(" MB of the snapshot");
+    tokyo.process.until_logged(" MB of the snapshot (about ");
+    assert!(tokyo.info("loading_total_bytes") > tokyo.info("loading_loaded_bytes"));
 
     proxy.shape(0, None);
     tokyo.until_reported("(keys: 100)");

@@ -232,6 +232,49 @@ fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
 }
 
 #[test]
+fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_source() {
+    let profile = Profile {
+        min_wal_limit: 0,
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        fill(cluster, &[0])?;
+        cluster.converge()?;
+        cluster.disconnect(&[2]);
+        cluster.call_and_commit(2, "INCRBY n 1");
+        cluster.call_and_commit(0, "INCRBY n 10");
+        (0..5).try_for_each(|_| overwrite(cluster, 0))?;
+
+        let is_unloaded = |cluster: &Cluster| {
+            let site = cluster.machines[2].site();
+            site.is_some_and(|site| site.is_receiving_snapshot() && !site.inspect().has(b"filled0"))
+        };
+        cluster.heal();
+        assert!(cluster.run_until(20_000, &is_unloaded)?);
+
+        // The site is cut off again, and may be killed too. It then serves its old data.
+        cluster.disconnect(&[2]);
+        assert!(cluster.site(2).is_loading());
+        if cluster.rng.u8(..4) == 0 {
+            cluster.crash(2, false, Some(100));
+        }
+        cluster.run_until_goal(|cluster| {
+            ensure(cluster.is_serving(2), || {
+                "the site keeps loading".to_owned()
+            })
+        })?;
+        assert_eq!(show(cluster.call(2, "EXISTS filled0 filled49 n")), "3");
+        cluster.call_and_commit(2, "INCRBY n 100");
+
+        cluster.heal();
+        expect(
+            cluster,
+            &[("GET n", "111"), ("EXISTS filled0 overwritten", "2")],
+        )
+    });
+}
+
+#[test]
 fn expired_keys_are_freed_while_a_site_is_away_and_the_others_restart() {
     let profile = Profile {
         tick: 500,

@@ -1,6 +1,9 @@
 //! The interface through which a site appends to its write-ahead log (WAL), and reads it to replicate.
 
-use quipu_store::Frame;
+use std::io;
+
+use quipu_crdt::ReplicaId;
+use quipu_store::{Frame, Store};
 
 use crate::protocol::{MonotonicTime, WalOffset};
 
@@ -43,6 +46,19 @@ pub trait Wal {
 
     /// Appends a frame at the time `now`.
     fn append(&mut self, frame: Frame, now: MonotonicTime);
+
+    /// Returns true if this WAL is part of a data directory.
+    fn has_directory(&self) -> bool {
+        false
+    }
+
+    /// Reads the store from that directory, as a start does, and blocks meanwhile. It writes as `me`.
+    ///
+    /// # Errors
+    /// The directory cannot be read, or there is none.
+    fn recover(&self, _me: ReplicaId, _seed: u64) -> io::Result<Store> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// A frame in a WAL.

@@ -15,7 +15,7 @@ use quipu_site::{
     Absences, DiskSpace, Durability, Entry, MonotonicTime, Opened, SnapshotStep, SpacePlan, Wal,
     WalOffset,
 };
-use quipu_store::{Frame, Rope};
+use quipu_store::{Frame, Rope, Store};
 
 use super::disk::{Disk, OpenFile};
 use crate::faults::sabotage::Sabotage;
@@ -245,6 +245,15 @@ impl Wal for Storage {
 
     fn synced(&self) -> WalOffset {
         WalOffset(self.writer.synced())
+    }
+
+    fn has_directory(&self) -> bool {
+        true
+    }
+
+    fn recover(&self, me: ReplicaId, seed: u64) -> io::Result<Store> {
+        let found = open(&self.disk, me, seed).map_err(io::Error::other)?;
+        Ok(found.content.store)
     }
 
     fn free_space(&self) -> Option<u64> {

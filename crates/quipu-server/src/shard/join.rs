@@ -6,7 +6,7 @@ use super::Shard;
 use crate::logging::megabytes;
 use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
 
-/// A snapshot that is being received, or whose site still catches up and saves it. Its size is unknown until its end.
+/// A snapshot that is being received, or whose site still catches up and saves it.
 pub(super) struct Join {
     status: LoadStatus,
     /// The elapsed time and the loaded bytes at the latest message.
@@ -28,6 +28,8 @@ impl Shard {
                 if self.host.site.is_receiving_snapshot() && Class::of(message) == Class::Data =>
             {
                 self.record_join_bytes(name.as_str(), message.len());
+                // The site may have unloaded its keys, and the next chunks need their memory.
+                self.free_lazily();
             }
             Input::SharedLog(EngineReply::Part(Some(part))) if self.awaits_snapshot() => {
                 self.record_join_bytes("the shared log", part.len());
@@ -47,6 +49,9 @@ impl Shard {
             }
         });
         join.status.loaded += bytes as u64;
+        if let Some(size @ 1..) = self.host.site.incoming_snapshot_size() {
+            join.status.total = size.max(join.status.loaded);
+        }
     }
 
     /// Logs the progress of a snapshot, or its end.
@@ -69,8 +74,14 @@ impl Shard {
             self.join = None;
         } else if elapsed >= join.reported.0 + REPORT_INTERVAL && loaded > join.reported.1 {
             join.reported = (elapsed, loaded);
-            self.logger
-                .notice(format!("received {} of the snapshot", megabytes(loaded)));
+            let share = match join.status.total {
+                0 => String::new(),
+                _ => format!(" (about {:.0} %)", join.status.percentage()),
+            };
+            self.logger.notice(format!(
+                "received {} of the snapshot{share}",
+                megabytes(loaded)
+            ));
         }
     }
 }

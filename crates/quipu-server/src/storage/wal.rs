@@ -7,14 +7,15 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
+use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
-    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, read_absences, read_record,
-    records, skim_record, write_absences,
+    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, open, read_absences,
+    read_record, records, skim_record, write_absences,
 };
 use quipu_site::{
     Absences, Disk as _, DiskSpace, Durability, Entry, MonotonicTime, SpacePlan, Wal, WalOffset,
 };
-use quipu_store::{Frame, Rope, SharedBytes, keys_of};
+use quipu_store::{Frame, Rope, SharedBytes, Store, keys_of};
 
 use crate::clock::instant;
 use crate::storage::disk::Disk;
@@ -279,6 +280,15 @@ impl Wal for FileWal {
 
     fn synced(&self) -> WalOffset {
         WalOffset(self.disk.synced())
+    }
+
+    fn has_directory(&self) -> bool {
+        true
+    }
+
+    fn recover(&self, me: ReplicaId, seed: u64) -> io::Result<Store> {
+        let found = open(&self.directory, me, seed).map_err(io::Error::other)?;
+        Ok(found.content.store)
     }
 
     fn free_space(&self) -> Option<u64> {

@@ -28,9 +28,10 @@ pub(crate) fn expire(
     if replica.is_read_replica() || replica.clock().is_unverified() {
         return false;
     }
-    if replica
-        .crash_loop()
-        .is_some_and(|it| it.avoids_writes(store))
+    if replica.is_unloaded()
+        || replica
+            .crash_loop()
+            .is_some_and(|it| it.avoids_writes(store))
     {
         return false;
     }

@@ -52,6 +52,7 @@ pub enum Rejection {
 
 /// The state that every layer needs besides the store: the settings, the clock, the causal buffer, and whether clients
 /// are served.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Replica {
     settings: Settings,
     rng: fastrand::Rng,
@@ -66,6 +67,8 @@ pub(crate) struct Replica {
     is_disk_full: bool,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<Version>,
+    /// True from [`Cx::unload_store`] until another store replaces that one.
+    is_unloaded: bool,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
     next_snapshot_request: MonotonicTime,
 }
@@ -91,6 +94,7 @@ impl Replica {
             rejection: None,
             is_disk_full: false,
             target: None,
+            is_unloaded: false,
             next_snapshot_request: MonotonicTime::ZERO,
             settings,
         };
@@ -205,9 +209,16 @@ impl Replica {
     }
 
     /// Returns whether the store has reached the target version of a received snapshot, or `None` if there is no such
-    /// target.
+    /// target. An unloaded store reaches none.
     pub(crate) fn has_reached_target(&self, store: &Store) -> Option<bool> {
+        if self.is_unloaded {
+            return Some(false);
+        }
         self.target.as_ref().map(|target| store.knows(target))
+    }
+
+    pub(crate) const fn is_unloaded(&self) -> bool {
+        self.is_unloaded
     }
 
     /// Returns the target version of a received snapshot, until the loading state ends.
@@ -309,8 +320,12 @@ impl Cx<'_> {
 
     /// Applies another site's frame, or buffers it until its causal dependencies arrive. Each applied frame is appended
     /// to the WAL, after this site's own earlier changes. If a flush becomes stuck, this scans the whole WAL to apply
-    /// it.
+    /// it. An unloaded site drops the frame, as if the network had lost it.
     pub(crate) fn receive_frame(&mut self, frame: Rope) -> Result<(), FrameError> {
+        if self.replica.is_unloaded {
+            return Ok(());
+        }
+
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;
         self.append(learned);
@@ -353,6 +368,16 @@ impl Cx<'_> {
         buffer
     }
 
+    /// Frees the keys, which the data directory still has. Clients are refused until the store is replaced.
+    pub(crate) fn unload_store(&mut self) {
+        debug!("the keys make room for a snapshot");
+        self.commit();
+        self.store.unload();
+        self.replica.buffer = CausalBuffer::default();
+        self.replica.is_unloaded = true;
+        self.replica.rejection = Some(Rejection::Loading);
+    }
+
     /// Replaces the store. Clients are refused until its content has reached the version `target`.
     pub(crate) fn replace_store(
         &mut self,
@@ -364,13 +389,14 @@ impl Cx<'_> {
         store.take_over_from(self.store);
         *self.store = store;
         self.replica.buffer = buffer;
+        self.replica.is_unloaded = false;
         self.replica.target = Some(target);
         self.replica.rejection = Some(Rejection::Loading);
     }
 
     /// Applies the stuck flushes, which must reapply frames that the store no longer keeps in memory. The WAL still
     /// has those frames, because the author of the flush lacked them.
-    fn apply_stuck_flushes(&mut self) {
+    pub(crate) fn apply_stuck_flushes(&mut self) {
         if self.replica.buffer.stuck().is_some() {
             self.commit();
         }

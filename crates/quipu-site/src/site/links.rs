@@ -404,7 +404,7 @@ impl Site {
                 let store = Store::restore(incarnation, seed, head).map_err(Reason::corrupt)?;
                 snapshots.receive_head(name, store, peers);
             }
-            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk)?,
+            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk, peers, cx)?,
             Message::SnapshotEnd(version) => {
                 snapshots.receive_end(name, decode(version)?, peers, cx)?;
             }

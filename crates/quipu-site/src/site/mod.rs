@@ -393,9 +393,14 @@ impl Site {
         self.snapshots.is_in_progress()
     }
 
-    /// Returns true while a peer's snapshot is arriving. It takes memory in addition to the current data.
+    /// Returns true while a peer's snapshot is arriving.
     pub fn is_receiving_snapshot(&self) -> bool {
         self.snapshots.is_receiving()
+    }
+
+    /// Estimates the size of that snapshot in bytes. The estimate is 0 before format 8.
+    pub fn incoming_snapshot_size(&self) -> Option<u64> {
+        self.snapshots.estimated_size()
     }
 
     /// Returns the milliseconds for which the runtime should wait before it lets this site work. That is 0, except in a
@@ -525,6 +530,11 @@ impl Site {
             ..
         } = self;
         let cx = &mut io.cx(store, replica);
+        if cx.replica.is_unloaded() {
+            // The other work needs the keys, and the arriving snapshot needs the whole WAL.
+            snapshots.reload_if_due(cx);
+            return membership.dial(peers, &election.links, cx);
+        }
         snapshots.rejoin.tick(others, peers, cx);
 
         let releasable = shared_log

@@ -3,6 +3,9 @@
 //! `rejoin.rs` decides when a received snapshot is merged. `replication/peer.rs` sends them.
 //!
 //! A snapshot begins with a *head*, which has its version and metadata. *Chunks* with the keys follow.
+//!
+//! A machine may have memory for only one copy of the data. A site therefore *unloads* its keys while a large snapshot
+//! arrives. If that transfer fails and no other begins, it *reloads* them from its data directory.
 
 mod rejoin;
 
@@ -17,15 +20,20 @@ use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
 
 /// The time for which a site waits for the frames that complete a received snapshot while no linked site has them, in
-/// milliseconds. It then loads another site's snapshot instead.
+/// milliseconds. It then loads another site's snapshot instead. An unloaded site waits as long for the next snapshot.
 const SOURCE_TIMEOUT: u64 = 10_000;
+
+/// The size of a snapshot from which its receiver unloads its keys, in [chunks](crate::Settings::chunk).
+const LARGE_SNAPSHOT: usize = 16;
 
 /// The snapshots that are being received or saved. A saved snapshot is identified by the WAL position that it covers.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
     /// The incomplete snapshots from linked sites.
-    incoming: BTreeMap<NodeName, Box<Store>>,
+    incoming: BTreeMap<NodeName, Incoming>,
+    /// The time from which an unloaded site reloads its keys, unless a snapshot is arriving.
+    next_reload: MonotonicTime,
     /// The version of the content that a received snapshot has replaced, while that snapshot is being loaded.
     replaced: Option<Version>,
     /// The time since which no linked site has the frames that complete that snapshot.
@@ -49,6 +57,15 @@ pub(crate) struct Snapshots {
     next_begin: MonotonicTime,
     /// [`Store::flushes`] when the latest snapshot began.
     flushes: u64,
+}
+
+/// A snapshot that is arriving.
+struct Incoming {
+    store: Box<Store>,
+    /// The bytes that have arrived.
+    size: usize,
+    /// True if it lacks changes that this site's WAL no longer has. The site then needs its keys.
+    has_diverged: bool,
 }
 
 impl Snapshots {
@@ -144,14 +161,72 @@ impl Snapshots {
     /// Begins to receive a peer's snapshot. `store` was restored from its head, and the chunks will fill it.
     pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
         if peers.get(name).is_some() {
-            self.incoming.insert(name, Box::new(store));
+            let incoming = Incoming {
+                store: Box::new(store),
+                size: 0,
+                has_diverged: false,
+            };
+            self.incoming.insert(name, incoming);
         }
     }
 
-    pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), Reason> {
-        match self.incoming.get_mut(&name) {
-            Some(snapshot) => snapshot.add_chunk(chunk).map_err(Reason::corrupt),
-            None => Ok(()),
+    /// Adds a chunk to a peer's snapshot. Unloads this site's keys if the snapshot is large, and will replace them.
+    pub(crate) fn receive_chunk(
+        &mut self,
+        name: NodeName,
+        chunk: &[u8],
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), Reason> {
+        let may_unload = self.may_unload(name, peers, cx);
+        let Some(incoming) = self.incoming.get_mut(&name) else {
+            return Ok(());
+        };
+        incoming.store.add_chunk(chunk).map_err(Reason::corrupt)?;
+        incoming.size += chunk.len();
+        self.next_reload = cx.now.monotonic + SOURCE_TIMEOUT;
+
+        let is_large = incoming.size / LARGE_SNAPSHOT > cx.replica.settings().chunk;
+        if may_unload && is_large && !incoming.has_diverged {
+            incoming.has_diverged = !will_replace(&incoming.store, cx);
+            if !incoming.has_diverged {
+                cx.unload_store();
+                self.replaced = Some(cx.store.version());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the data directory has all keys, no snapshot is reading them, and that of `source` is wanted.
+    fn may_unload(&self, source: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
+        let is_sending = peers.linked().any(|(_, peer)| peer.is_sending_snapshot());
+        let can_reload =
+            cx.wal.has_directory() && !cx.replica.is_loading() && !cx.replica.uses_shared_log();
+        let is_read = is_sending || self.is_in_progress();
+        can_reload && !is_read && !self.rejoin.has_joined_since(source, peers, cx)
+    }
+
+    /// Reloads the keys of an unloaded site whose transfer has failed.
+    pub(crate) fn reload_if_due(&mut self, cx: &mut Cx<'_>) {
+        if self.is_receiving() || cx.now.monotonic < self.next_reload {
+            return;
+        }
+
+        let (incarnation, seed) = cx.new_incarnation();
+        match cx.wal.recover(incarnation, seed) {
+            Ok(mut store) => {
+                // The latest frames may not have reached the files yet.
+                let buffer = cx.replay_wal(&mut store);
+                cx.replace_store(store, buffer, cx.store.version());
+                cx.apply_stuck_flushes();
+            }
+            Err(error) => {
+                self.next_reload = cx.now.monotonic + SOURCE_TIMEOUT;
+                let problem = format!(
+                    "this site waits for a snapshot, because it cannot reload its own: {error}"
+                );
+                cx.show_link_state(cx.name(), problem);
+            }
         }
     }
 
@@ -164,7 +239,7 @@ impl Snapshots {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
-        let Some(mut snapshot) = self.incoming.remove(&name) else {
+        let Some(mut snapshot) = self.incoming.remove(&name).map(|it| it.store) else {
             return Ok(());
         };
         let starts_over = self.has_lost_source(cx);
@@ -182,6 +257,13 @@ impl Snapshots {
             Some(replaced) if starts_over => snapshot.knows(replaced),
             _ => can_replace(&snapshot, cx),
         };
+        if !is_usable && cx.replica.is_unloaded() {
+            // The two may have to be merged.
+            self.next_reload = cx.now.monotonic;
+            return Err(Reason::local(
+                "snapshot refused: it lacks changes of this site",
+            ));
+        }
         if !is_usable && !self.rejoin.begin_merge(name, peers, cx) {
             return self.rejoin.refuse(name, target, peers, cx);
         }
@@ -261,6 +343,13 @@ impl Snapshots {
         !self.incoming.is_empty()
     }
 
+    /// Estimates the size of an arriving snapshot from its keys so far, in bytes.
+    pub(crate) fn estimated_size(&self) -> Option<u64> {
+        let Incoming { store, size, .. } = self.incoming.values().next()?;
+        let size = (*size as u64).checked_mul(store.expected_keys() as u64)?;
+        size.checked_div(store.keys.stored_len() as u64)
+    }
+
     /// Abandons any snapshot of the replaced store. Clients wait until the directory has a snapshot of the new store.
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
@@ -306,6 +395,16 @@ impl Snapshots {
 /// log.
 fn can_replace(store: &Store, cx: &Cx<'_>) -> bool {
     store.version().includes(&cx.store.version()) || cx.replica.is_read_replica()
+}
+
+/// Returns true if an incomplete snapshot will pass [`can_replace`] once the WAL is applied to it.
+fn will_replace(snapshot: &Store, cx: &mut Cx<'_>) -> bool {
+    // The version does not depend on the keys, so a copy of the head is enough.
+    let seed = cx.random(..);
+    Store::restore(snapshot.id(), seed, &snapshot.snapshot_head()).is_ok_and(|mut copy| {
+        cx.replay_wal(&mut copy);
+        can_replace(&copy, cx)
+    })
 }
 
 #[cfg(test)]
