@@ -126,6 +126,17 @@ fn only_a_moved_directory_keeps_its_stock() {
 }
 
 #[test]
+fn a_restored_site_cannot_get_a_name_with_the_stream_ids_of_a_member() {
+    let site = Site::start("site129", "");
+    site.client().expect(&[("SET k v", "+OK")]);
+    expect_exit(&site, "backup saved --data data", 0);
+
+    let output = expect_exit(&site, "restore saved --data new --new-site site376", 254);
+    assert!(output.contains("the same stream IDs"), "{output}");
+    expect_exit(&site, "restore saved --data new --rename site376", 0);
+}
+
+#[test]
 fn a_refused_restore_names_its_cause_and_leaves_nothing() {
     let (paris, _tokyo) = backed_up_pair("");
     for (arguments, cause) in [

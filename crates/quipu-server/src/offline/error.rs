@@ -45,6 +45,8 @@ pub enum OfflineError {
     Sharded(PathBuf),
     #[error("the cluster already has a site named `{0}`: choose another name")]
     NameTaken(String),
+    #[error("{0} and {1} would generate the same stream IDs: choose another name")]
+    NamesCollide(String, String),
     #[error(
         "`{0}` is the directory of a witness, which has no data: start a new witness with an empty directory"
     )]

@@ -107,6 +107,11 @@ fn check(
         Err(OfflineError::NoData(from.to_owned()))
     } else if restore.is_name_taken() {
         Err(OfflineError::NameTaken(restore.name().to_owned()))
+    } else if let Some(other) = restore.colliding_site() {
+        Err(OfflineError::NamesCollide(
+            restore.name().to_owned(),
+            other.to_string(),
+        ))
     } else {
         Ok(())
     }

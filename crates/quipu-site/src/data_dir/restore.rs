@@ -91,6 +91,21 @@ impl<'a, F: Files> Restore<'a, F> {
         !self.plan.is_new_cluster && sites.contains(&name)
     }
 
+    /// Returns a site that stays in the cluster, and would generate the same stream IDs as the site's new name.
+    pub fn colliding_site(&self) -> Option<NodeName> {
+        let name = self.store().id().node;
+        if name == self.previous_name || self.plan.is_new_cluster {
+            return None;
+        }
+
+        let is_renamed = matches!(self.plan.site, RestoredSite::Renamed(_));
+        let sites = members::names(self.store()).into_iter();
+        members::colliding_with(
+            name,
+            sites.filter(|site| !is_renamed || *site != self.previous_name),
+        )
+    }
+
     /// Carries out the plan. `now` is the wall clock in milliseconds. After an interruption, it can be repeated.
     pub fn apply(mut self, now: u64) -> Result<(), CopyError> {
         let Self { files, plan, .. } = self;
