@@ -155,3 +155,14 @@ fn common_redis_admin_commands_are_answered() {
             .contains("cmdstat_blpop:calls=1")
     );
 }
+
+#[test]
+fn an_invalid_variable_is_named() {
+    let dir = temp_dir();
+    let mut command = quipu_command("serve --port 0");
+    command.env("QUIPU_FSYNC", "often").current_dir(&dir);
+
+    let server = Process::spawn("refused", &mut command);
+    assert_eq!(server.until_exited(), Some(254));
+    server.until_logged("QUIPU_FSYNC: invalid value 'often'");
+}

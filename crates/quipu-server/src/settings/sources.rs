@@ -12,7 +12,7 @@ use super::file::{self, Line, ReadText};
 use super::layers::{Directives, Layer, last_value};
 use super::setting::{Arity, Privacy, Setting};
 use super::table::{all, find};
-use super::values::{memory_warning, peer};
+use super::values::{disk_size_warning, memory_warning, peer};
 use crate::config::network::{SharedLog, TlsRule};
 use crate::config::{Config, LegacyCredentials, SettingsFile};
 
@@ -96,6 +96,13 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
 
     warnings.extend(all().filter_map(|setting| layers.credential_warning(setting)));
     warnings.extend(layers.value("maxmemory").and_then(memory_warning));
+    for name in ["disk-reserve", "wal-retention"] {
+        warnings.extend(
+            layers
+                .value(name)
+                .and_then(|text| disk_size_warning(name, text)),
+        );
+    }
     let prefixes = config.modes.iter().map(|(prefix, _)| prefix);
     warnings.extend(prefixes.filter_map(|prefix| prefix_warning(prefix)));
     if config.secret.is_some() && config.secret_file.is_some() {

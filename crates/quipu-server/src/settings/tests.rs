@@ -316,3 +316,10 @@ fn settings_that_need_or_exclude_each_other_are_checked() {
         TlsRule::Yes
     );
 }
+
+#[test]
+fn a_small_amount_of_disk_space_without_a_unit_gets_a_warning() {
+    let warnings = |file| loaded("", "", file).unwrap().warnings.len();
+    assert_eq!(warnings("wal-retention 100; disk-reserve 500"), 2);
+    assert_eq!(warnings("wal-retention 100mb; disk-reserve 0"), 0);
+}

@@ -146,6 +146,14 @@ pub(super) fn memory_warning(text: &str) -> Option<String> {
     ))
 }
 
+/// Returns a warning if an amount of disk space has no unit, and is so small that megabytes were probably meant.
+pub(super) fn disk_size_warning(name: &str, text: &str) -> Option<String> {
+    let number = without_unit(text).filter(|number| (1..100_000).contains(number))?;
+    Some(format!(
+        "{name} {number} has no unit, and is read as bytes: write {number}b or {number}mb"
+    ))
+}
+
 /// Returns the number in a size that has no unit.
 fn without_unit(text: &str) -> Option<u64> {
     size(text).filter(|_| text.ends_with(|last: char| last.is_ascii_digit()))

@@ -95,6 +95,20 @@ impl TypedValueParser for SettingParser {
             .map_err(|error| redacted_error(arg, &error))?;
         Ok(text)
     }
+
+    /// Leaves the check of an environment variable to the server's settings, whose error names that variable.
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<String, Error> {
+        match source {
+            ValueSource::EnvVariable => StringValueParser::new().parse_ref(command, arg, value),
+            _ => self.parse_ref(command, arg, value),
+        }
+    }
 }
 
 impl FromArgMatches for SettingFlags {
