@@ -63,14 +63,37 @@ struct HeadExtension<'a> {
 }
 
 /// A part of the keys.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct SnapshotChunk<'a> {
     /// The ids of the incarnations that changes in this chunk refer to by index.
     ids: Vec<ReplicaId>,
     /// True if the first key of this chunk continues the last key of the previous chunk.
     continues: bool,
-    #[serde(borrow)]
     keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
+}
+
+impl<'a> SnapshotChunk<'a> {
+    /// Decodes a chunk, and returns it with the remaining bytes.
+    fn decode(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        let ((ids, continues, count), mut rest): ((_, _, usize), _) =
+            postcard::take_from_bytes(bytes).ok()?;
+
+        // The chunks of an old cluster are large, and serde would grow their list step by step. The count is not
+        // trusted beyond the number of small keys that fit into the bytes.
+        let mut keys = Vec::with_capacity(count.min(rest.len() / 32));
+        for _ in 0..count {
+            let (key, next) = postcard::take_from_bytes(rest).ok()?;
+            keys.push(key);
+            rest = next;
+        }
+
+        let chunk = Self {
+            ids,
+            continues,
+            keys,
+        };
+        Some((chunk, rest))
+    }
 }
 
 /// The keys of a [chunk](Store::snapshot_chunk).
@@ -84,7 +107,7 @@ pub struct ChunkKeys<'a> {
 impl<'a> ChunkKeys<'a> {
     /// Decodes the keys of a chunk. Returns `None` if it is corrupt.
     pub fn of(chunk: &'a [u8]) -> Option<Self> {
-        let (chunk, _) = postcard::take_from_bytes::<SnapshotChunk<'a>>(chunk).ok()?;
+        let (chunk, _) = SnapshotChunk::decode(chunk)?;
         Some(Self {
             names: chunk.keys.into_iter().map(|(key, _)| &key[..]).collect(),
             continues: chunk.continues,
@@ -313,8 +336,7 @@ impl Store {
         on_dot: impl Fn(Dot),
     ) -> Result<(), FrameError> {
         let corrupt = FrameError::Malformed { at: 0 };
-        let (chunk, more) =
-            postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| corrupt)?;
+        let (chunk, more) = SnapshotChunk::decode(chunk).ok_or(corrupt)?;
         let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(corrupt)?;
         let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(corrupt)?;
         for (at, edits) in edits {
