@@ -16,6 +16,7 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::oneshot;
 
 use super::caller::{CallerHandle, HttpClient};
+use super::collections::Selection;
 use super::endpoint::{Answer, Endpoint, HttpCall};
 use super::json::Text;
 use super::permits::charge_requests;
@@ -61,6 +62,10 @@ pub(super) struct Keys {
     /// For states, the `cursor` of their last event in an earlier stream. If this is present, events of states
     /// have a `cursor`.
     cursors: Option<BTreeMap<String, String>>,
+    /// For sets and hashes among the watched keys, the part to follow. Their events then have a `view` or a `patch`
+    /// instead of a `value`.
+    #[serde(default)]
+    collections: BTreeMap<String, Selection>,
 }
 
 impl Keys {
@@ -110,6 +115,7 @@ impl Keys {
 
         let sources = (!sources.is_empty()).then_some(sources);
         Ok(Interest {
+            collections: std::mem::take(&mut self.collections),
             subjects: self.subjects(),
             sources,
             client,
@@ -230,9 +236,12 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
         source,
         state,
         presence,
+        collections,
         ..
     } = keys;
-    let count = key.len() + prefix.len() + state.len() + presence.len();
+    collections.values().try_for_each(Selection::check)?;
+
+    let count = key.len().max(collections.len()) + prefix.len() + state.len() + presence.len();
     let has_token = call.grant().is_some();
     if source.len() > MAX_SOURCES || (has_token && count > MAX_KEYS) {
         let detail =

@@ -10,10 +10,12 @@
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints.
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
+//! - `collections.rs`: the changes of sets and hashes. `merge_patch.rs`: their encoding.
 //! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: its errors, which are kept for a retry.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch. `loading.rs`: the responses during a start.
 
 mod caller;
+mod collections;
 mod commands;
 mod data_types;
 mod endpoint;
@@ -23,6 +25,7 @@ mod gateway;
 mod guard;
 mod json;
 pub(crate) mod loading;
+mod merge_patch;
 mod openapi;
 mod permits;
 mod prefixes;

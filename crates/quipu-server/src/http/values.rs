@@ -36,9 +36,39 @@ pub(super) struct Event {
     sources: Option<Object<u64>>,
 }
 
+impl Event {
+    /// Converts the reply to a [`read_command`].
+    pub(super) fn new(key: Vec<u8>, mut read: KeyReplies) -> Self {
+        let (value, truncated) =
+            value_in(&read.r#type.0, read.replies.pop().unwrap_or(Reply::Null));
+        Self {
+            key: Text(key),
+            r#type: read.r#type,
+            value,
+            truncated,
+            sources: (!read.positions.0.is_empty()).then_some(read.positions),
+        }
+    }
+}
+
+/// The replies to the commands that have read a key, and the positions of the sources at that time.
+pub(super) struct KeyReplies {
+    pub(super) r#type: Text,
+    pub(super) replies: Vec<Reply>,
+    pub(super) positions: Object<u64>,
+}
+
+impl KeyReplies {
+    pub(super) fn has_error(&self) -> bool {
+        self.replies
+            .iter()
+            .any(|reply| matches!(reply, Reply::Error(_)))
+    }
+}
+
 /// The result of reading a key.
 pub(super) enum Reading {
-    Complete(Event),
+    Complete(KeyReplies),
     /// A source's position has changed during the read, or could not be read. The value may or may not include the
     /// source's latest commands, so the key must be read again.
     Torn,
@@ -51,10 +81,13 @@ pub(super) struct KeyUnavailable;
 
 /// Reads a key between two reads of the sources. A batch changes its source and its keys atomically, so the
 /// value matches the positions if both reads agree. On a sharded server, they are those in the key's slot.
+///
+/// `commands` returns the encoded commands for the key's type.
 pub(super) async fn read_key(
     caller: &mut HttpClient,
     key: &[u8],
     sources: &[String],
+    commands: impl FnOnce(&[u8]) -> Vec<Vec<u8>>,
 ) -> Result<Reading, KeyUnavailable> {
     let suffix = slot_suffix(&caller.server.borrow(), key);
     let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
@@ -69,46 +102,34 @@ pub(super) async fn read_key(
         return Ok(Reading::Denied);
     };
 
-    let command = read_command(&r#type.0, key);
-    let input = [command.as_deref().unwrap_or_default(), &positions].concat();
-    let mut after = read_replies(&caller.run(input).await);
-    let reply = if command.is_some() && !after.is_empty() {
-        after.remove(0)
-    } else {
-        Reply::Null
-    };
-
-    if reply.is_unavailable() {
+    let commands = commands(&r#type.0);
+    let mut replies = read_replies(&caller.run([commands.concat(), positions].concat()).await);
+    let after = replies.split_off(commands.len().min(replies.len()));
+    if replies.iter().any(Reply::is_unavailable) {
         return Err(KeyUnavailable);
     }
-    let is_torn = before != after && !sources.is_empty() && !matches!(reply, Reply::Error(_));
-    if is_torn || before.iter().any(Reply::is_unavailable) {
+    if before.iter().any(Reply::is_unavailable) {
         return Ok(Reading::Torn);
     }
 
-    let (value, truncated) = value_in(&r#type.0, reply);
+    let has_moved = before != after && !sources.is_empty();
     let names = sources
         .iter()
         .map(|source| Text(source.clone().into_bytes()));
-    let sources = if sources.is_empty() {
-        None
-    } else {
-        Some(Object(
-            names.zip(before.into_iter().map(position_in)).collect(),
-        ))
-    };
-    Ok(Reading::Complete(Event {
-        key: Text(key.to_vec()),
+    let read = KeyReplies {
         r#type,
-        value,
-        truncated,
-        sources,
-    }))
+        replies,
+        positions: Object(names.zip(before.into_iter().map(position_in)).collect()),
+    };
+    if has_moved && !read.has_error() {
+        return Ok(Reading::Torn);
+    }
+    Ok(Reading::Complete(read))
 }
 
 /// Returns the command that reads a key of a type, or `None` if events cannot show that type. For lists and sorted
 /// sets it requests one extra entry, which reveals truncation.
-fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     let count = MAX_ENTRIES.to_string();
     let count = count.as_bytes();
     let args: &[&[u8]] = match r#type {
@@ -155,7 +176,7 @@ fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
 }
 
 /// Returns the fields in the reply of `HSCAN`.
-fn pairs(found: Vec<Reply>) -> Object<Text> {
+pub(super) fn pairs(found: Vec<Reply>) -> Object<Text> {
     let mut parts = found.into_iter().filter_map(Reply::text);
     Object(std::iter::from_fn(|| Some((parts.next()?, parts.next()?))).collect())
 }

@@ -23,6 +23,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::caller::HttpClient;
+use super::collections::{Collections, Selection, ViewChange};
 use super::error::AccessError;
 use super::json::Text;
 use super::presence::{self, Presence, PresenceEvent};
@@ -30,7 +31,7 @@ use super::problem::Problem;
 use super::states::{self, StateChange};
 use super::token::{Grant, Right};
 use super::unsent::{Subject, Unsent};
-use super::values::{Event, KeyUnavailable, Reading, read_key};
+use super::values::{Event, KeyUnavailable, Reading, read_command, read_key};
 use crate::clock;
 use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::{Buffer, Push};
@@ -60,6 +61,11 @@ const OUTAGE_MS: u64 = 5000;
 #[serde(untagged)]
 pub(super) enum AnyEvent {
     Value(Event),
+    Collection {
+        key: Text,
+        #[serde(flatten)]
+        change: ViewChange,
+    },
     State {
         /// The key.
         state: Text,
@@ -140,6 +146,8 @@ pub(super) struct Interest {
     pub(super) client: String,
     /// The positions in the deltas of states that the reader has from an earlier stream.
     pub(super) cursors: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The selections for keys of this or an earlier request.
+    pub(super) collections: BTreeMap<String, Selection>,
 }
 
 /// A change of a running watch.
@@ -191,6 +199,7 @@ pub(super) struct Watcher {
     presences: BTreeMap<Vec<u8>, Presence>,
     /// For each state, the position in its deltas up to which the reader has them.
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
+    collections: Collections,
     /// The key and the base64 of the reader's latest delta.
     uploaded: Option<(Vec<u8>, String)>,
     /// The keys of `subjects` whose last read has failed.
@@ -229,6 +238,7 @@ impl Watch {
             client: String::new(),
             presences: BTreeMap::new(),
             cursors: BTreeMap::new(),
+            collections: Collections::default(),
             uploaded: None,
             unreadable: BTreeSet::new(),
             outage_at: 0,
@@ -254,6 +264,7 @@ impl Watcher {
         self.track(caller);
         self.send(caller, &mut messages).await;
 
+        caller.session.client().buffers.set(Buffer::Collections, 0);
         caller.session.replace_messages(messages);
         caller.session.reset(&mut caller.server.borrow_mut());
     }
@@ -301,6 +312,9 @@ impl Watcher {
         let mut keepalive_at = Instant::now() + KEEPALIVE_INTERVAL;
 
         while !self.unsent.must_start_over() {
+            let buffers = &caller.session.client().buffers;
+            buffers.set(Buffer::Collections, self.collections.memory());
+
             let time_left = self.time_left();
             if time_left == Some(Duration::ZERO) {
                 if self.expire().await.is_break() {
@@ -411,7 +425,7 @@ impl Watcher {
             WatchUpdate::Add(interest, done) => _ = done.send(self.add_all(caller, interest)),
             WatchUpdate::Remove(subjects) => {
                 for subject in &subjects {
-                    self.remove(caller, subject);
+                    self.unwatch(caller, subject);
                 }
             }
             WatchUpdate::Token(grant) => self.renew(caller, grant),
@@ -449,10 +463,18 @@ impl Watcher {
         }
 
         for subject in interest.subjects {
-            self.remove(caller, &subject);
+            self.unwatch(caller, &subject);
             self.add(caller, subject);
         }
         self.cursors.extend(interest.cursors);
+
+        for (key, selection) in interest.collections {
+            let subject = Subject::Value(key.clone().into_bytes());
+            if self.subjects.contains(&subject) || self.denied.contains(&subject) {
+                self.collections.select(key.into_bytes(), selection);
+                self.unsent.add(subject);
+            }
+        }
         Ok(())
     }
 
@@ -489,12 +511,20 @@ impl Watcher {
         }
     }
 
+    /// Removes a key together with its selection.
+    fn unwatch(&mut self, caller: &mut HttpClient, subject: &Subject) {
+        self.remove(caller, subject);
+        if let Subject::Value(key) = subject {
+            self.collections.deselect(key);
+        }
+    }
+
     fn remove(&mut self, caller: &mut HttpClient, subject: &Subject) {
         self.subjects.remove(subject);
         self.denied.remove(subject);
         self.unreadable.remove(subject);
         match subject {
-            Subject::Value(_) => {}
+            Subject::Value(key) => _ = self.collections.take_view(key),
             Subject::State(key) => _ = self.cursors.remove(key),
             Subject::Presence(key) => {
                 if let Some(presence) = self.presences.remove(key) {
@@ -626,16 +656,45 @@ impl Watcher {
                         .await?;
                 change.and_then(|change| self.state_event(key, change))
             }
-            Subject::Value(key) => match read_key(caller, &key, &self.sources).await? {
-                Reading::Complete(event) => Some(AnyEvent::Value(event)),
-                Reading::Torn => {
-                    self.unsent.add(Subject::Value(key));
-                    None
-                }
-                Reading::Denied => None,
-            },
+            Subject::Value(key) => self.read_value(caller, key).await?,
             Subject::Presence(_) => None,
         })
+    }
+
+    /// Reads the view of a key that has a selection, and otherwise its value.
+    async fn read_value(
+        &mut self,
+        caller: &mut HttpClient,
+        key: Vec<u8>,
+    ) -> Result<Option<AnyEvent>, KeyUnavailable> {
+        let mut selection = self.collections.selection(&key);
+        loop {
+            let commands = |r#type: &[u8]| match selection {
+                Some(selection) => selection.commands(r#type, &key),
+                None => read_command(r#type, &key).into_iter().collect(),
+            };
+            let read = match read_key(caller, &key, &self.sources, commands).await? {
+                Reading::Complete(read) => read,
+                Reading::Torn => {
+                    self.unsent.add(Subject::Value(key));
+                    return Ok(None);
+                }
+                Reading::Denied => return Ok(None),
+            };
+
+            // If the view cannot be read, as under an ACL without `SCARD`, the second round reads the value.
+            let Some(selection) = selection.take() else {
+                self.collections.take_view(&key);
+                return Ok(Some(AnyEvent::Value(Event::new(key, read))));
+            };
+            if let Some(view) = selection.view(read) {
+                let change = self.collections.update(&key, view);
+                return Ok(change.map(|change| AnyEvent::Collection {
+                    key: Text(key),
+                    change,
+                }));
+            }
+        }
     }
 
     /// Returns the event for the change of a state, unless it is the reader's own delta.

@@ -235,6 +235,8 @@ pub(crate) enum Buffer {
     Output,
     /// The unsent part of an HTTP response.
     Response,
+    /// The parts of sets and hashes that an event stream follows.
+    Collections,
 }
 
 /// The sizes of one client's buffers, in bytes.
@@ -242,7 +244,7 @@ pub(crate) enum Buffer {
 pub(crate) struct Buffers {
     budget: Rc<Budget>,
     /// The size of each kind of buffer, indexed by [`Buffer`].
-    sizes: [Cell<usize>; 8],
+    sizes: [Cell<usize>; 9],
     /// The size of the queued push messages, now and at the previous check. Checks run once a second.
     messages: Cell<usize>,
     previous_messages: Cell<usize>,
