@@ -1,4 +1,5 @@
 // The parts that both pages share: the status line, and the service worker.
+import { installServiceWorker } from "./offline.js";
 
 /** @import { Client } from "../../npm/client/types.js" */
 
@@ -32,5 +33,5 @@ export function frame(server) {
   };
   server.subscribe(show);
   show();
-  void navigator.serviceWorker?.register("/service-worker.js");
+  void installServiceWorker();
 }

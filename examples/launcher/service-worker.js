@@ -4,8 +4,12 @@
 const FILES = /** @type {any} */ (self).FILES;
 const worker = /** @type {{ addEventListener(name: string, listener: (event: any) => void): void }} */ (self);
 
+/** The time after which a stalled download fails the installation, so that `offline.js` can repeat it. */
+const INSTALL_TIMEOUT_MS = 60_000;
+
 worker.addEventListener("install", (event) => {
-  event.waitUntil(caches.open("page").then((cache) => cache.addAll(FILES)));
+  const requests = FILES.map((path) => new Request(path, { signal: AbortSignal.timeout(INSTALL_TIMEOUT_MS) }));
+  event.waitUntil(caches.open("page").then((cache) => cache.addAll(requests)));
 });
 
 worker.addEventListener("fetch", (event) => {

@@ -1,5 +1,6 @@
 // A page with only a counter.
 import { connect } from "quipu-crdt/client";
+import { installServiceWorker } from "../../../../examples/launcher/offline.js";
 
 const server = connect(document.body.dataset.sites.split(","), {
   token: async () => (await fetch("/token")).text(),
@@ -9,5 +10,5 @@ const show = () => (document.querySelector("output").textContent = likes.value);
 document.querySelector("button").onclick = () => likes.add();
 likes.subscribe(show);
 show();
-navigator.serviceWorker.register("/service-worker.js");
+void installServiceWorker();
 Object.assign(window, { server, likes });
