@@ -1,12 +1,14 @@
 // The client: its open keys, and the parts that they share.
 import { bindMembers } from "./bind.js";
 import { randomId } from "./bytes.js";
+import { ServerHash, ServerSet, namedMembers } from "./collections.js";
 import { Connection } from "./connection.js";
 import { Credentials } from "./credentials.js";
+import { Discards, unsavedError } from "./discards.js";
 import { QuipuError, integer, string } from "./errors.js";
 import { Events } from "./events.js";
 import { MAX_KEYS } from "./http-events.js";
-import { ServerCounter, ServerHash, ServerSet } from "./keys.js";
+import { ServerCounter } from "./keys.js";
 import { links } from "./link.js";
 import { Observable } from "./observable.js";
 import { Outbox } from "./outbox.js";
@@ -27,6 +29,7 @@ import { UnopenedStates } from "./unopened.js";
  * @property {Connection} connection
  * @property {Events} events
  * @property {Device} device
+ * @property {Discards} discards
  * @property {UnopenedStates} [unopened] missing without a site
  * @property {(error: QuipuError) => void} report passes an error to the application
  * @property {() => void} changed notes that a flag may have changed
@@ -131,6 +134,9 @@ export class Client {
       get device() {
         return owner.device;
       },
+      get discards() {
+        return discards;
+      },
       report,
       changed: () => this.#changed(),
       dropHolder: (key) => {
@@ -143,6 +149,7 @@ export class Client {
         this.#changed();
       },
     };
+    const discards = new Discards(this.#context);
     this.#outbox = new Outbox(this.#context, maxOutboxBytes, (key) => this.#refresh(key));
     if (sites.length > 0) this.#context.unopened = new UnopenedStates(this.#context);
 
@@ -190,29 +197,29 @@ export class Client {
 
   /** @type {api.Client["counter"]} */
   async counter(key) {
-    return this.#follow(
-      key,
-      ServerCounter,
-      () => new ServerCounter(this.#context, this.#outbox, key, ServerCounter.type),
-    );
+    return this.#follow(key, ServerCounter, () => new ServerCounter(this.#context, this.#outbox, key));
   }
 
   /** @type {api.Client["set"]} */
-  async set(key) {
-    return this.#follow(
-      key,
-      ServerSet,
-      () => new ServerSet(this.#context, this.#outbox, key, ServerSet.type),
-    );
+  async set(key, options) {
+    return this.#followCollection(key, ServerSet, namedMembers(options));
   }
 
   /** @type {api.Client["hash"]} */
-  async hash(key) {
-    return this.#follow(
-      key,
-      ServerHash,
-      () => new ServerHash(this.#context, this.#outbox, key, ServerHash.type),
-    );
+  async hash(key, options) {
+    return this.#followCollection(key, ServerHash, namedMembers(options));
+  }
+
+  /** @type {api.Client["discard"]} */
+  async discard(key) {
+    this.#check(key);
+    await Promise.allSettled([this.#scanned, this.#keys.get(key)?.handle]);
+    this.#check(key);
+
+    const state = this.#keys.get(key)?.follower;
+    if (!(state instanceof StateSync)) return this.#context.discards.discardUnopened(key);
+    if (!state.saved && !state.removed && !state.error) throw unsavedError(key);
+    await state.discard();
   }
 
   /**
@@ -248,7 +255,7 @@ export class Client {
     await new Promise((resolve, reject) => {
       /** @param {QuipuError} [error] */
       const waiter = (error = this.#obstacle()) => {
-        const isLoaded = !this.site || [...this.#keys.values()].every(({ follower }) => follower?.loaded);
+        const isLoaded = !this.site || [...this.#keys.values()].every(({ follower }) => follower?.isComplete);
         if (!error && !(isLoaded && this.saved)) return;
         clearTimeout(timer);
         this.#waiters.delete(waiter);
@@ -356,6 +363,16 @@ export class Client {
     open.handle.catch(() => this.#context.forget(key));
     this.#keys.set(key, open);
     return open.handle;
+  }
+
+  /**
+   * @param {string} key
+   * @param {typeof ServerSet | typeof ServerHash} Type
+   * @param {string[] | undefined} members
+   */
+  async #followCollection(key, Type, members) {
+    const collection = await this.#follow(key, Type, () => new Type(this.#context, this.#outbox, key));
+    return collection.select(members);
   }
 
   #followers() {

@@ -93,10 +93,12 @@ export class Connection {
       try {
         const reply = await this.#ask(await token, request);
         this.failure = "";
+        // Over HTTP, only a request shows the token to the server.
+        if (request) this.#credentials.noteSuccess();
         return reply;
       } catch (error) {
         const isRejected = error instanceof QuipuError && error.status === 401;
-        if (isRejected) this.#credentials.forget(token);
+        if (isRejected) this.#credentials.noteRejection(token);
         if (isRejected && !isRetry) continue;
 
         this.failure = String(error);

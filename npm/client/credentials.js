@@ -5,8 +5,12 @@ import { RESPONSE_TIMEOUT_MS } from "./timeouts.js";
 
 /** @import { Options } from "./types.js" */
 
-/** The time for which a failure is remembered, so that a thousand waiting keys do not each ask for a token. */
-const RETRY_DELAY_MS = 500;
+/**
+ * The time for which a failure is remembered, so that a thousand waiting keys do not each ask for a token. It doubles
+ * with each failure in a row.
+ */
+const MIN_RETRY_DELAY_MS = 500;
+const MAX_RETRY_DELAY_MS = 5000;
 
 export class Credentials {
   #option;
@@ -16,6 +20,8 @@ export class Credentials {
   /** @type {Promise<string> | undefined} */
   #checked;
   #retryAt = Infinity;
+  /** The number of tokens in a row that were unavailable or rejected. */
+  #failures = 0;
 
   /**
    * @param {Options["token"]} option
@@ -35,7 +41,7 @@ export class Credentials {
       await this.#check(userOf(token));
       return token;
     });
-    checked.catch(() => this.#checked === checked && (this.#retryAt = Date.now() + RETRY_DELAY_MS));
+    checked.catch(() => this.#checked === checked && this.#retryLater());
     return (this.#checked = checked);
   }
 
@@ -44,15 +50,30 @@ export class Credentials {
     return (this.#fetched ??= this.#fetch()).then(userOf, () => undefined);
   }
 
-  /**
-   * Makes the next request fetch a new token.
-   *
-   * @param {Promise<string>} [rejected] the token that the server has rejected; a later one is kept
-   */
-  forget(rejected = this.#checked) {
-    if (rejected !== this.#checked) return;
+  /** Makes the next request fetch a new token. */
+  forget() {
     this.#fetched = this.#checked = undefined;
     this.#retryAt = Infinity;
+  }
+
+  /** Notes that the server has accepted a token. */
+  noteSuccess() {
+    this.#failures = 0;
+  }
+
+  /**
+   * Replaces a token that the server has rejected. The first one may just have expired, and is replaced at once.
+   *
+   * @param {Promise<string>} token
+   */
+  noteRejection(token) {
+    if (token !== this.#checked || this.#retryAt !== Infinity) return;
+    this.#retryLater();
+    if (this.#failures === 1) this.forget();
+  }
+
+  #retryLater() {
+    this.#retryAt = Date.now() + Math.min(MIN_RETRY_DELAY_MS * 2 ** this.#failures++, MAX_RETRY_DELAY_MS);
   }
 
   async #fetch() {

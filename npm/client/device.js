@@ -22,6 +22,7 @@ import { Task } from "./task.js";
  * @property {() => Promise<void>} close waits for earlier writes
  * @property {(isDeliberate?: boolean) => void} onLoss
  *   set by the device, and called when the records are gone; a deletion by a script is deliberate
+ * @property {() => void} [onReopen] set by the device, and called after a time in which a loss would have gone unnoticed
  */
 
 /**
@@ -50,15 +51,15 @@ export class Device {
   #listeners = new Map();
   /** The functions that return the records of each open group from memory. @type {Map<string, () => Records>} */
   #backups = new Map();
-  /** The open groups whose records were deleted. @type {Set<string>} */
+  /** The open groups whose records may be missing. Their next write includes the backup. @type {Set<string>} */
   #lost = new Set();
-  #isLossDeliberate = false;
+  /** Those of them that are written without waiting for a change. @type {Set<string>} */
+  #due = new Set();
   /** The group that is written again at once after any loss. @type {string | undefined} */
   #vital;
-  /** Writes them again. That fails while the browser is still clearing the storage. */
+  /** Writes the due groups. That fails while the browser is still clearing the storage. */
   #rewriter = new Task(async () => {
-    const due = [...this.#lost].filter((group) => !this.#isLossDeliberate || group === this.#vital);
-    const outcomes = await Promise.all(due.map((group) => this.write(group, [])));
+    const outcomes = await Promise.all([...this.#due].map((group) => this.write(group, [])));
     if (outcomes.includes(false)) throw new Error("the storage has failed");
   });
 
@@ -70,8 +71,13 @@ export class Device {
   constructor(storage, name, report) {
     this.#storage = storage;
     this.#report = report;
-    if (storage) storage.onLoss = (isDeliberate) => this.#noteLoss(isDeliberate);
-    if (!storage || typeof BroadcastChannel === "undefined") return;
+    this.#rewriter.keepsAlive = false;
+    if (!storage) return;
+
+    storage.onLoss = (isDeliberate) => this.#noteLoss(isDeliberate);
+    storage.onReopen = () => this.#rewrite([...this.#backups.keys()].filter((group) => !this.#lost.has(group)));
+    if (typeof BroadcastChannel === "undefined") return;
+
     this.#channel = new BroadcastChannel(`quipu:${name}`);
     this.#channel.onmessage = ({ data: [group, message] }) => this.#hear(group, message);
     // The channel must not keep Node running.
@@ -86,7 +92,7 @@ export class Device {
    * @param {string} group
    * @param {(records: Records) => void} load called before the first message
    * @param {(message: any) => void} listener
-   * @param {() => Records} [backup] returns the records that must be written again if the storage is deleted
+   * @param {() => Records} [backup] returns the records that must be written again if the storage lacks them
    */
   async open(group, load, listener, backup) {
     /** @type {unknown[]} */
@@ -150,6 +156,8 @@ export class Device {
    * @param {string} kept
    */
   async erase(kept) {
+    this.#rewriter.stop();
+    this.#backups.clear();
     this.#channel?.postMessage([ERASING]);
     await new Promise((resolve) => setTimeout(resolve, ERASE_DELAY_MS));
     return this.#attempt(this.#storage?.clear(kept));
@@ -157,6 +165,7 @@ export class Device {
 
   /** @param {string} group */
   release(group) {
+    if (this.#due.has(group)) void this.write(group, []);
     this.#listeners.delete(group);
     this.#backups.delete(group);
   }
@@ -169,17 +178,30 @@ export class Device {
    * @param {unknown} [message]
    */
   async write(group, changes, message) {
+    this.#due.delete(group);
     if (this.#isErased) return false;
 
     // A change is of no use without the records before it.
     const backup = this.#lost.delete(group) ? this.#backups.get(group)?.() : undefined;
     const records = new Map([...(backup ?? []), ...changes]);
-    const isStored = await this.#attempt(this.#storage?.write(group, records));
-    // The write itself may have found the loss.
-    if (this.#lost.has(group)) await this.write(group, []);
-    else if (backup && !isStored) this.#lost.add(group);
+    const isStored = records.size === 0 || (await this.#attempt(this.#storage?.write(group, records)));
+    if (!isStored) this.#rewrite([group]);
+    // The write itself may have found a loss.
+    else if (this.#lost.has(group)) await this.write(group, []);
+
     if (message) this.#channel?.postMessage([group, message]);
     return isStored;
+  }
+
+  /**
+   * Sends a message to all tabs, including this one.
+   *
+   * @param {string} group
+   * @param {unknown} message
+   */
+  announce(group, message) {
+    this.#channel?.postMessage([group, message]);
+    this.#hear(group, message);
   }
 
   /**
@@ -193,6 +215,8 @@ export class Device {
   }
 
   async close() {
+    for (const group of [...this.#due]) void this.write(group, []);
+
     const storage = this.#storage;
     this.#rewriter.stop();
     this.#storage = undefined;
@@ -219,11 +243,24 @@ export class Device {
     else this.onUnopened(group, message);
   }
 
+  /**
+   * Writes open groups from memory, and retries until the storage works.
+   *
+   * @param {string[]} groups
+   */
+  #rewrite(groups) {
+    for (const group of groups.filter((group) => this.#backups.has(group))) {
+      this.#lost.add(group);
+      this.#due.add(group);
+    }
+    this.#rewriter.schedule();
+  }
+
   /** Writes the open groups again. A script may mean its deletion as a logout, so then only a change does that. */
   #noteLoss(isDeliberate = false) {
     if (this.#isErased || !this.#storage) return;
     this.#lost = new Set(this.#backups.keys());
-    this.#isLossDeliberate = isDeliberate;
+    this.#due = new Set([...this.#lost].filter((group) => !isDeliberate || group === this.#vital));
     // The report below covers the writes that fail while the storage is being cleared.
     this.#isFailing = true;
     this.#rewriter.wake();
@@ -246,7 +283,7 @@ export class Device {
       if (isWrite) this.#isFailing = false;
       return true;
     } catch (error) {
-      const message = `the storage has failed (${error}); changes that are not saved are lost on exit`;
+      const message = `the storage has failed (${error}); until it works again, unsaved changes are lost on exit`;
       if (!this.#isFailing) this.#report(new QuipuError("STORAGE", message));
       this.#isFailing = true;
       return false;

@@ -2,9 +2,11 @@
 import { QuipuError } from "./errors.js";
 import { KINDS, MAX_SOURCES } from "./http-events.js";
 import { Task } from "./task.js";
+import { View, includes, lacksViews } from "./views.js";
 
 /** @import { Connection } from "./connection.js" */
 /** @import { Keys, Notice } from "./link.js" */
+/** @import { Selection } from "./views.js" */
 
 /**
  * A receiver of the events of one key.
@@ -14,6 +16,7 @@ import { Task } from "./task.js";
  * @property {string} key
  * @property {(event: any, stream: Stream) => void} receive
  * @property {() => string[]} [sources] the sources whose positions the events must contain
+ * @property {() => Selection | undefined} [selection] the part of a set or a hash that the events must contain
  */
 
 /**
@@ -41,6 +44,14 @@ export class Events {
   #removed = new Map();
   /** The sources that the site has confirmed. @type {string[]} */
   #sources = [];
+  /** The selections that the site has confirmed. @type {WeakMap<Watcher, Selection>} */
+  #selections = new WeakMap();
+  /** The watchers whose selections may have grown. @type {Set<Watcher>} */
+  #unchecked = new Set();
+  /** @type {WeakMap<Watcher, View>} */
+  #views = new WeakMap();
+  /** False if the site runs an earlier release, which sends whole values. */
+  #hasViews = true;
   /** @type {Stream} */
   #stream = { startedAt: Date.now() };
   #delay = BATCH_DELAY_MS;
@@ -71,6 +82,7 @@ export class Events {
     const name = `${watcher.kind}=${watcher.key}`;
     this.#watchers.set(name, watcher);
     this.#added.set(name, watcher);
+    this.#views.set(watcher, new View());
     this.#removed.delete(name);
     this.#changed();
 
@@ -78,6 +90,7 @@ export class Events {
       if (this.#watchers.get(name) !== watcher) return;
       this.#watchers.delete(name);
       this.#added.delete(name);
+      this.#unchecked.delete(watcher);
       this.#removed.set(name, watcher);
       this.#changed();
     };
@@ -86,6 +99,18 @@ export class Events {
   /** Tells the site of sources that a watcher has begun to need. */
   checkSources() {
     if (this.#newSources()) this.#sender.schedule();
+  }
+
+  /**
+   * Tells the site of members that the watcher of a key has begun to need.
+   *
+   * @param {string} key
+   */
+  checkSelection(key) {
+    const watcher = this.#watchers.get(`key=${key}`);
+    if (!watcher || !this.#hasViews) return;
+    this.#unchecked.add(watcher);
+    this.#sender.schedule();
   }
 
   /** Tries at once to connect, and presents the current token. */
@@ -140,6 +165,11 @@ export class Events {
       await this.#unwatch();
       await this.#watch(stream);
     } catch (error) {
+      if (this.#hasViews && lacksViews(String(error))) {
+        this.#hasViews = false;
+        return true;
+      }
+
       this.#connection.reportRefusal(error);
       // The keys that the site already has go on, unless it has no valid token.
       if (!(error instanceof QuipuError && error.status === 429)) this.#setOnline(false);
@@ -159,12 +189,33 @@ export class Events {
   async #watch(stream) {
     const added = new Map(this.#added);
     const source = this.#newSources();
-    if (added.size === 0 && !source) return this.#connection.request();
+    const selections = this.#newSelections(new Set(added.values()));
+    if (added.size === 0 && !source && selections.size === 0) return this.#connection.request();
 
-    await this.#connection.request({ verb: "watch", keys: { ...keysOf(added), source, client: this.#clientId } });
+    const named = [...selections].map(([{ key }, selection]) => [key, selection]);
+    const collections = named.length > 0 ? Object.fromEntries(named) : undefined;
+    await this.#connection.request({ verb: "watch", keys: { ...keysOf(added), source, collections, client: this.#clientId } });
     if (stream !== this.#stream) return;
+
     dropConfirmed(this.#added, added);
     this.#sources = source ?? this.#sources;
+    for (const [watcher, selection] of selections) this.#selections.set(watcher, selection);
+  }
+
+  /**
+   * Returns the selections that the site lacks.
+   *
+   * @param {Set<Watcher>} added
+   */
+  #newSelections(added) {
+    /** @type {Map<Watcher, Selection>} */
+    const selections = new Map();
+    for (const watcher of new Set([...added, ...this.#unchecked])) {
+      const needed = this.#hasViews && watcher.selection?.();
+      if (needed && (added.has(watcher) || !includes(this.#selections.get(watcher), needed))) selections.set(watcher, needed);
+      else this.#unchecked.delete(watcher);
+    }
+    return selections;
   }
 
   /** @param {Exclude<Notice, { id: number }>} notice */
@@ -180,6 +231,7 @@ export class Events {
     this.#added = new Map(this.#watchers);
     this.#removed.clear();
     this.#sources = [];
+    if ("closed" in notice) this.#hasViews = true;
     this.online = false;
     // The site may have changed, also while the client was offline.
     this.#onStatus(false);
@@ -196,8 +248,11 @@ export class Events {
       const watcher = typeof event[kind] === "string" && this.#watchers.get(`${kind}=${event[kind]}`);
       if (!watcher) continue;
       this.#setOnline(true);
-      if (this.#lacksSource(event, watcher)) this.checkSources();
-      else watcher.receive(event, this.#stream);
+
+      const whole = this.#views.get(watcher)?.expand(event);
+      if (!whole) continue;
+      if (this.#lacksSource(whole, watcher)) this.checkSources();
+      else watcher.receive(whole, this.#stream);
     }
   }
 

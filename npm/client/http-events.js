@@ -4,9 +4,11 @@
 // fixed, so each change opens a new stream. That one continues each state at its cursor, and so costs no
 // further request.
 import { claimsOf } from "./credentials.js";
+import { fitting, lacksViews } from "./views.js";
 
 /** @import { Fetch } from "./http.js" */
 /** @import { Keys, Receiver, Request } from "./link.js" */
+/** @import { Selection } from "./views.js" */
 
 /**
  * A channel's part of a stream.
@@ -16,6 +18,7 @@ import { claimsOf } from "./credentials.js";
  * @property {string} token
  * @property {Record<Kind, Set<string>>} keys
  * @property {string[]} sources
+ * @property {Map<string, Selection>} selections
  * @property {Map<string, string>} cursors
  * @property {Map<string, { client: string, number: number }>} announced its last presence at each path
  * @property {number[]} waiting the requests that get their reply when the stream opens
@@ -42,6 +45,8 @@ export class EventStreams {
   #readers = new Map();
   /** False once an earlier release of the server has refused the field `cursors`. */
   #hasCursors = true;
+  /** The same for the field `collections`. */
+  #hasViews = true;
 
   /**
    * @param {Fetch} fetch
@@ -111,6 +116,7 @@ export class EventStreams {
    */
   #remove(reader, keys) {
     for (const kind of KINDS) keys[kind]?.forEach((key) => reader.keys[kind].delete(key));
+    keys.key?.forEach((key) => reader.selections.delete(key));
     keys.state?.forEach((key) => reader.cursors.delete(key));
 
     // The server knows only the page that holds the stream, and cannot announce that another tab has left.
@@ -142,9 +148,9 @@ export class EventStreams {
     const claims = claimsOf(reader.token);
     const name = claims ? JSON.stringify([claims.sub, claims.read, claims.write]) : reader.token;
     const candidates = [previous, ...[...this.#readers.values()].map(({ stream }) => stream)];
-    const fitting = candidates.find((stream) => stream?.name === name && hasRoom([...stream.readers, reader]));
+    const shared = candidates.find((stream) => stream?.name === name && hasRoom([...stream.readers, reader]));
 
-    reader.stream = fitting ?? { name, readers: new Set() };
+    reader.stream = shared ?? { name, readers: new Set() };
     reader.stream.readers.add(reader);
   }
 
@@ -163,8 +169,10 @@ export class EventStreams {
   async #read(stream, controller) {
     const readers = [...stream.readers];
     const cursors = this.#hasCursors ? commonCursors(readers) : undefined;
+    const selections = this.#hasViews ? commonSelections(readers) : [];
+    const collections = selections.length > 0 ? Object.fromEntries(selections) : undefined;
     // Proxies limit an address to a few kilobytes, so the keys are in the body.
-    const body = { ...union(readers), client: this.#clientId, cursors };
+    const body = { ...union(readers), client: this.#clientId, cursors, collections };
     const token = latestToken(readers);
 
     let openedAt = Infinity;
@@ -185,7 +193,10 @@ export class EventStreams {
     stream.controller = undefined;
     stream.isOpen = false;
 
-    if (response.status === 400 && cursors) {
+    if (collections && lacksViews(response.body)) {
+      this.#hasViews = false;
+      this.#reopen(stream);
+    } else if (response.status === 400 && cursors) {
       this.#hasCursors = false;
       this.#reopen(stream);
     } else if (response.status >= 300) {
@@ -245,7 +256,7 @@ export class EventStreams {
  */
 function newReader(channel) {
   const keys = { key: new Set(), state: new Set(), presence: new Set() };
-  return { channel, token: "", keys, sources: [], cursors: new Map(), announced: new Map(), waiting: [] };
+  return { channel, token: "", keys, sources: [], selections: new Map(), cursors: new Map(), announced: new Map(), waiting: [] };
 }
 
 /**
@@ -256,6 +267,9 @@ function add(reader, keys) {
   for (const kind of KINDS) keys[kind]?.forEach((key) => reader.keys[kind].add(key));
   keys.state?.forEach((key) => reader.cursors.delete(key));
   reader.sources = keys.source ?? reader.sources;
+
+  keys.key?.forEach((key) => reader.selections.delete(key));
+  for (const [key, selection] of Object.entries(keys.collections ?? {})) reader.selections.set(key, selection);
 }
 
 /** @param {Reader[]} readers */
@@ -273,7 +287,24 @@ function union(readers) {
 /** @param {Reader[]} readers */
 function hasRoom(readers) {
   const { key, state, presence, source } = union(readers);
-  return key.length + state.length + presence.length <= MAX_KEYS && source.length <= MAX_SOURCES;
+  const haveMembersRoom = commonSelections(readers).every(([, { members }]) => fitting(members).length === members.length);
+  return haveMembersRoom && key.length + state.length + presence.length <= MAX_KEYS && source.length <= MAX_SOURCES;
+}
+
+/**
+ * Returns the union of the selections of each key. A key is left out if one of its readers expects whole values.
+ *
+ * @param {Reader[]} readers
+ * @returns {[string, Selection][]}
+ */
+function commonSelections(readers) {
+  return union(readers).key.flatMap((key) => {
+    const all = readers.filter(({ keys }) => keys.key.has(key)).map(({ selections }) => selections.get(key));
+    if (!all.every((selection) => selection !== undefined)) return [];
+
+    const members = [...new Set(all.flatMap((selection) => selection.members))];
+    return [[key, { entries: all.some(({ entries }) => entries), members }]];
+  });
 }
 
 /**

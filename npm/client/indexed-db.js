@@ -1,38 +1,31 @@
 // The storage of browsers: one object store, whose keys are pairs of a group and an ID.
+import { Database } from "./database.js";
 
 /** @import { Records, Storage } from "./device.js" */
 
-/** @typedef {{ kind: Kind, works: ((store: IDBObjectStore) => void)[], done: Promise<void> }} Batch */
-/** @typedef {"read" | "write" | "update"} Kind */
-
-const STORE = "records";
-
 /** @implements {Storage} */
 export class IndexedDbStorage {
-  #name;
-  /** @type {Promise<IDBDatabase> | undefined} */
   #database;
-  /** The operations of one kind that share the next transaction. @type {Batch | undefined} */
-  #batch;
   /** @type {Storage["onLoss"]} */
   onLoss = () => {};
+  onReopen = () => {};
 
   /** @param {string} name */
   constructor(name) {
-    this.#name = name;
+    this.#database = new Database(name, this);
   }
 
   /** @type {Storage["read"]} */
   async read(group) {
     let records = new Map();
-    await this.#transact("read", (store) => readGroup(store, group, (all) => (records = all)));
+    await this.#database.transact("read", (store) => readGroup(store, group, (all) => (records = all)));
     return { records };
   }
 
   /** @type {Storage["find"]} */
   async find(prefix) {
     let keys = /** @type {string[][]} */ ([]);
-    await this.#transact("read", (store) => {
+    await this.#database.transact("read", (store) => {
       const request = store.getAllKeys();
       request.onsuccess = () => (keys = /** @type {string[][]} */ (request.result));
     });
@@ -41,12 +34,12 @@ export class IndexedDbStorage {
 
   /** @type {Storage["write"]} */
   write(group, changes) {
-    return this.#transact("write", (store) => apply(store, group, changes));
+    return this.#database.transact("write", (store) => apply(store, group, changes));
   }
 
   /** @type {Storage["update"]} */
   update(group, change) {
-    return this.#transact("update", (store) => {
+    return this.#database.transact("update", (store) => {
       readGroup(store, group, (records) => {
         apply(store, group, change(records));
         store.transaction.commit?.();
@@ -56,75 +49,14 @@ export class IndexedDbStorage {
 
   /** @type {Storage["clear"]} */
   clear(kept) {
-    return this.#transact("write", (store) => {
+    return this.#database.transact("write", (store) => {
       store.delete(IDBKeyRange.upperBound([kept]));
       store.delete(IDBKeyRange.lowerBound([kept, []]));
     });
   }
 
-  async close() {
-    // Transactions finish in order. A failure was already reported to the earlier ones.
-    if (this.#database) await this.#transact("write", () => {}).catch(() => {});
-    await this.#database?.then((database) => database.close());
-  }
-
-  /**
-   * Runs an operation. A transaction takes milliseconds, so the reads or the writes of one moment share one.
-   *
-   * @param {Kind} kind
-   * @param {(store: IDBObjectStore) => void} work
-   */
-  #transact(kind, work) {
-    if (kind !== "update" && this.#batch?.kind === kind) {
-      this.#batch.works.push(work);
-    } else {
-      const works = [work];
-      this.#batch = { kind, works, done: this.#run(kind, works) };
-    }
-    return this.#batch.done;
-  }
-
-  /**
-   * @param {Kind} kind
-   * @param {Batch["works"]} works
-   */
-  async #run(kind, works) {
-    let database;
-    try {
-      database = await (this.#database ??= this.#open());
-    } finally {
-      if (this.#batch?.works === works) this.#batch = undefined;
-    }
-
-    const transaction = database.transaction(STORE, kind === "read" ? "readonly" : "readwrite");
-    await new Promise((resolve, reject) => {
-      transaction.oncomplete = resolve;
-      transaction.onabort = () => reject(transaction.error);
-      for (const work of works) work(transaction.objectStore(STORE));
-      // An automatic commit needs another turn of the event loop, which a closing page does not get.
-      if (kind === "write") transaction.commit?.();
-    });
-  }
-
-  /** @returns {Promise<IDBDatabase>} */
-  #open() {
-    const opening = new Promise((resolve, reject) => {
-      const request = indexedDB.open(this.#name, 1);
-      request.onupgradeneeded = () => request.result.createObjectStore(STORE);
-      request.onerror = () => reject(request.error);
-      request.onsuccess = () => {
-        const database = request.result;
-        // The user has cleared the site's data, or another tab deletes the database.
-        database.onclose = database.onversionchange = (/** @type {Event} */ { type }) => {
-          database.close();
-          this.#database = undefined;
-          this.onLoss(type === "versionchange");
-        };
-        resolve(database);
-      };
-    });
-    opening.catch(() => (this.#database = undefined));
-    return opening;
+  close() {
+    return this.#database.close();
   }
 }
 

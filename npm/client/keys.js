@@ -1,16 +1,17 @@
-// Counters, sets and hashes of the server.
+// Keys of the server: counters, and the base of the sets and hashes in `collections.js`.
 //
 // A key shows the server's last value, with those commands of the outbox applied that the value does not
 // contain. Each event has the positions of the sources, read together with the value. So the client knows
 // exactly which commands these are, and a like never shows twice or not at all.
 import { bindMembers } from "./bind.js";
-import { QuipuError, fromReply, integer, string } from "./errors.js";
+import { QuipuError, fromReply, integer } from "./errors.js";
 import { Observable } from "./observable.js";
 import { Task } from "./task.js";
 
 /** @import { Context } from "./client.js" */
 /** @import { Stream } from "./events.js" */
 /** @import { Entry, Outbox } from "./outbox.js" */
+/** @import { Selection } from "./views.js" */
 /** @import * as api from "./types.js" */
 
 /**
@@ -22,20 +23,18 @@ import { Task } from "./task.js";
  * @property {Record<string, number>} sources the positions of the sources whose commands it contains
  * @property {number} time the time at which a tab received it
  * @property {boolean} [truncated]
+ * @property {number} [size] the number of all entries of a collection
+ * @property {[string, string | boolean][]} [members] the followed members of a collection
  */
 
 /**
- * A type of the server.
- *
+ * @abstract
  * @template Value
- * @typedef {object} KeyType
- * @property {string} name the type in events
- * @property {(value: any, commands: string[][]) => Value} replay
- *   applies commands to the server's value or to null
  */
+export class ServerKey {
+  /** The type in events. */
+  static type = "none";
 
-/** @template Value */
-class ServerKey {
   loaded = false;
   /** @type {QuipuError | undefined} */
   error;
@@ -56,32 +55,27 @@ class ServerKey {
   #writer = new Task(async () => {
     await this.#context.device.write(this.#group, [["snapshot", this.#snapshot]], this.#snapshot);
   });
-  #observable = new Observable(() => [this.value, this.loaded, this.saved, this.error, this.truncated]);
+  #observable = new Observable(() => [this.value, this.loaded, this.saved, this.error, this.truncated, this.size]);
   subscribe = this.#observable.subscribe;
 
   /**
    * @param {Context} context
    * @param {Outbox} outbox
    * @param {string} key
-   * @param {KeyType<Value>} type
    */
-  constructor(context, outbox, key, type) {
+  constructor(context, outbox, key) {
     this.key = key;
     this.#context = context;
     this.#outbox = outbox;
-    this.#type = type;
-    this.#group = `${type.name}:${key}`;
+    this.#type = new.target.type;
+    this.#group = `${this.#type}:${key}`;
     bindMembers(this);
   }
 
   /** @returns {Value} */
   get value() {
     if (this.#isStale) {
-      const missing = this.#entries().filter((entry) => !contains(this.#snapshot, entry));
-      const value = this.#type.replay(
-        this.#snapshot.value,
-        missing.map((entry) => entry.command),
-      );
+      const value = this.computeValue();
       if (JSON.stringify(value) !== JSON.stringify(this.#value)) this.#value = Object.freeze(value);
       this.#isStale = false;
     }
@@ -89,11 +83,31 @@ class ServerKey {
   }
 
   get saved() {
-    return this.#entries().every((entry) => entry.confirmedAt);
+    return this.entries().every((entry) => entry.confirmedAt);
   }
 
   get truncated() {
     return this.#snapshot.truncated ?? false;
+  }
+
+  /** @returns {number | undefined} */
+  get size() {
+    return undefined;
+  }
+
+  /** True if the server has sent all that the page follows. */
+  get isComplete() {
+    return this.loaded;
+  }
+
+  /** @protected */
+  get context() {
+    return this.#context;
+  }
+
+  /** @protected */
+  get snapshot() {
+    return this.#snapshot;
   }
 
   release() {
@@ -110,23 +124,24 @@ class ServerKey {
     /** @param {Snapshot | undefined} snapshot */
     const adopt = (snapshot) => {
       // A tab with its own stream may be ahead of the others.
-      if (snapshot && !(this.loaded && events.online)) this.#snapshot = snapshot;
+      if (snapshot && !(this.loaded && events.online)) this.replaceSnapshot(snapshot);
       this.refresh();
     };
     await device.open(
       this.#group,
       (records) => adopt(records.get("snapshot")),
       // The sender of an uncertain snapshot is about to hear of the command, and then gets a better one.
-      (snapshot) => this.#entries().some((entry) => isUncertain(snapshot, entry)) || adopt(snapshot),
+      (snapshot) => this.entries().some((entry) => isUncertain(snapshot, entry)) || adopt(snapshot),
       () => new Map([["snapshot", this.#snapshot]]),
     );
     this.#unwatch = events.watch({
       kind: "key",
       key: this.key,
       receive: (event, stream) => this.#receive(event, stream),
+      selection: () => this.selection(),
       sources: () => [
         this.#outbox.source,
-        ...this.#entries()
+        ...this.entries()
           .reverse()
           .map((entry) => entry.source),
       ],
@@ -152,7 +167,48 @@ class ServerKey {
     this.#outbox.push([name, this.key, ...args]);
   }
 
-  #entries() {
+  /**
+   * Returns the snapshot's value with the waiting commands applied.
+   *
+   * @abstract
+   * @returns {Value}
+   */
+  computeValue() {
+    throw new TypeError("a subclass computes the value");
+  }
+
+  /** @returns {Selection | undefined} */
+  selection() {
+    return undefined;
+  }
+
+  /**
+   * Takes a snapshot from this tab's own stream.
+   *
+   * @param {Snapshot} snapshot
+   */
+  receiveSnapshot(snapshot) {
+    this.replaceSnapshot(snapshot);
+  }
+
+  /** @param {Snapshot} snapshot */
+  replaceSnapshot(snapshot) {
+    this.#snapshot = snapshot;
+  }
+
+  /**
+   * Returns the commands that the snapshot does not contain, oldest first.
+   *
+   * @protected
+   */
+  waitingCommands() {
+    return this.entries()
+      .filter((entry) => !contains(this.#snapshot, entry))
+      .map((entry) => entry.command);
+  }
+
+  /** @protected */
+  entries() {
     return this.#outbox.entriesOf(this.key);
   }
 
@@ -160,16 +216,16 @@ class ServerKey {
    * @param {Snapshot & { error?: string }} event
    * @param {Stream} stream
    */
-  #receive({ type, value, sources, truncated, error = typeError(this.#type.name, type, value) }, stream) {
+  #receive({ type, value, sources, truncated, size, members, error = typeError(this.#type, type, value) }, stream) {
     if (error) {
       if (!this.error?.message.endsWith(error))
         this.#context.report((this.error = fromReply(error, this.key)));
       return this.refresh();
     }
     const previous = this.#snapshot;
-    const snapshot = { type, value, sources: { ...sources }, time: Date.now(), truncated };
+    const snapshot = { type, value, sources: { ...sources }, time: Date.now(), truncated, size, members };
     // A stream has a limited number of sources. For the others, a confirmation is the best evidence.
-    for (const { source, number, confirmedAt } of this.#entries()) {
+    for (const { source, number, confirmedAt } of this.entries()) {
       if (source in sources) continue;
       snapshot.sources[source] = confirmedAt ? number : (snapshot.sources[source] ?? 0);
     }
@@ -180,7 +236,7 @@ class ServerKey {
       (entry) => isSameStream && contains(previous, entry) && !contains(snapshot, entry),
     );
     if (!isSameStream) this.#resendMissing(sources, stream);
-    this.#snapshot = snapshot;
+    this.receiveSnapshot(snapshot);
     this.#stream = stream;
     this.loaded = true;
     this.error = undefined;
@@ -195,7 +251,7 @@ class ServerKey {
    * @param {Stream} stream
    */
   #resendMissing(positions, { startedAt }) {
-    const missing = this.#entries().filter(
+    const missing = this.entries().filter(
       ({ source, number, confirmedAt = Infinity }) => confirmedAt <= startedAt && number > positions[source],
     );
     for (const source of new Set(missing.map((entry) => entry.source))) this.#outbox.resend(source, positions[source]);
@@ -218,7 +274,7 @@ function isUncertain(snapshot, { source, time }) {
  * @param {Snapshot} snapshot
  * @param {Entry} entry
  */
-function contains(snapshot, entry) {
+export function contains(snapshot, entry) {
   return entry.number <= (snapshot.sources[entry.source] ?? 0) || isUncertain(snapshot, entry);
 }
 
@@ -234,111 +290,19 @@ function typeError(expected, type, value) {
   return type === "string" && Number.isNaN(Number(value)) ? "WRONGTYPE the key holds no number" : undefined;
 }
 
-/** @type {KeyType<number>} */
-const COUNTER = {
-  name: "string",
-  replay: (value, commands) =>
-    commands.reduce(
-      (sum, [name, , amount]) => (name === "INCRBY" ? sum + Number(amount) : sum),
-      Number(value),
-    ),
-};
-
 /**
  * @extends {ServerKey<number>}
  * @implements {api.ServerCounter}
  */
 export class ServerCounter extends ServerKey {
-  static type = COUNTER;
+  static type = "string";
+
+  computeValue() {
+    const increments = this.waitingCommands().filter(([name]) => name === "INCRBY");
+    return increments.reduce((sum, [, , amount]) => sum + Number(amount), Number(this.snapshot.value));
+  }
 
   add(amount = 1) {
     this.send("INCRBY", String(integer("amount", amount)));
-  }
-}
-
-/** @type {KeyType<readonly string[]>} */
-const SET = {
-  name: "set",
-  replay(value, commands) {
-    const members = new Set(value);
-    for (const [name, , member] of commands) {
-      if (name === "SADD") members.add(member);
-      if (name === "SREM") members.delete(member);
-    }
-    // The server writes binary members as objects.
-    return [...members].filter((member) => typeof member === "string").sort();
-  },
-};
-
-/**
- * @extends {ServerKey<readonly string[]>}
- * @implements {api.ServerSet}
- */
-export class ServerSet extends ServerKey {
-  static type = SET;
-
-  /** @param {string} member */
-  has(member) {
-    return this.value.includes(member);
-  }
-
-  /** @param {string} member */
-  add(member) {
-    this.send("SADD", string("member", member));
-  }
-
-  /** @param {string} member */
-  delete(member) {
-    this.send("SREM", string("member", member));
-  }
-}
-
-/** @type {KeyType<Readonly<Record<string, string>>>} */
-const HASH = {
-  name: "hash",
-  replay(value, commands) {
-    // The server writes binary strings as objects, and a hash with a binary field name as a list of pairs.
-    /** @type {[string, string][]} */
-    const pairs = Array.isArray(value) ? value : Object.entries(value ?? {});
-    const fields = new Map(pairs.filter((pair) => pair.every((text) => typeof text === "string")));
-    for (const [name, , field, argument] of commands) {
-      const old = fields.get(field) ?? "0";
-      if (name === "HSET") fields.set(field, argument);
-      if (name === "HDEL") fields.delete(field);
-      if (name === "HINCRBY" && /^-?\d+$/.test(old))
-        fields.set(field, String(BigInt(old) + BigInt(argument)));
-    }
-    return Object.fromEntries([...fields].sort(([one], [other]) => (one < other ? -1 : 1)));
-  },
-};
-
-/**
- * @extends {ServerKey<Readonly<Record<string, string>>>}
- * @implements {api.ServerHash}
- */
-export class ServerHash extends ServerKey {
-  static type = HASH;
-
-  /** @param {string} field */
-  get(field) {
-    return Object.hasOwn(this.value, field) ? this.value[field] : undefined;
-  }
-
-  /**
-   * @param {string} field
-   * @param {string} value
-   */
-  set(field, value) {
-    this.send("HSET", string("field", field), string("value", value));
-  }
-
-  /** @param {string} field */
-  add(field, amount = 1) {
-    this.send("HINCRBY", string("field", field), String(integer("amount", amount)));
-  }
-
-  /** @param {string} field */
-  delete(field) {
-    this.send("HDEL", string("field", field));
   }
 }

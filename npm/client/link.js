@@ -5,10 +5,18 @@
 import { HttpTransport } from "./http.js";
 import { SocketTransport, openSocket } from "./socket.js";
 
+/** @import { Selection } from "./views.js" */
+
 /**
  * The keys of a `watch`, as `/v1/events` names them.
  *
- * @typedef {{ key?: string[], state?: string[], presence?: string[], source?: string[], client?: string }} Keys
+ * @typedef {object} Keys
+ * @property {string[]} [key]
+ * @property {string[]} [state]
+ * @property {string[]} [presence]
+ * @property {string[]} [source]
+ * @property {Record<string, Selection>} [collections]
+ * @property {string} [client]
  */
 
 /**

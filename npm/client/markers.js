@@ -30,6 +30,15 @@ export class Markers extends Map {
     this.set(page, Math.max(changes, this.get(page) ?? 0));
   }
 
+  /**
+   * Returns true if these markers include all changes of the others.
+   *
+   * @param {Markers} others
+   */
+  covers(others) {
+    return [...others].every(([page, changes]) => changes <= (this.get(page) ?? 0));
+  }
+
   /** @param {Marker[]} saved */
   confirm(saved) {
     for (const [page, changes] of saved) {

@@ -1,6 +1,6 @@
 // Stores a state of the library, and synchronizes it with other tabs and with the server.
 //
-// The storage has three kinds of records:
+// The device's copy (see `copy.js`) has three kinds of records:
 // - `delta-ID`: a delta. Tabs only append these, because the state of one tab may lack the deltas of another.
 // - `unsaved-PAGE-N`: a marker of changes that the server has not confirmed; see `markers.js`.
 // - `remote`: the generation of the key on the server, which shows whether it was deleted since.
@@ -11,30 +11,20 @@
 // has lost the reply to its first upload could not tell a later deletion from a lost request.
 import { Parts } from "../lib/parts.js";
 import { fromBase64, randomId, toBase64 } from "./bytes.js";
+import { StoredCopy, deletions, deltasIn, markersIn } from "./copy.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
-import { MARKER_PREFIX, Markers, idOf } from "./markers.js";
+import { Markers, idOf } from "./markers.js";
 import { Observable } from "./observable.js";
 import { Task } from "./task.js";
 import { TAKEOVER_DELAY_MS } from "./timeouts.js";
-import { STATE_PREFIX, batchesOf } from "./unopened.js";
+import { batchesOf } from "./unopened.js";
 
 /** @import { Context } from "./client.js" */
+/** @import { Message, Remote } from "./copy.js" */
 /** @import { Records } from "./device.js" */
+/** @import { Observation } from "./discards.js" */
 /** @import { Marker } from "./markers.js" */
 /** @import { Replica, Schema, StateHandle } from "./types.js" */
-
-/** @typedef {{ generation?: string, removed?: boolean }} Remote */
-
-/**
- * A message to the other tabs.
- *
- * @typedef {object} Message
- * @property {Uint8Array} [delta]
- * @property {Marker} [unsaved]
- * @property {Marker[]} [saved]
- * @property {Remote} [remote]
- * @property {true} [discarded]
- */
 
 /** The number of stored deltas at which they are joined into one. */
 const COMPACT_AT = 500;
@@ -69,7 +59,7 @@ export class StateSync {
   /** @type {QuipuError | undefined} */
   error;
   #context;
-  #group;
+  #copy;
   #path;
   #schema;
   /** The encoding of an empty replica, in base64. @type {string | undefined} */
@@ -81,6 +71,10 @@ export class StateSync {
   /** Resolves when `#remote` is stored. @type {Promise<unknown> | undefined} */
   #storingRemote;
   #unsaved = new Markers();
+  /** The changes that the replica has, whether they are saved or not. */
+  #seen = new Markers();
+  /** The removed state, if another tab has restored it and this one has not used it since. @type {Observation | undefined} */
+  #removal;
   /** Deltas of other pages that may be unsaved, and have parts that this page lacks. @type {Uint8Array[]} */
   #foreign = [];
   /** Local deltas for the next request. @type {DeltaQueue | undefined} undefined if some are missing */
@@ -92,7 +86,6 @@ export class StateSync {
   #sentGeneration;
   #isReadOnly = false;
   #storedDeltas = 0;
-  #isStorageBehind = false;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #takeover;
   /** @type {(() => void) | undefined} */
@@ -109,12 +102,14 @@ export class StateSync {
   constructor(context, key, schema) {
     this.key = key;
     this.#context = context;
-    this.#group = STATE_PREFIX + key;
+    this.#copy = new StoredCopy(context, key);
     this.#path = `/v1/states/${encodeURIComponent(key)}`;
     this.#schema = schema;
     this.replica = createReplica(schema);
-    this.#sender = new Task(() => this.#send(), context.connection.escalate);
-    if (!context.connection.site) this.#sender.stop();
+
+    const { site, escalate } = context.connection;
+    this.#sender = new Task(() => (site ? this.#send() : this.#storeAgain()), escalate);
+    this.#sender.keepsAlive = site !== undefined;
   }
 
   get saved() {
@@ -122,19 +117,33 @@ export class StateSync {
   }
 
   get removed() {
-    return this.#remote.removed ?? false;
+    return this.#isDiscarded || (this.#remote.removed ?? false);
+  }
+
+  get isComplete() {
+    return this.loaded;
   }
 
   /** Reads the storage, starts synchronizing, and returns the replica with the members of a handle. */
   async load() {
-    const { device, events, unopened } = this.#context;
+    const { discards, events, unopened } = this.#context;
     const handle = this.#extendReplica();
-    await device.open(
-      this.#group,
-      (records) => this.#restoreFrom(records),
-      (message) => this.#hear(message),
-      () => this.#allRecords(),
-    );
+    try {
+      await this.#copy.open({
+        load: (records) => this.#restoreFrom(records),
+        hear: (message) => this.#hear(message),
+        backup: () => this.#allRecords(),
+        onDiscard: () => {
+          this.#abandon();
+          void discards.rescan(this.key);
+        },
+      });
+    } catch (error) {
+      discards.remember(this.key, this.#observation());
+      await discards.rescan(this.key);
+      throw error;
+    }
+    discards.forget(this.key);
     unopened?.forget(this.key);
 
     this.replica.observe(({ delta, local, origin }) => {
@@ -143,7 +152,8 @@ export class StateSync {
       this.#changed();
     });
     this.#unwatch = events.watch({ kind: "state", key: this.key, receive: (event) => this.#receive(event) });
-    if (!this.saved) this.#exchangeSoon();
+    if (this.#isDiscarded) this.release();
+    else if (!this.saved) this.#exchangeSoon();
     return handle;
   }
 
@@ -153,9 +163,22 @@ export class StateSync {
     this.#unwatch = undefined;
     this.#sender.stop();
     clearTimeout(this.#takeover);
-    this.#context.device.release(this.#group);
+    this.#copy.release();
+
+    if (this.removed) this.#context.discards.remember(this.key, this.#observation());
     if (!this.saved && !this.#isDiscarded) this.#context.unopened?.adopt(this.key, this.#unsaved, this.error);
     this.#context.forget(this.key);
+  }
+
+  /** Closes the state, and deletes the stored copy unless it has changes that this replica lacks. */
+  async discard() {
+    const { connection, discards } = this.#context;
+    const observation = this.#observation();
+    // Without a server, changes have no markers.
+    const content = connection.site ? undefined : this.replica.encode();
+
+    this.#abandon();
+    await discards.discardObserved(this.key, observation, content && ((records) => this.#hasMore(records, content)));
   }
 
   /** Tries again after a refusal, because a new token may have more rights. */
@@ -177,7 +200,7 @@ export class StateSync {
         this.#changed();
       },
       restore: () => this.#restore(),
-      discard: () => this.#discard(),
+      discard: () => this.discard(),
     };
     const flags = /** @type {const} */ (["loaded", "saved", "removed", "error"]);
     const taken = [...Object.keys(members), ...flags].find(
@@ -207,18 +230,17 @@ export class StateSync {
 
   /** @param {Records} records */
   #restoreFrom(records) {
-    for (const [id, record] of records) {
-      if (id === "remote") this.#remote = record;
-      else if (id.startsWith(MARKER_PREFIX)) this.#unsaved.add(record);
-      else this.#storedDeltas++;
-    }
-    for (const [id, delta] of records) {
+    const deltas = deltasIn(records);
+    this.#remote = records.get("remote") ?? {};
+    this.#storedDeltas = deltas.length;
+    for (const marker of markersIn(records)) this.#mark(marker);
+
+    for (const delta of deltas) {
       try {
-        if (!id.startsWith("delta")) continue;
         this.replica.join(delta, SYNC);
         if (!this.saved && !this.#knows(delta)) this.#foreign.push(delta);
       } catch (error) {
-        const message = `the stored copy is damaged or of another type (${error}); use another storage`;
+        const message = `the stored copy is damaged or of another type (${error}); the client's discard(key) deletes it`;
         throw new QuipuError("WRONGTYPE", message, { key: this.key });
       }
     }
@@ -226,17 +248,20 @@ export class StateSync {
 
   /** Returns the records for a storage that has lost them. */
   #allRecords() {
+    if (this.#isDiscarded) return new Map();
+
+    const markers = this.#context.connection.site ? [...this.#unsaved] : [];
     /** @type {Records} */
-    const records = new Map([...this.#unsaved].map((marker) => [idOf(marker), marker]));
+    const records = new Map(markers.map((marker) => [idOf(marker), marker]));
     for (const delta of this.#foreign) records.set(`delta-${randomId()}`, delta);
     return records.set("remote", this.#remote).set(`delta-${randomId()}`, this.replica.encode());
   }
 
   /** @param {Message} message */
-  #hear({ delta, unsaved, saved = [], remote, discarded }) {
+  #hear({ delta, unsaved, saved = [], remote }) {
     // The join calls listeners, which must not take the change for a saved one.
     if (unsaved) {
-      this.#unsaved.add(unsaved);
+      this.#mark(unsaved);
       if (delta && !this.#knows(delta)) this.#foreign.push(delta);
       // The other tab may close before it has sent the change.
       clearTimeout(this.#takeover);
@@ -244,12 +269,13 @@ export class StateSync {
     }
     if (delta) this.#join(delta);
     this.#unmark(saved);
-    if (remote) {
+    if (remote && (!remote.removed || remote.generation === this.#remote.generation)) {
       const wasRemoved = this.removed;
+      if (remote.removed) this.#removal = undefined;
+      else if (wasRemoved) this.#removal = this.#observation();
       this.#remote = remote;
       if (wasRemoved) this.#exchangeSoon();
     }
-    if (discarded) this.#abandon();
     this.#changed();
   }
 
@@ -261,13 +287,14 @@ export class StateSync {
   #share(delta) {
     /** @type {Marker} */
     const unsaved = [this.#page, ++this.#changes];
-    this.#unsaved.add(unsaved);
+    this.#mark(unsaved);
+    this.#removal = undefined;
     if (!this.#unwatch) {
       const message = "the state was released, so this change is not saved; open it again";
       return this.#context.report(new QuipuError("CLOSED", message, { key: this.key }));
     }
     if (!this.#context.connection.site) {
-      return void this.#append(delta).then((isStored) => isStored && this.#confirm([unsaved]));
+      return void this.#append(delta).then((isStored) => (isStored ? this.#confirm([unsaved]) : this.#sender.schedule()));
     }
     void this.#append(delta, unsaved);
     if (!this.#outgoing?.push(delta)) this.#outgoing = undefined;
@@ -278,21 +305,26 @@ export class StateSync {
    * @param {Uint8Array} delta
    * @param {Marker} [unsaved]
    */
-  async #append(delta, unsaved) {
-    const { device } = this.#context;
+  #append(delta, unsaved) {
     /** @type {Records} */
     const records = new Map();
     if (unsaved) records.set(idOf(unsaved), unsaved).set(idOf([this.#page, unsaved[1] - 1]), undefined);
-    records.set(`delta-${randomId()}`, this.#isStorageBehind ? this.replica.encode() : delta);
-    this.#isStorageBehind = false;
-    const writing = device.write(this.#group, records, { delta, unsaved });
+    records.set(`delta-${randomId()}`, delta);
+    const writing = this.#copy.write(records, { delta, unsaved });
+
     if (++this.#storedDeltas >= COMPACT_AT) {
       this.#storedDeltas = 0;
-      void device.update(this.#group, (stored) => this.#compact(stored));
+      void this.#copy.update((stored) => this.#compact(stored));
     }
-    const isStored = await writing;
-    this.#isStorageBehind ||= !isStored;
-    return isStored;
+    return writing;
+  }
+
+  /** Saves the changes of a state without a server, after the storage has failed. */
+  async #storeAgain() {
+    const changes = this.#unsaved.get(this.#page);
+    if (!changes) return;
+    if (!(await this.#append(this.replica.encode()))) throw new Error("the storage has failed");
+    this.#confirm([[this.#page, changes]]);
   }
 
   /**
@@ -302,8 +334,7 @@ export class StateSync {
    */
   #compact(records) {
     const known = [...records].filter(([id, delta]) => id.startsWith("delta") && this.#knows(delta));
-    /** @type {Records} */
-    const changes = new Map(known.map(([id]) => [id, undefined]));
+    const changes = deletions(known.map(([id]) => id));
     return changes.set(`delta-${randomId()}`, this.#merge(known.map(([, delta]) => delta)));
   }
 
@@ -356,6 +387,12 @@ export class StateSync {
     }
   }
 
+  /** @param {Marker} marker */
+  #mark(marker) {
+    this.#unsaved.add(marker);
+    this.#seen.add(marker);
+  }
+
   /** @param {Marker[]} markers */
   #unmark(markers) {
     this.#unsaved.confirm(markers);
@@ -365,8 +402,24 @@ export class StateSync {
   /** @param {Remote} remote */
   #setRemote(remote) {
     this.#remote = remote;
-    this.#storingRemote = this.#context.device.write(this.#group, [["remote", remote]], { remote });
+    this.#storingRemote = this.#copy.write([["remote", remote]], { remote });
     this.#changed();
+  }
+
+  /**
+   * Notes the removal of a generation. Each tab does so, perhaps after another one has already restored the state.
+   *
+   * @param {string | undefined} generation
+   */
+  #markRemoved(generation) {
+    const remote = (this.#remote = { generation, removed: true });
+    this.#removal = undefined;
+    this.#changed();
+
+    const isCurrent = (/** @type {Records} */ records) => (records.get("remote") ?? remote).generation === generation;
+    void this.#copy
+      .update((records) => new Map(isCurrent(records) ? [["remote", remote]] : []))
+      .then(() => this.#copy.write([], { remote }));
   }
 
   #restore() {
@@ -378,20 +431,25 @@ export class StateSync {
     this.#exchangeSoon();
   }
 
-  async #discard() {
-    const { device } = this.#context;
-    this.#abandon();
-    const isDeleted = await device.update(
-      this.#group,
-      (records) => new Map([...records].map(([id]) => [id, undefined])),
-    );
-    await device.write(this.#group, [], { discarded: true });
-    if (!isDeleted)
-      throw new QuipuError("STORAGE", "the stored copy could not be deleted", { key: this.key });
+  /** @returns {Observation} */
+  #observation() {
+    return this.#removal ?? { copy: this.#copy, remote: this.#remote, changes: new Markers(this.#seen) };
+  }
+
+  /**
+   * Returns true if the stored deltas have changes that an encoded state lacks.
+   *
+   * @param {Records} records
+   * @param {Uint8Array} content
+   */
+  #hasMore(records, content) {
+    return this.#withEmpty((replica) => {
+      replica.join(content);
+      return deltasIn(records).some((delta) => replica.join(delta));
+    });
   }
 
   #abandon() {
-    this.#remote = { removed: true };
     this.#isDiscarded = true;
     this.release();
     this.#changed();
@@ -436,7 +494,7 @@ export class StateSync {
         this.#needsExchange ||= !isRefusal(error);
         throw error;
       }
-      if (error.code === "REMOVED") this.#setRemote({ generation, removed: true });
+      if (error.code === "REMOVED") this.#markRemoved(generation);
       else this.#setError(new QuipuError(error.code, error.message, { key: this.key, status: error.status }));
     }
   }
@@ -568,11 +626,7 @@ export class StateSync {
   #confirm(saved) {
     if (saved.length === 0) return;
     this.#unmark(saved);
-    void this.#context.device.write(
-      this.#group,
-      saved.map((marker) => [idOf(marker), undefined]),
-      { saved },
-    );
+    void this.#copy.write(deletions(saved.map(idOf)), { saved });
     this.#changed();
   }
 }

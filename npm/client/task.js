@@ -18,6 +18,8 @@ export function backoff(failures) {
 
 /** Background work that runs one step at a time, and retries a step that throws. */
 export class Task {
+  /** False if Node may exit while a retry waits. */
+  keepsAlive = true;
   #step;
   #isWanted = false;
   #isRunning = false;
@@ -78,6 +80,7 @@ export class Task {
     const status = error instanceof QuipuError ? error.status : undefined;
     const delay = backoff(this.#failures++) + (status === 429 ? RATE_LIMIT_DELAY_MS : 0);
     this.#timer = setTimeout(() => this.wake(), delay);
+    if (!this.keepsAlive) /** @type {{ unref?: () => void }} */ (this.#timer).unref?.();
     if (!status) return;
 
     const now = Date.now();

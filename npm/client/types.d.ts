@@ -39,7 +39,7 @@ export declare class QuipuError extends Error {
   constructor(code: string, message: string, details?: { key?: string; command?: string[]; status?: number });
   /**
    * The server's code, such as `NOPERM`, or the client's: `TOOOLD`, `OUTBOXFULL`, `TOOMANYKEYS`, `STORAGE`,
-   * `TOKEN`, `WRONGUSER`, `UNSAVED`, `TIMEOUT`, `CLOSED` or `HTTP`.
+   * `TOKEN`, `WRONGUSER`, `UNSAVED`, `DISCARDED`, `TOOMANYMEMBERS`, `TIMEOUT`, `CLOSED` or `HTTP`.
    */
   readonly code: string;
   readonly key?: string;
@@ -70,13 +70,20 @@ export interface Client {
   /** Opens a counter of the server. */
   counter(key: string): Promise<ServerCounter>;
   /** Opens a set of the server. */
-  set(key: string): Promise<ServerSet>;
+  set(key: string, options?: CollectionOptions): Promise<ServerSet>;
   /** Opens a hash of the server. */
-  hash(key: string): Promise<ServerHash>;
+  hash(key: string, options?: CollectionOptions): Promise<ServerHash>;
+  /**
+   * Deletes this device's copy of a state, whatever its type. The server is not changed.
+   *
+   * After a removal or a failed `open`, it concerns only the copy that this client has found then. Otherwise it
+   * rejects with `UNSAVED` if the copy has changes that can still be saved.
+   */
+  discard(key: string): Promise<void>;
   /** Joins the clients that are present at a key. The key need not exist. */
   presence<T = unknown>(key: string): Presence<T>;
   /**
-   * Waits until all open keys are `loaded` and all changes are `saved`.
+   * Waits until all open keys are `loaded`, their followed members have arrived, and all changes are `saved`.
    *
    * Rejects if an open key or a waiting change is refused, or after `timeout` milliseconds (default: 30,000).
    */
@@ -91,6 +98,14 @@ export interface Client {
    * Rejects with `UNSAVED`, and changes nothing, if changes are not `saved`. With `force`, they are lost.
    */
   erase(options?: { force?: boolean }): Promise<void>;
+}
+
+export interface CollectionOptions {
+  /**
+   * Members of a set or fields of a hash, up to 1,000. The server then sends only the size and the followed members:
+   * these, and those that the device changes or asks for. If a key is opened several times, the options add up.
+   */
+  members?: readonly string[];
 }
 
 /** The members that all open keys have. Opening a key again returns the same object. */
@@ -123,8 +138,11 @@ export interface ServerCounter extends Handle<number> {
 
 /** A set of strings. The value is sorted. */
 export interface ServerSet extends Handle<readonly string[]> {
-  /** True if the set has more members than the server sends, which is about 1,000. */
+  /** True if the set has more members than the server lists: about 1,000, or none with the option `members`. */
   readonly truncated: boolean;
+  /** The number of all members, with the waiting commands applied. */
+  readonly size: number;
+  /** In a truncated set, this begins to follow an unknown member. It is false until the server has answered. */
   has(member: string): boolean;
   /** Adds a member (`SADD`). */
   add(member: string): void;
@@ -133,8 +151,11 @@ export interface ServerSet extends Handle<readonly string[]> {
 }
 
 export interface ServerHash extends Handle<Readonly<Record<string, string>>> {
-  /** True if the hash has more fields than the server sends, which is about 1,000. */
+  /** True if the hash has more fields than the server lists: about 1,000, or none with the option `members`. */
   readonly truncated: boolean;
+  /** The number of all fields, with the waiting commands applied. */
+  readonly size: number;
+  /** In a truncated hash, this begins to follow an unknown field. It is undefined until the server has answered. */
   get(field: string): string | undefined;
   /** Sets a field (`HSET`). */
   set(field: string, value: string): void;
@@ -211,7 +232,11 @@ export interface StateHandle<Value, C = Change> extends Handle<Value> {
   subscribe(listener: (value: Value, change?: C) => void): () => void;
   /** Uploads this device's copy of a removed state. */
   restore(): void;
-  /** Deletes this device's copy, and releases the state in all tabs. The server is not changed. */
+  /**
+   * Deletes this device's copy, and releases the state in all tabs. The server is not changed.
+   *
+   * If another tab has replaced or restored the copy, or has made changes that this handle lacks, only the handle is released.
+   */
   discard(): Promise<void>;
 }
 

@@ -2,6 +2,7 @@
 //
 // The page may lack the code of their types. So it sends the stored deltas as they are, and the server joins them.
 import { toBase64 } from "./bytes.js";
+import { STATE_PREFIX, StoredCopy, deletions, deltasIn } from "./copy.js";
 import { QuipuError, isRefusal } from "./errors.js";
 import { MARKER_PREFIX, Markers, markerOf } from "./markers.js";
 import { Task } from "./task.js";
@@ -9,7 +10,7 @@ import { TAKEOVER_DELAY_MS } from "./timeouts.js";
 
 /** @import { Context } from "./client.js" */
 /** @import { Marker } from "./markers.js" */
-/** @import { Message } from "./state.js" */
+/** @import { Message } from "./copy.js" */
 
 /**
  * @typedef {object} Waiting
@@ -17,9 +18,6 @@ import { TAKEOVER_DELAY_MS } from "./timeouts.js";
  * @property {QuipuError} [error] the server's refusal
  * @property {boolean} [isTried] true if only a new token or connection calls for another try
  */
-
-/** The beginning of the groups of states in the storage. */
-export const STATE_PREFIX = "state:";
 
 const MAX_BATCH_DELTAS = 500;
 
@@ -95,6 +93,23 @@ export class UnopenedStates {
     this.#sendLater();
   }
 
+  /**
+   * Notes waiting changes that were found in the storage, unless their state is open.
+   *
+   * @param {string} key
+   * @param {Iterable<Marker>} markers
+   */
+  add(key, markers) {
+    const group = STATE_PREFIX + key;
+    if (this.#context.device.isOpen(group)) return;
+    for (const unsaved of markers) this.#hear(group, { unsaved });
+  }
+
+  /** @param {string} key */
+  isRefused(key) {
+    return this.#states.get(key)?.error !== undefined;
+  }
+
   /** Sends without a delay. */
   wake() {
     this.#sender.wake();
@@ -125,14 +140,17 @@ export class UnopenedStates {
    * @param {string} group
    * @param {Message} message
    */
-  #hear(group, { unsaved, saved = [], discarded }) {
+  #hear(group, { unsaved, saved = [], discarded, remote }) {
     if (!group.startsWith(STATE_PREFIX)) return;
     const key = group.slice(STATE_PREFIX.length);
-    const state = this.#states.get(key) ?? { markers: new Markers() };
+    const known = this.#states.get(key);
+    // A refusal does not apply to a new or restored copy.
+    const isRenewed = discarded || (known?.error && remote && !remote.removed);
+    const state = known && !isRenewed ? known : { markers: new Markers(known?.markers) };
 
     if (unsaved) state.markers.add(unsaved);
     state.markers.confirm(saved);
-    if (state.markers.size > 0 && !discarded) this.#states.set(key, state);
+    if (state.markers.size > 0) this.#states.set(key, state);
     else this.#states.delete(key);
 
     // A tab that gets confirmations needs no help.
@@ -180,15 +198,15 @@ export class UnopenedStates {
    * @param {() => boolean} isStillWaiting false once the state was opened, saved or discarded
    */
   async #send(key, isStillWaiting) {
-    const { connection, device } = this.#context;
-    const group = STATE_PREFIX + key;
+    const { connection } = this.#context;
+    const copy = new StoredCopy(this.#context, key);
     const path = `/v1/states/${encodeURIComponent(key)}`;
 
     // The state may be saved by the time that a site responds.
     await connection.request();
-    const records = await device.read(group, true);
+    const records = await copy.read();
     const markerIds = [...records.keys()].filter((id) => id.startsWith(MARKER_PREFIX));
-    const batches = batchesOf([...records].filter(([id]) => id.startsWith("delta")).map(([, delta]) => delta));
+    const batches = batchesOf(deltasIn(records));
     if (markerIds.length === 0 || batches.length === 0) return;
 
     let { generation, removed } = records.get("remote") ?? {};
@@ -196,7 +214,7 @@ export class UnopenedStates {
     if (!generation) {
       ({ generation } = await connection.post(path, { deltas: batches[0].slice(0, 1), create: true, empty: true }));
       const remote = { generation };
-      if (isStillWaiting()) await device.write(group, [["remote", remote]], { remote });
+      if (isStillWaiting()) await copy.write([["remote", remote]], { remote });
     }
 
     for (const deltas of batches) {
@@ -204,8 +222,7 @@ export class UnopenedStates {
       const reply = await connection.post(path, { deltas, generation });
       if (!("news" in reply)) throw new Error("the reply is not valid");
     }
-    const deletions = markerIds.map((id) => /** @type {[string, undefined]} */ ([id, undefined]));
-    await device.write(group, deletions, { saved: markerIds.map(markerOf) });
+    await copy.write(deletions(markerIds), { saved: markerIds.map(markerOf) });
   }
 }
 

@@ -9,6 +9,7 @@ globalThis.WebSocket = class Refused {
 };
 
 await import("./keys.test.js");
+await import("./collections.test.js");
 await import("./states.test.js");
 await import("./device.test.js");
 await import("./connection.test.js");

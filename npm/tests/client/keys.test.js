@@ -365,6 +365,16 @@ describe("tokens", { concurrency: true }, () => {
     });
   }
 
+  test("a rejected token is replaced with a backoff, however many keys wait", async (t) => {
+    const times = [];
+    const token = () => (times.push(Date.now()), sign("x".repeat(32), {}));
+    const client = device(t, paris, { token });
+    for (let index = 0; index < 50; index++) (await client.counter(`rejected:${index}`)).add();
+
+    await eventually(() => times.length >= 4);
+    assert.ok(times[3] - times[0] >= 2900, `four calls in ${times[3] - times[0]} ms`);
+  });
+
   test("a user's name is no pattern", async (t) => {
     const client = device(t, paris, { token: tokenFor({ read: [`user:${literal("*")}`] }) });
     const [own, other] = [await client.counter("user:*"), await client.counter("user:ada")];
