@@ -3,7 +3,7 @@
 // dist has the module with all classes, and dist/FAMILY the module of one family of classes.
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { transformSync } from "esbuild";
+import { buildSync, transformSync } from "esbuild";
 import { letters, single } from "./entries/letters.js";
 import { classNames, declarations, source } from "./wrappers.js";
 
@@ -107,7 +107,10 @@ exports.bytes = () => readFileSync(join(__dirname, "../quipu_js_bg.wasm"));
 function writeBindings() {
   mkdirSync(`${root}dist/bindings`, { recursive: true });
   for (const name of ["codemirror", "react"]) {
-    write(`dist/bindings/${name}.cjs`, commonJs(read(`bindings/${name}.js`).replaceAll('"../lib/', '"../cjs/lib/')));
+    const entryPoints = [`bindings/${name}.js`];
+    const external = ["../lib/*"];
+    const bundle = buildSync({ absWorkingDir: root, entryPoints, external, packages: "external", bundle: true, format: "esm", write: false });
+    write(`dist/bindings/${name}.cjs`, commonJs(bundle.outputFiles[0].text.replaceAll('"../lib/', '"../cjs/lib/')));
     write(`dist/bindings/${name}.d.cts`, read(`bindings/${name}.d.ts`));
   }
 }

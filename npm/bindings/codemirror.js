@@ -5,10 +5,11 @@
 // After each change, the result is compared with the text, which wins if they differ.
 import { Annotation, ChangeSet, EditorState, Prec, Transaction } from "@codemirror/state";
 import { EditorView, ViewPlugin, keymap, logException } from "@codemirror/view";
-import { wrong } from "../lib/checks.js";
+import { optional, string, wrong } from "../lib/checks.js";
 import { Layout } from "../lib/layout.js";
 import { splitsPair } from "../lib/surrogates.js";
 import { attach } from "../lib/text.js";
+import { COLOR, cursors } from "./cursors.js";
 
 /** @import { AnnotationType } from "@codemirror/state" */
 /** @import { ViewUpdate } from "@codemirror/view" */
@@ -272,9 +273,27 @@ const extensions = [
 ];
 
 /** @type {typeof api.bindText} */
-export function bindText(text) {
+export function bindText(text, options) {
   if (!Reflect.get(Object(text), attach)) throw wrong("text", text, "a Text of quipu-crdt");
-  return Prec.highest([ViewPlugin.define((/** @type {EditorView} */ view) => new Binding(view, text)), extensions]);
+  const binding = Prec.highest([ViewPlugin.define((/** @type {EditorView} */ view) => new Binding(view, text)), extensions]);
+  // `texts.map(bindText)` passes an index here.
+  if (!options || typeof options !== "object") return binding;
+
+  if (!options.presence?.subscribe) throw wrong("presence", options.presence, "the result of client.presence(key)");
+  if (options.color !== undefined && !COLOR.test(options.color)) throw wrong("color", options.color, "a color such as #1d4ed8");
+  optional(string, "name", options.name);
+  optional(string, "field", options.field);
+  return [binding, cursors(text, options, settledLayout)];
+}
+
+/**
+ * Returns the layout of an editor while it equals its text.
+ *
+ * @param {EditorView} view
+ */
+function settledLayout(view) {
+  const binding = bindings.get(view);
+  return binding && !binding.isClosed && binding.typed.empty && binding.missed.empty ? binding.layout : undefined;
 }
 
 /**

@@ -1,5 +1,5 @@
 // The public interface of `quipu-crdt/react`.
-import type { Client, Options, Presence, Schema, ServerCounter, ServerHash, ServerSet, State } from "quipu-crdt/client";
+import type { Client, CollectionOptions, Options, Presence, Schema, ServerCounter, ServerHash, ServerSet, State } from "quipu-crdt/client";
 import type { ReactElement, ReactNode } from "react";
 
 export type ProviderProps = { children?: ReactNode } & (
@@ -36,13 +36,13 @@ export interface Source {
   subscribe(listener: () => void): () => void;
 }
 
-type Flag = "loaded" | "saved" | "error" | "removed" | "truncated" | "canUndo" | "canRedo";
+type Flag = "loaded" | "saved" | "error" | "removed" | "truncated" | "size" | "canUndo" | "canRedo";
 
-/** The value of a source, and those flags that it has. It is the same object until one of them changes. */
+/** The value of a source, and those flags that it has. It is the same object until the source changes. */
 export type Snapshot<S extends Source> = Readonly<Pick<S, "value" | (Flag & keyof S)>>;
 
 /**
- * Returns the value of a source, and renders again when it changes.
+ * Returns the value of a source, and renders again when the source changes.
  *
  * `serverValue` replaces it on the server and during hydration. Pass it if the source differs between the two.
  */
@@ -75,10 +75,10 @@ export declare function useOpen<S extends Schema>(key: string | null | undefined
 export declare function useCounter(key: string | null | undefined): Opened<ServerCounter>;
 
 /** Like `useOpen`, for a set of the server. */
-export declare function useSet(key: string | null | undefined): Opened<ServerSet>;
+export declare function useSet(key: string | null | undefined, options?: CollectionOptions): Opened<ServerSet>;
 
 /** Like `useOpen`, for a hash of the server. */
-export declare function useHash(key: string | null | undefined): Opened<ServerHash>;
+export declare function useHash(key: string | null | undefined, options?: CollectionOptions): Opened<ServerHash>;
 
 /** Like `useOpen`, for the other clients at a key. It publishes `own`, if that is given, until the component unmounts. */
 export declare function usePresence<T = unknown>(key: string | null | undefined, own?: T | null): Opened<Presence<T>>;

@@ -5,6 +5,7 @@
 // for a render that it discards. Each key has a new store, so no render sees the data of the previous key.
 import { connect } from "quipu-crdt/client";
 import { createContext, createElement, useContext, useEffect, useMemo, useReducer, useRef, useSyncExternalStore } from "react";
+import { changeCount } from "../lib/observable.js";
 
 /** @import { Client, Options, QuipuError } from "quipu-crdt/client" */
 /** @import { Context } from "react" */
@@ -12,7 +13,7 @@ import { createContext, createElement, useContext, useEffect, useMemo, useReduce
 
 const STATUS = ["online", "site", "saved", "unsavedKeys", "closed"];
 const NO_CLIENT = Object.freeze({ online: false, site: undefined, saved: false, unsavedKeys: Object.freeze([]), closed: false });
-const MEMBERS = ["value", "loaded", "saved", "error", "removed", "truncated", "canUndo", "canRedo"];
+const MEMBERS = ["value", "loaded", "saved", "error", "removed", "truncated", "size", "canUndo", "canRedo"];
 
 const nothing = () => undefined;
 
@@ -100,6 +101,9 @@ export function useStatus() {
  */
 export function useValue(source, serverValue) {
   const subscribe = useMemo(() => subscriber(source), [source]);
+  const count = () => changesOf(source);
+  useSyncExternalStore(subscribe, count, count);
+
   const read = () => source?.value;
   return useSyncExternalStore(subscribe, read, serverValue === undefined ? read : () => serverValue);
 }
@@ -119,23 +123,21 @@ export const useOpen = (key, schema) => useKey(key, (client, name) => client.ope
 export const useCounter = (key) => useKey(key, (client, name) => client.counter(name));
 
 /** @type {typeof api.useSet} */
-export const useSet = (key) => useKey(key, (client, name) => client.set(name));
+export const useSet = (key, options) => useKey(key, (client, name) => client.set(name, options), { options });
 
 /** @type {typeof api.useHash} */
-export const useHash = (key) => useKey(key, (client, name) => client.hash(name));
+export const useHash = (key, options) => useKey(key, (client, name) => client.hash(name, options), { options });
 
 /** @type {typeof api.usePresence} */
 export function usePresence(key, own) {
   const hasPublished = useRef(false);
-  const opened = useKey(
-    key,
-    (client, name) => client.presence(name),
-    (presence) => {
-      // Other components may keep the presence open.
-      if (hasPublished.current) presence.set(null);
-      hasPublished.current = false;
-    },
-  );
+  /** @param {{ set(value: null): void }} presence */
+  const beforeRelease = (presence) => {
+    // Other components may keep the presence open.
+    if (hasPublished.current) presence.set(null);
+    hasPublished.current = false;
+  };
+  const opened = useKey(key, (client, name) => client.presence(name), { beforeRelease });
 
   useEffect(() => {
     if (!opened.handle || (own === undefined && !hasPublished.current)) return;
@@ -151,15 +153,15 @@ export function usePresence(key, own) {
  *
  * @param {string | null | undefined} key
  * @param {(client: Client, key: string) => any} open
- * @param {(handle: any) => void} [beforeRelease]
+ * @param {{ options?: object, beforeRelease?: (handle: any) => void }} [more] other `options` open the key again
  * @returns {any}
  */
-function useKey(key, open, beforeRelease) {
+function useKey(key, open, { options, beforeRelease } = {}) {
   const client = useClient();
   const [attempt, reopen] = useReducer((/** @type {number} */ count) => count + 1, 0);
 
   /** @type {Cell<{ handle?: any, error?: unknown }>} */
-  const cell = useMemo(() => new Cell(), [client, key, attempt]);
+  const cell = useMemo(() => new Cell(), [client, key, attempt, JSON.stringify(options)]);
   const result = useSyncExternalStore(cell.subscribe, cell.get, nothing);
 
   useEffect(() => {
@@ -189,7 +191,7 @@ function useKey(key, open, beforeRelease) {
 }
 
 /**
- * Returns a copy of those members that the source has. It is the same object until one of them changes.
+ * Returns a copy of those members that the source has. It is the same object until one of them or the state changes.
  *
  * @param {any} source
  * @param {string[]} names
@@ -201,8 +203,10 @@ function useMembers(source, names, onServer) {
     const present = names.filter((name) => source && name in source);
     /** @type {Record<string, unknown> | undefined} */
     let copy;
+    let changes = changesOf(source);
     const read = () => {
-      if (present.every((name) => copy && Object.is(copy[name], source[name]))) return copy;
+      if (changes === changesOf(source) && present.every((name) => copy && Object.is(copy[name], source[name]))) return copy;
+      changes = changesOf(source);
       return (copy = Object.fromEntries(present.map((name) => [name, source[name]])));
     };
     return /** @type {const} */ ([subscriber(source), read]);
@@ -210,6 +214,14 @@ function useMembers(source, names, onServer) {
 
   return useSyncExternalStore(subscribe, read, onServer ? () => onServer : read);
 }
+
+/**
+ * Returns the number of a replica's changes. Some do not show in its value, such as those of orders and conflicts.
+ *
+ * @param {any} source
+ * @returns {number | undefined}
+ */
+const changesOf = (source) => source?.[changeCount];
 
 /** @type {(source: Pick<api.Source, "subscribe"> | null | undefined) => (listener: () => void) => () => void} */
 const subscriber = (source) => (listener) => source?.subscribe(listener) ?? nothing;

@@ -8,6 +8,7 @@ import * as check from "./checks.js";
 const observers = Symbol.for("quipu-crdt.observers");
 const revision = Symbol.for("quipu-crdt.revision");
 export const unwrapped = Symbol.for("quipu-crdt.unwrapped");
+export const changeCount = Symbol.for("quipu-crdt.changeCount");
 export const track = Symbol.for("quipu-crdt.track");
 export const announce = Symbol.for("quipu-crdt.announce");
 export const watch = Symbol.for("quipu-crdt.watch");
@@ -44,8 +45,8 @@ export function deliver() {
 /** A state with listeners. Subclasses have `value` and `free`. */
 export class Observable {
   constructor() {
-    /** @type {{ self: any, listeners: Set<{ listener: (change: Change) => void }>, proxy: Observable | undefined }} */
-    this[observers] = Object.seal({ self: this, listeners: new Set(), proxy: undefined });
+    /** @type {{ self: any, listeners: Set<{ listener: (change: Change) => void }>, proxy: Observable | undefined, changes: number }} */
+    this[observers] = Object.seal({ self: this, listeners: new Set(), proxy: undefined, changes: 0 });
     this[revision] = 0;
     // React's useSyncExternalStore calls it without the object.
     this.subscribe = this.subscribe.bind(this);
@@ -70,6 +71,11 @@ export class Observable {
   subscribe(listener) {
     check.callback("listener", listener);
     return this.observe((change) => listener(Reflect.get(this, "value"), change));
+  }
+
+  /** The number of changes so far, including those that leave `value` as it is. */
+  get [changeCount]() {
+    return this[observers].changes;
   }
 
   /**
@@ -104,6 +110,7 @@ export class Observable {
    * @param {Change} change
    */
   [announce](change) {
+    this[observers].changes++;
     const proxy = this[observers].proxy;
     if (proxy) queue.calls.push(() => proxy[revision]++);
 

@@ -2,7 +2,7 @@
 import { Compartment, EditorSelection, EditorState } from "@codemirror/state";
 import { EditorView, ViewPlugin } from "@codemirror/view";
 import { basicSetup } from "codemirror";
-import { open } from "quipu-crdt/client";
+import { connect, open } from "quipu-crdt/client";
 import { bindText, redo, undo } from "quipu-crdt/codemirror";
 import { Text } from "quipu-crdt/text";
 import { reactive } from "vue";
@@ -10,7 +10,7 @@ import { Parts } from "../../lib/parts.js";
 import { generator } from "../random.js";
 
 export { undo as ownUndo } from "@codemirror/commands";
-export { Compartment, EditorSelection, EditorState, EditorView, Text, ViewPlugin, basicSetup, bindText, open, reactive };
+export { Compartment, EditorSelection, EditorState, EditorView, Text, ViewPlugin, basicSetup, bindText, connect, open, reactive };
 
 /** Adds an editor to the page. */
 export const editor = (extensions, doc) =>

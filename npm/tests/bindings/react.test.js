@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { after, afterEach, beforeEach, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Text } from "quipu-crdt";
+import { Cart, Document, Text } from "quipu-crdt";
 import { createElement } from "react";
 import { renderToString } from "react-dom/server";
 import { Site } from "../../../examples/launcher/site.js";
@@ -214,4 +214,50 @@ test("a plain replica needs no provider, and can be replaced", async () => {
   }
   await page.evaluate(() => render(h(Plain, {})));
   await shows("undefined undefined");
+});
+
+for (const hook of ["useOpen", "useSnapshot", "useValue"]) {
+  test(`${hook} renders orders and conflicts, which are not in the value`, async (t) => {
+    const backEnd = device(t, site);
+    const [cart, settings] = [await backEnd.open(`cart:${hook}`, Cart), await backEnd.open(`settings:${hook}`, Document)];
+    cart.add("tea");
+    cart.checkout();
+    settings.set(["color"], "blue");
+    await backEnd.sync();
+
+    await page.evaluate(async ([hook, { sites, token }]) => {
+      const { connect, types, hooks } = globalThis;
+      const client = connect(sites, { token, storage: null });
+      const component = async (key, type, show) => {
+        const handle = await client.open(key, type);
+        await client.sync();
+        return h(() => {
+          const result = hook === "useOpen" ? hooks.useOpen(key, type).handle : hooks[hook](handle);
+          return result && show(handle);
+        });
+      };
+      const orders = await component(`cart:${hook}`, types.Cart, (cart) => `${cart.orders.length} orders`);
+      const colors = await component(`settings:${hook}`, types.Document, (settings) => `${settings.conflicts(["color"]).includes("red")}`);
+      render(app({ client }, orders, colors));
+    }, [hook, provider]);
+    await shows("1 orders\n\nfalse");
+
+    cart.close(cart.orders[0].id);
+    settings.join(new Document().set(["color"], "red"));
+    await shows("0 orders\n\ntrue");
+  });
+}
+
+test("useSet renders the size and a followed member", async () => {
+  await redis(site, "SADD", "likers", "ada", "bob");
+  await page.evaluate((provider) => {
+    const Likes = () => {
+      const { size, value } = globalThis.hooks.useSet("likers", { members: ["ada"] });
+      return `${size} ${value}`;
+    };
+    render(app(provider, h(Likes)));
+  }, provider);
+  await shows("2 ada");
+  await redis(site, "SADD", "likers", "ken");
+  await shows("3 ada");
 });

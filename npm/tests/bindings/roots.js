@@ -1,5 +1,6 @@
 // The page of `react.test.js`.
 import { createRoot } from "react-dom/client";
+import { Cart, Document } from "quipu-crdt";
 import { connect } from "quipu-crdt/client";
 
 export { Text } from "quipu-crdt";
@@ -7,6 +8,9 @@ export { Activity, createElement as h } from "react";
 export { flushSync } from "react-dom";
 export { hydrateRoot } from "react-dom/client";
 export * from "./components.js";
+export * as hooks from "quipu-crdt/react";
+export { connect };
+export const types = { Cart, Document };
 
 let root;
 

@@ -21,6 +21,7 @@ export function Component({ id }: { id: string | null }) {
   if (note) new EditorView({ extensions: [bindText(note.title), keymap.of([{ key: "F2", run: undo }])] });
 
   is<number | undefined>(useCounter(id).value);
+  is<number | undefined>(useSet(id, { members: ["ada"] }).size);
   is<boolean | undefined>(useSet(id).truncated);
   is<string | undefined>(useHash(id).value?.yes);
   is<number | undefined>(usePresence(id, { line: 1 }).value?.[0].value.line);
@@ -30,6 +31,7 @@ export function Component({ id }: { id: string | null }) {
 
   // @ts-expect-error A plain replica has no server.
   is(useSnapshot(new Cart()).saved);
+  bindText(new Text(), { presence: connect([]).presence("note"), name: "Ada" });
   // @ts-expect-error Only a text can be bound.
   bindText(new Cart());
   return null;
