@@ -137,7 +137,7 @@ impl RegisterMap {
     /// Replaces the value of a key and returns the delta.
     pub fn set(&mut self, key: String, value: String) -> Change {
         self.0
-            .change(|map, id| map.update(id, key, |register, writer| register.write(writer, value)))
+            .change(|map, id| map.update(id, key, |register, writer| register.set(writer, value)))
     }
 
     /// The current values of a key, sorted: one, none, or several that were written at the same time.

@@ -20,11 +20,11 @@ impl MvRegister {
     /// With the `context` of an earlier read, it replaces only the values that were there at that time.
     pub fn set(&mut self, value: String, context: Option<Vec<u8>>) -> Change {
         let Some(context) = context else {
-            return self.0.change(|register, id| register.write(id, value));
+            return self.0.change(|register, id| register.set(id, value));
         };
         let context: ReadContext = postcard::from_bytes(&context)?;
         self.0
-            .change(|register, id| register.write_over(id, &context, value))
+            .change(|register, id| register.set_over(id, &context, value))
     }
 
     /// Removes all values that are known here and returns the delta.

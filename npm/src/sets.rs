@@ -16,7 +16,7 @@ replica!(GSet);
 impl GSet {
     /// Adds an element and returns the delta.
     pub fn add(&mut self, element: String) -> Vec<u8> {
-        self.0.apply(|set, _| set.insert(element))
+        self.0.apply(|set, _| set.add(element))
     }
 
     /// True if the element is in the set.

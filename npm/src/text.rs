@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use js_sys::{Array, Date, Uint8Array};
 use quipu_crdt::text::{
-    Anchor, Bias, Direction, Edit, History, Offset, Selection, TextError, Unit,
+    Anchor, Bias, Direction, Edit, History, Offset, OffsetUnit, Selection, TextError,
 };
 use quipu_crdt::{Lattice, wire};
 use wasm_bindgen::prelude::*;
@@ -55,7 +55,7 @@ impl Text {
     pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
         let replica = Replica::new(name.as_deref(), incarnation)?;
         let history = Rc::new(RefCell::new(
-            History::new(replica.id).with_unit(Unit::Utf16),
+            History::new(replica.id).with_unit(OffsetUnit::Utf16),
         ));
         Ok(Self(
             replica,
@@ -112,7 +112,7 @@ impl Text {
         if self.0.includes(&delta) {
             return Ok(Array::new());
         }
-        let edits = self.0.state_mut().apply(&delta, Unit::Utf16);
+        let edits = self.0.state_mut().apply(&delta, OffsetUnit::Utf16);
         let list = edits.iter().map(edit_to_js).collect();
         self.1.queue_edits(edits);
         Ok(list)
@@ -134,7 +134,7 @@ impl Text {
     /// The current position of an anchor, or `undefined` if the text next to it has not arrived yet.
     pub fn resolve(&self, anchor: &[u8]) -> Result<Option<usize>, Failure> {
         let anchor: Anchor = postcard::from_bytes(anchor)?;
-        Ok(self.0.resolve(anchor, Unit::Utf16))
+        Ok(self.0.resolve(anchor, OffsetUnit::Utf16))
     }
 
     /// The text as bytes for your own storage. This is faster than `encode`, and the bytes are two to four
@@ -173,7 +173,7 @@ impl Text {
     /// The length in UTF-16 units.
     #[wasm_bindgen(getter)]
     pub fn length(&self) -> usize {
-        self.0.len(Unit::Utf16)
+        self.0.len(OffsetUnit::Utf16)
     }
 
     /// The text as a string.

@@ -40,7 +40,7 @@ fn quipu_register(writers: std::ops::Range<usize>) -> Result<Ours, Error> {
     let mut register = Ours::default();
     for index in writers {
         let written = Ours::default()
-            .write(replica(index), index as u64)
+            .set(replica(index), index as u64)
             .map_err(Error::library)?;
         register.join(&written);
     }
@@ -78,7 +78,7 @@ fn write() -> Row {
                     Batch::of_calls(CALLS),
                     || start.clone(),
                     |register| {
-                        (0..CALLS as u64).for_each(|value| drop(register.write(me, value)));
+                        (0..CALLS as u64).for_each(|value| drop(register.set(me, value)));
                     },
                 ))
             })

@@ -17,7 +17,7 @@
 
 use std::error::Error;
 
-use quipu_crdt::text::{Anchor, Bias, Edit, Offset, TextError, Unit};
+use quipu_crdt::text::{Anchor, Bias, Edit, Offset, OffsetUnit, TextError};
 use quipu_crdt::{NodeName, ReplicaId, Text, wire};
 
 /// An ordinary editor: a string on the screen, and a cursor. Behind it is a replica of the text.
@@ -60,7 +60,7 @@ impl Editor {
 
     /// Joins the other editor's delta and applies its edits to the screen. The cursor stays at its word.
     fn receive(&mut self, message: &[u8]) -> Result<(), wire::DecodeError> {
-        for edit in self.text.apply(&wire::decode(message)?, Unit::Bytes) {
+        for edit in self.text.apply(&wire::decode(message)?, OffsetUnit::Bytes) {
             match edit {
                 Edit::Insert { at, text } => self.screen.insert_str(at, &text),
                 Edit::Delete { at, len } => self.screen.replace_range(at..at + len, ""),
@@ -72,7 +72,7 @@ impl Editor {
     /// The current byte offset of the cursor.
     fn cursor(&self) -> usize {
         self.text
-            .resolve(self.cursor, Unit::Bytes)
+            .resolve(self.cursor, OffsetUnit::Bytes)
             .expect("the cursor is in this text")
     }
 

@@ -1,18 +1,18 @@
 //! The shopping cart: an [`OrMap`] from products to lines, and the orders beside it.
 
+mod line;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
 use core::hash::Hash;
 
-use crate::{
-    Causal, CausalContext, Dot, DotFun, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId,
-    ResettableCounter, Writer,
-};
+use line::Line;
 
-/// The state of one product: the added quantities, the quantities that were set (*settings*), and the notes.
-type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
+use crate::{
+    Causal, CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer,
+};
 
 /// A shopping cart: quantities that add up, notes, and orders. The state is `Causal<Cart<K>>`, where `K`
 /// names a product.
@@ -45,10 +45,15 @@ type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
 /// | Alice removes them, Bob adds 3 | 3: no addition is lost |
 /// | Alice removes them, Bob sets 7 | 7 |
 /// | Alice orders, Bob adds 3 | an order for 2, and 3 in the cart |
+/// | Alice decrements by 1, Bob decrements by 1 | 0: decrements add up, but never to less than 0 |
+/// | Alice decrements by 1, Bob adds 3 | 4 |
+/// | Alice decrements by 1, Bob orders | an order for 2, and an empty cart |
+/// | Alice decrements by 1, Bob removes them and adds 3 | 3: the decrement had not seen this addition |
 /// | Alice orders, Bob orders | two orders for 2, which [overlap](Order::overlaps) |
 ///
 /// *Rule:* take the additions and settings that no setting, removal or checkout of the product had seen. The
-/// quantity is the sum of these additions plus the largest of these settings.
+/// quantity is the sum of these additions plus the largest of these settings. A decrement subtracts only from those of
+/// them that it had seen.
 ///
 /// # Checkout
 /// [`Causal::checkout`] moves the lines that it has seen from the cart into an order. Two replicas may order
@@ -58,7 +63,8 @@ type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
 ///
 /// # Cost
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
-/// until the line is next set, removed or ordered. Prices and stock are left out: see [`Amount`](crate::Amount) and
+/// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
+/// O(c log c) for its c changes. Prices and stock are left out: see [`Amount`](crate::Amount) and
 /// [`BoundedCounter`](crate::BoundedCounter).
 ///
 /// *Source:* `DeCandia` et al., *Dynamo*, 2007, for the cart that loses no addition.
@@ -126,12 +132,31 @@ impl<K: Clone + Ord> Cart<K> {
         product: K,
         quantity: u32,
     ) -> Result<Self, CartError> {
-        self.update_line(writer, product, |(added, _, _), writer| {
-            Ok((
-                added.add(writer, quantity.into())?,
-                MvRegister::default(),
-                MvRegister::default(),
-            ))
+        self.update_line(writer, product, |line, writer| line.add(writer, quantity))
+    }
+
+    /// Lowers the quantity of a product by `quantity` and returns the delta. If none is left, the product is removed.
+    ///
+    /// Use this method for a "minus" button. Unlike [`Cart::set_quantity`], it does not put the product back after a
+    /// concurrent checkout or removal. Releases before 0.1.5 refuse to decode a cart while it holds a decrement.
+    ///
+    /// # Errors
+    /// [`CartError::Overflow`]; then nothing is changed.
+    pub fn decrement(
+        &mut self,
+        writer: &mut Writer<'_>,
+        product: K,
+        quantity: u32,
+    ) -> Result<Self, CartError> {
+        if quantity == 0 {
+            return Ok(Self::default());
+        }
+        if self.quantity(&product) <= quantity.into() {
+            return Ok(self.remove(writer, &product));
+        }
+
+        self.update_line(writer, product, |line, writer| {
+            line.decrement(writer, quantity)
         })
     }
 
@@ -149,9 +174,8 @@ impl<K: Clone + Ord> Cart<K> {
             return Ok(self.remove(writer, &product));
         }
 
-        self.update_line(writer, product, |(added, set, _), writer| {
-            let set = set.write(writer, quantity)?;
-            Ok((added.reset(writer), set, MvRegister::default()))
+        self.update_line(writer, product, |line, writer| {
+            line.set_quantity(writer, quantity)
         })
     }
 
@@ -169,13 +193,7 @@ impl<K: Clone + Ord> Cart<K> {
             return Err(CartError::NotInCart);
         }
 
-        self.update_line(writer, product, |(_, _, notes), writer| {
-            Ok((
-                ResettableCounter::default(),
-                MvRegister::default(),
-                notes.write(writer, note)?,
-            ))
-        })
+        self.update_line(writer, product, |line, writer| line.set_note(writer, note))
     }
 
     /// Removes a product and returns the delta. Additions that are not known here stay.
@@ -198,7 +216,7 @@ impl<K: Clone + Ord> Cart<K> {
         let mut lines = Vec::new();
         for (product, quantity) in self.lines() {
             if let Some(line) = self.lines.get(product) {
-                taken.join(&quantity_dots(line));
+                taken.join(&line.quantity_dots());
             }
             let notes = self.notes(product).into_iter().map(String::from).collect();
             lines.push(OrderLine {
@@ -236,7 +254,7 @@ impl<K: Clone + Ord> Cart<K> {
     where
         K: Borrow<Q>,
     {
-        self.lines.get(product).map_or(0, quantity)
+        self.lines.get(product).map_or(0, Line::quantity)
     }
 
     /// The notes of a product in ascending order. There is more than one if several were written at the same
@@ -245,11 +263,8 @@ impl<K: Clone + Ord> Cart<K> {
     where
         K: Borrow<Q>,
     {
-        let line = self.lines.get(product).filter(|line| quantity(line) > 0);
-        match line {
-            Some((_, _, notes)) => notes.value().into_iter().map(String::as_str).collect(),
-            None => Vec::new(),
-        }
+        let line = self.lines.get(product).filter(|line| line.quantity() > 0);
+        line.map(Line::notes).unwrap_or_default()
     }
 
     /// The products in the cart, in order, each with its quantity of at least 1.
@@ -257,13 +272,19 @@ impl<K: Clone + Ord> Cart<K> {
         let lines = self
             .lines
             .iter()
-            .map(|(product, line)| (product, quantity(line)));
+            .map(|(product, line)| (product, line.quantity()));
         lines.filter(|(_, quantity)| *quantity > 0)
     }
 
     /// The open orders, each under the dot of its checkout, in the order of dots.
     pub fn orders(&self) -> impl Iterator<Item = (Dot, &Order<K>)> + '_ {
         self.orders.iter()
+    }
+
+    /// True if a line holds a decrement.
+    #[cfg(feature = "dynamic")]
+    pub(crate) fn has_decrements(&self) -> bool {
+        self.lines.values().any(Line::has_decrements)
     }
 
     /// Changes the line of a product and returns the delta.
@@ -279,21 +300,6 @@ impl<K: Clone + Ord> Cart<K> {
             orders: DotFun::default(),
         })
     }
-}
-
-/// The quantity of a line: the sum of its additions plus the largest of its settings.
-fn quantity((added, set, _): &Line) -> u128 {
-    let added = u128::try_from(added.value()).unwrap_or(0);
-    let largest_setting = set
-        .siblings()
-        .map(|(_, quantity)| u128::from(*quantity))
-        .max();
-    added.saturating_add(largest_setting.unwrap_or(0))
-}
-
-/// The dots of a line's additions and settings.
-fn quantity_dots((added, set, _): &Line) -> CausalContext {
-    added.dots().joined(&set.dots())
 }
 
 impl<K> Order<K> {
@@ -329,6 +335,21 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         self.change(replica, |cart, writer| cart.add(writer, product, quantity))
     }
 
+    /// Lowers the quantity of a product and returns the delta. If none is left, the product is removed.
+    ///
+    /// # Errors
+    /// As for [`Cart::decrement`].
+    pub fn decrement(
+        &mut self,
+        replica: ReplicaId,
+        product: K,
+        quantity: u32,
+    ) -> Result<Self, CartError> {
+        self.change(replica, |cart, writer| {
+            cart.decrement(writer, product, quantity)
+        })
+    }
+
     /// Replaces the known quantity of a product and returns the delta. Setting 0 removes the product.
     ///
     /// # Errors
@@ -362,7 +383,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     where
         K: Borrow<Q>,
     {
-        self.apply(replica, |cart, writer| cart.remove(writer, product))
+        self.change_infallible(replica, |cart, writer| cart.remove(writer, product))
     }
 
     /// Moves all lines known here from the cart into an order, and returns the delta, which holds the order.
@@ -459,7 +480,7 @@ mod wire {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    use super::{Cart, Line, Order, OrderLine, quantity_dots};
+    use super::{Cart, Line, Order, OrderLine};
     use crate::{DotFun, DotStore, OrMap};
 
     #[derive(Serialize)]
@@ -492,16 +513,10 @@ mod wire {
     }
 
     impl<'de, K: Deserialize<'de> + Clone + Ord> Deserialize<'de> for Cart<K> {
-        /// Rejects carts that no replica writes: subtractions, settings to 0, empty orders, or a dot in two
-        /// places.
+        /// Rejects carts that no replica writes: invalid lines, empty orders, or a dot in two places.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let OwnedParts { lines, orders } = OwnedParts::deserialize(deserializer)?;
 
-            if !lines.iter().all(|(_, line)| is_valid_line(line)) {
-                return Err(D::Error::custom(
-                    "a line has a subtraction, a setting to 0, or a dot twice",
-                ));
-            }
             if !orders.iter().all(|(_, order)| is_valid_order(order)) {
                 return Err(D::Error::custom(
                     "an order has no lines, a line of 0, or products out of order",
@@ -513,15 +528,6 @@ mod wire {
 
             Ok(Self { lines, orders })
         }
-    }
-
-    /// True if the line has no decrement, no setting to 0, and no dot in two of its parts.
-    fn is_valid_line(line: &Line) -> bool {
-        let (added, set, notes) = line;
-        !added.has_decrements()
-            && set.siblings().all(|(_, quantity)| *quantity > 0)
-            && added.dots_within(&set.dots()).is_empty()
-            && notes.dots_within(&quantity_dots(line)).is_empty()
     }
 
     /// True if the order has lines, no quantity is 0, and its products and notes ascend without duplicates.

@@ -16,13 +16,15 @@ use crate::{CausalContext, Dot, Lattice, NodeName, Overflow, ReplicaId};
 /// The live values of a causal type, with their dots.
 ///
 /// Put a dot store into a [`Causal`] to make it a state, or into an [`OrMap`](crate::OrMap) as its values.
-/// Pairs and triples of dot stores are dot stores, so that one key can hold values of different types.
+/// Tuples and the structs of [`dot_store!`](crate::dot_store) combine dot stores, and [`Nested`](crate::Nested) makes
+/// one of any state.
 /// [`DotFun`](crate::DotFun) helps to make a store of your own.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a dot store: it cannot be in a `Causal`, nor a value in an `OrMap`",
     label = "this needs a dot store",
-    note = "dot stores are `ResettableCounter`, `OrSet`, `RwSet`, `MvRegister`, `EwFlag`, `DwFlag`, `OrMap`, `Cart`, `Document`, and pairs \
-            and triples of them",
+    note = "dot stores are `ResettableCounter`, `OrSet`, `RwSet`, `MvRegister`, `EwFlag`, `DwFlag`, `OrMap`, `Cart`, `Document`, and \
+            tuples of them",
+    note = "define a struct of dot stores with `dot_store!`; wrap any other state, such as a `Text` or a struct of `lattice!`, in `Nested`",
     note = "for a counter use `ResettableCounter` instead of `PnCounter` and `GCounter`, for a set `OrSet` instead of `GSet`, for a \
             register `MvRegister` instead of `LwwRegister`"
 )]
@@ -253,6 +255,9 @@ impl<'a> Writer<'a> {
 /// # Ok::<(), quipu_crdt::Overflow>(())
 /// ```
 ///
+/// Each state has an alias, such as [`OrSetState`](crate::OrSetState). Its mutators take a [`ReplicaId`]. The store has
+/// the same mutators with a [`Writer`], which are needed only for the values of a map, and in [`Causal::change`].
+///
 /// # Concurrent changes
 /// A join looks at each dot:
 ///
@@ -284,6 +289,17 @@ impl<'a> Writer<'a> {
 pub struct Causal<S> {
     pub(crate) store: S,
     pub(crate) context: CausalContext,
+}
+
+impl<S> Causal<S> {
+    /// Creates an empty state.
+    // The bound is on the method, so that the compiler explains a type that is not a dot store.
+    pub fn new() -> Self
+    where
+        S: DotStore,
+    {
+        Self::default()
+    }
 }
 
 impl<S: DotStore> Causal<S> {
@@ -348,9 +364,9 @@ impl<S: DotStore> Causal<S> {
         }
     }
 
-    /// Like [`Causal::change`], for local changes that cannot fail. To apply a delta, use [`Lattice::join`].
+    /// Like [`Causal::change`], for local changes that cannot fail.
     #[inline]
-    pub fn apply(
+    pub fn change_infallible(
         &mut self,
         replica: ReplicaId,
         change: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
@@ -358,6 +374,17 @@ impl<S: DotStore> Causal<S> {
         let (store, mut writer) = self.begin(replica);
         let delta = change(store, &mut writer);
         Self::end(&mut writer, delta)
+    }
+
+    /// The older name of [`Self::change_infallible`].
+    #[deprecated(since = "0.1.5", note = "renamed to `change_infallible`")]
+    #[inline]
+    pub fn apply(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
+    ) -> Self {
+        self.change_infallible(replica, change)
     }
 
     /// The dots of all changes seen.

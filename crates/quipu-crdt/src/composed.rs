@@ -2,8 +2,8 @@
 
 use crate::{Lattice, Versioned};
 
-/// The fields of a struct that [`lattice!`](crate::lattice) made, as a tuple. The struct is encoded like this
-/// tuple.
+/// The fields of a struct that [`lattice!`](crate::lattice) or [`dot_store!`](crate::dot_store) made, as a tuple.
+/// The struct is encoded like this tuple.
 #[doc(hidden)]
 pub trait Composed {
     type Parts;
@@ -70,7 +70,8 @@ macro_rules! __lattice_by_parts {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// Each field is joined separately. Tuples of two or three states are states as well.
+/// Each field is joined separately. Tuples of two to eight states are states as well. To keep such a struct in an
+/// [`OrMap`](crate::OrMap), wrap it in [`Nested`](crate::Nested).
 #[macro_export]
 macro_rules! lattice {
     (
@@ -137,3 +138,8 @@ macro_rules! tuple {
 
 tuple!(A 0, B 1);
 tuple!(A 0, B 1, C 2);
+tuple!(A 0, B 1, C 2, D 3);
+tuple!(A 0, B 1, C 2, D 3, E 4);
+tuple!(A 0, B 1, C 2, D 3, E 4, F 5);
+tuple!(A 0, B 1, C 2, D 3, E 4, F 5, G 6);
+tuple!(A 0, B 1, C 2, D 3, E 4, F 5, G 6, H 7);

@@ -43,7 +43,7 @@ use crate::{Dot, Lattice, NodeName, Overflow, ReplicaId, VersionVector};
 /// For n replicas and r ranges of one of them, a look-up takes O(log n + log r). Joining a context with few
 /// ranges takes this time for each of them. A replica takes 48 bytes without gaps, and 16 to 32 more for each
 /// range beyond a gap. Replicas that have left stay until all members call
-/// [`Causal::forget`](crate::Causal::forget).
+/// [`Causal::retire`](crate::Causal::retire).
 ///
 /// *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018 (causal context); Preguiça et al.,
 /// *Dotted Version Vectors*, 2010.

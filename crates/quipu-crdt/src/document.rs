@@ -4,18 +4,24 @@
 // maps, and the attribute leaves that work to the programs that use documents.
 
 mod json;
+mod list;
 mod node;
 mod position;
+mod view;
 #[cfg(feature = "serde")]
 pub(crate) mod wire;
 
 pub use json::{Float, Json};
+pub use list::ItemId;
+pub use view::{DocumentView, ViewContent};
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 
 use node::{Change, Node, object, update_field};
 use position::Position;
+use view::Location;
 
 use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Writer};
 
@@ -54,17 +60,21 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 /// | Alice sets `a = 1`, Bob sets `a.x` | a conflict of `{x}` and 1 |
 /// | both increment the counter `a.n` by 1 | `n + 2` |
 /// | both insert several items at one index of a list | the items of one, then those of the other |
+/// | Alice [removes an item](Document::remove_item), Bob edits or moves it | no item |
+/// | Alice [moves an item](Document::move_item), Bob edits it | the edited item, at its new index |
+/// | both move one item | the item once, where the larger [`ReplicaId`] put it |
 ///
 /// *Rule:* a location holds every assignment, field, list item and counter increment that has not been overwritten. An
 /// assignment or removal overwrites what its author had seen at its location and below it.
 ///
 /// # Reading
 /// [`Document::get`] returns a plain [`Json`] value, in which conflicts are visible. [`Json::resolved`] takes
-/// the first value of each conflict, which is the same at all replicas.
+/// the first value of each conflict, which is the same at all replicas. Write with [`Document::set_timed`] if that
+/// should be the newest value. [`Document::view`] reads only a part.
 ///
 /// # Cost
 /// For a location at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
-/// a list, finding the index takes O(n). [`Document::items`] iterates over a list in O(n). A list of n items
+/// a list, finding an index or iterating takes O(n), and up to O(n log n) once items have moved. A list of n items
 /// takes O(n) memory, in whatever order it was filled. Removed values take no memory.
 ///
 /// The delta of an insertion has the same size in a list of any length, even if many people insert at one index in
@@ -73,10 +83,12 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 ///
 /// # Limits
 /// A document has at most [`Document::MAX_DEPTH`] levels, so that recursion cannot overflow the stack. Items
-/// cannot be moved: remove and insert them. Two counters that are created at one location at the same time
+/// move only within their list. Two counters that are created at one location at the same time
 /// become one, and their first values add up. If a second replica continues a run of list items, a third one
 /// may insert its items in between at the same time. For text that is edited by character, use a
 /// [`Text`](crate::Text).
+///
+/// Releases before 0.1.5 refuse to decode a document that holds changes of `move_item`, `remove_item` or `set_timed`.
 ///
 /// *Source:* Kleppmann and Beresford, *A Conflict-Free Replicated JSON Datatype*, 2017; as nested dot stores,
 /// Almeida, Shoker and Baquero, 2018.
@@ -86,7 +98,7 @@ pub struct Document {
 }
 
 /// One step of a path through a document. [`crate::path!`] makes paths of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Step<'a> {
     /// The field of an object with this name.
     Key(&'a str),
@@ -143,7 +155,29 @@ impl Document {
     ) -> Result<Self, DocumentError> {
         check_writable(writer, path.len(), value)?;
         self.update_at(writer, path, true, &mut |node, writer| {
-            node.assign(writer, value)
+            node.assign(writer, value, None)
+        })
+    }
+
+    /// Like [`Document::set`], but records the time `now`, such as Unix milliseconds. A conflict lists the newest value
+    /// first, and values without a time last.
+    ///
+    /// Times order only concurrent values. A write replaces what its author had seen, even if the clock is behind.
+    ///
+    /// # Errors
+    /// A [`DocumentError`] that says why; then nothing is changed.
+    #[inline]
+    pub fn set_timed(
+        &mut self,
+        writer: &mut Writer<'_>,
+        path: &[Step<'_>],
+        value: &Json,
+        now: u64,
+    ) -> Result<Self, DocumentError> {
+        // The time of each nested value takes a dot.
+        writer.reserve(dots_needed(path.len(), value)?.saturating_mul(2))?;
+        self.update_at(writer, path, true, &mut |node, writer| {
+            node.assign(writer, value, Some(now))
         })
     }
 
@@ -160,15 +194,52 @@ impl Document {
         value: &Json,
     ) -> Result<Self, DocumentError> {
         check_writable(writer, path.len(), value)?;
-        let Some((Step::At(index), list)) = path.split_last() else {
-            return Err(DocumentError::NotAList);
-        };
+        let (list, index) = split_index(path)?;
         self.update_at(writer, list, false, &mut |node, writer| {
-            node.insert(writer, *index, value)
+            node.insert(writer, index, value)
         })
     }
 
-    /// Removes a field or an item and returns the delta. Changes in it that are not known here stay.
+    /// Moves the item at `path` within its list, so that its index becomes `to`, and returns the delta. The item keeps
+    /// its [id](Document::item_ids), and concurrent edits follow it.
+    ///
+    /// # Errors
+    /// A [`DocumentError`] that says why; then nothing is changed.
+    #[inline]
+    pub fn move_item(
+        &mut self,
+        writer: &mut Writer<'_>,
+        path: &[Step<'_>],
+        to: usize,
+    ) -> Result<Self, DocumentError> {
+        let (list, from) = split_index(path)?;
+        self.update_at(writer, list, false, &mut |node, writer| {
+            node.move_item(writer, from, to)
+        })
+    }
+
+    /// Removes an item of a list, together with concurrent edits in it, and returns the delta. Only a concurrent `set`
+    /// of the item itself brings it back, and then it is whole.
+    ///
+    /// From then on, this rule holds for all removals from this list, including those of [`Document::remove`] and of a
+    /// `set` of the list.
+    ///
+    /// # Errors
+    /// A [`DocumentError`] that says why; then nothing is changed.
+    #[inline]
+    pub fn remove_item(
+        &mut self,
+        writer: &mut Writer<'_>,
+        path: &[Step<'_>],
+    ) -> Result<Self, DocumentError> {
+        let (list, index) = split_index(path)?;
+        self.update_at(writer, list, false, &mut |node, writer| {
+            node.remove_item(writer, index)
+        })
+    }
+
+    /// Removes a field or an item and returns the delta. Changes in it that are not known here stay, so an item may
+    /// return with only some of its fields. [`Document::remove_item`] prevents that.
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
@@ -234,13 +305,36 @@ impl Document {
     /// ```
     #[inline]
     pub fn items(&self, path: &[Step<'_>]) -> Option<impl DoubleEndedIterator<Item = Json> + '_> {
-        Some(self.find(path)?.items()?.map(Node::value))
+        let list = self.find(path).filter(|node| node.is_list())?;
+        Some(list.items().into_iter().map(|item| item.node.value()))
+    }
+
+    /// The ids of a list's items, in order; `None` if there is no list at the path.
+    #[inline]
+    pub fn item_ids(&self, path: &[Step<'_>]) -> Option<Vec<ItemId>> {
+        let list = self.find(path).filter(|node| node.is_list())?;
+        Some(list.items().iter().map(|item| item.key.item_id()).collect())
+    }
+
+    /// A view of a location, or `None` if it does not exist. An empty path stands for the whole document.
+    #[inline]
+    pub fn view(&self, path: &[Step<'_>]) -> Option<DocumentView<'_>> {
+        Some(DocumentView(match path {
+            [] => Location::Root(self),
+            _ => Location::Node(self.find(path)?),
+        }))
     }
 
     /// The whole document as a plain object, conflicts included.
     #[inline]
     pub fn value(&self) -> Json {
         object(&self.fields)
+    }
+
+    /// True if the document holds a move, a time or a removal rule.
+    #[cfg(feature = "dynamic")]
+    pub(crate) fn has_annotations(&self) -> bool {
+        self.fields.values().any(Node::has_annotations)
     }
 
     #[inline]
@@ -270,6 +364,14 @@ impl Document {
         };
         let fields = update_field(&mut self.fields, writer, key, rest, may_create, change)?;
         Ok(Self { fields })
+    }
+}
+
+/// Splits the path of an item into the path of its list, and its index.
+fn split_index<'a, 'b>(path: &'a [Step<'b>]) -> Result<(&'a [Step<'b>], usize), DocumentError> {
+    match path {
+        [list @ .., Step::At(index)] => Ok((list, *index)),
+        _ => Err(DocumentError::NotAList),
     }
 }
 
@@ -316,6 +418,23 @@ impl Causal<Document> {
         })
     }
 
+    /// Sets a location at the time `now` and returns the delta. A conflict lists the newest value first.
+    ///
+    /// # Errors
+    /// As for [`Document::set_timed`].
+    #[inline]
+    pub fn set_timed(
+        &mut self,
+        replica: ReplicaId,
+        path: &[Step<'_>],
+        value: impl Into<Json>,
+        now: u64,
+    ) -> Result<Self, DocumentError> {
+        self.change(replica, |document, writer| {
+            document.set_timed(writer, path, &value.into(), now)
+        })
+    }
+
     /// Inserts an item before the one at the path's last step, an index, or at the end, and returns the
     /// delta.
     ///
@@ -330,6 +449,37 @@ impl Causal<Document> {
     ) -> Result<Self, DocumentError> {
         self.change(replica, |document, writer| {
             document.insert(writer, path, &value.into())
+        })
+    }
+
+    /// Moves an item within its list, so that its index becomes `to`, and returns the delta.
+    ///
+    /// # Errors
+    /// As for [`Document::move_item`].
+    #[inline]
+    pub fn move_item(
+        &mut self,
+        replica: ReplicaId,
+        path: &[Step<'_>],
+        to: usize,
+    ) -> Result<Self, DocumentError> {
+        self.change(replica, |document, writer| {
+            document.move_item(writer, path, to)
+        })
+    }
+
+    /// Removes an item of a list, together with concurrent edits in it, and returns the delta.
+    ///
+    /// # Errors
+    /// As for [`Document::remove_item`].
+    #[inline]
+    pub fn remove_item(
+        &mut self,
+        replica: ReplicaId,
+        path: &[Step<'_>],
+    ) -> Result<Self, DocumentError> {
+        self.change(replica, |document, writer| {
+            document.remove_item(writer, path)
         })
     }
 

@@ -87,7 +87,7 @@ impl Causal<EwFlag> {
 
     /// Switches the flag off and returns the delta. Enables that are not known here stay.
     pub fn disable(&mut self, replica: ReplicaId) -> Self {
-        self.apply(replica, EwFlag::disable)
+        self.change_infallible(replica, EwFlag::disable)
     }
 }
 

@@ -14,11 +14,11 @@ use crate::Lattice;
 ///
 /// let mut at_alice = GSet::default();
 /// let mut at_bob = GSet::default();
-/// at_alice.insert("milk");
-/// let delta = at_bob.insert("eggs");
+/// at_alice.add("milk");
+/// let delta = at_bob.add("eggs");
 /// at_alice.join(&delta);
 /// assert!(at_alice.iter().eq(&["eggs", "milk"]));
-/// assert!(at_alice.insert("eggs").is_bottom()); // nothing to send
+/// assert!(at_alice.add("eggs").is_bottom()); // nothing to send
 /// ```
 ///
 /// # Concurrent changes
@@ -42,12 +42,19 @@ pub struct GSet<T> {
 
 impl<T: Ord + Clone> GSet<T> {
     /// Adds an element and returns the delta: the element, or an empty set if it was already known.
-    pub fn insert(&mut self, element: T) -> Self {
+    pub fn add(&mut self, element: T) -> Self {
         let mut delta = Self::default();
         if self.elements.insert(element.clone()) {
             delta.elements.insert(element);
         }
         delta
+    }
+
+    /// The older name of [`Self::add`].
+    #[deprecated(since = "0.1.5", note = "renamed to `add`")]
+    #[inline]
+    pub fn insert(&mut self, element: T) -> Self {
+        self.add(element)
     }
 
     /// True if the element is known here.
@@ -82,6 +89,22 @@ impl<'a, T> IntoIterator for &'a GSet<T> {
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()
+    }
+}
+
+impl<T> IntoIterator for GSet<T> {
+    type Item = T;
+    type IntoIter = btree_set::IntoIter<T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.elements.into_iter()
+    }
+}
+
+impl<T: Ord> Extend<T> for GSet<T> {
+    /// Adds elements without returning a delta.
+    fn extend<I: IntoIterator<Item = T>>(&mut self, elements: I) {
+        self.elements.extend(elements);
     }
 }
 

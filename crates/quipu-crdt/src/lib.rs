@@ -10,8 +10,8 @@
 //!
 //! let alice = ReplicaId::new(NodeName::new("alice"), 1);
 //! let bob = ReplicaId::new(NodeName::new("bob"), 1);
-//! let mut at_alice = PnCounter::default();
-//! let mut at_bob = PnCounter::default();
+//! let mut at_alice = PnCounter::new();
+//! let mut at_bob = PnCounter::new();
 //!
 //! // Both change their own copy at the same time. Each change returns a delta to be sent.
 //! let five_more = at_alice.add(alice, 5)?;
@@ -41,6 +41,7 @@
 //! | a switch | [`EwFlag`], in which a concurrent enable wins; [`DwFlag`], in which a concurrent disable wins |
 //! | a value that is overwritten | [`MvRegister`], which keeps concurrent writes; [`LwwRegister`], in which the last write wins |
 //! | values by key | [`OrMap`] |
+//! | structs or texts by key | [`OrMap`] of [`Nested`] states, or of a [`dot_store!`] struct |
 //! | a shopping cart | [`Cart`] |
 //! | a JSON-like document | [`Document`] |
 //! | a text that several people edit | [`Text`], with a [`text::History`] for undo |
@@ -84,7 +85,8 @@
 //!   `version.rs`, `retire.rs`: synchronising by version, and replicas that never write again.
 //!   `composed.rs`: several states in one message, as tuples and as the structs of `lattice!`.
 //! - `or_set.rs`, `rw_set.rs`, `mv_register.rs`, `ew_flag.rs`, `dw_flag.rs`, `resettable_counter.rs`: causal types.
-//!   `or_map.rs`, `cart.rs`, `document.rs`: types made of other types.
+//!   `or_map.rs`, `nested.rs`, `cart.rs`, `document.rs`: types made of other types.
+//! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.
 //! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
 //!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
 //!   `pending.rs` holds early changes, `history.rs` is undo and redo.
@@ -104,6 +106,7 @@ mod bounded_counter;
 mod cart;
 mod causal;
 mod composed;
+mod constructors;
 mod context;
 mod document;
 mod dot;
@@ -119,11 +122,13 @@ mod g_counter;
 mod g_set;
 mod hlc;
 mod hyper_log_log;
+mod iter;
 mod lattice;
 #[cfg(feature = "serde")]
 mod legacy;
 mod lww_register;
 mod mv_register;
+mod nested;
 mod node_name;
 mod or_map;
 mod or_set;
@@ -155,8 +160,12 @@ pub use cart::{Cart, CartError, Order, OrderLine};
 pub use causal::{Causal, DotStore, UnseenDot, Writer};
 #[doc(hidden)]
 pub use composed::Composed;
+pub use constructors::{
+    CartState, DocumentState, DwFlagState, EwFlagState, MvRegisterState, OrMapState, OrSetState,
+    ResettableCounterState, RwSetState,
+};
 pub use context::CausalContext;
-pub use document::{Document, DocumentError, Float, Json, Step};
+pub use document::{Document, DocumentError, DocumentView, Float, ItemId, Json, Step, ViewContent};
 pub use dot::Dot;
 pub use dot_fun::DotFun;
 pub use dw_flag::DwFlag;
@@ -165,9 +174,11 @@ pub use g_counter::GCounter;
 pub use g_set::GSet;
 pub use hlc::{ClockError, CounterFull, Drift, Hlc, HybridClock};
 pub use hyper_log_log::HyperLogLog;
+pub use iter::Iter;
 pub use lattice::Lattice;
 pub use lww_register::LwwRegister;
 pub use mv_register::{MvRegister, ReadContext};
+pub use nested::{Nested, NestedError};
 pub use node_name::NodeName;
 pub use or_map::OrMap;
 pub use or_set::OrSet;

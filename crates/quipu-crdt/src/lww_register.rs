@@ -1,5 +1,6 @@
 //! The register in which the last write wins (LWW-Register), on a hybrid logical clock.
 
+use core::cmp::Ordering;
 use core::fmt;
 
 use crate::{ClockError, Hlc, HybridClock, Lattice, ReplicaId};
@@ -47,7 +48,8 @@ use crate::{ClockError, Hlc, HybridClock, Lattice, ReplicaId};
 /// The value and 56 bytes. All operations take O(1) and a comparison or copy of the value. A delta is the
 /// whole register. To remove a value, use `LwwRegister<Option<T>>`.
 ///
-/// [`PartialOrd`] and [`Ord`] order registers by their writes: the later write is larger.
+/// [`PartialOrd`] and [`Ord`] order registers by their writes: the later write is larger. Values are compared only if
+/// two replicas have shared an id, so they may be floats.
 ///
 /// *Source:* Johnson and Thomas, *The maintenance of duplicate databases* (RFC 677), 1975; Shapiro, Preguiça,
 /// Baquero and Zawirski, *A comprehensive study of CRDTs*, 2011.
@@ -65,7 +67,7 @@ struct Write<T> {
     value: T,
 }
 
-impl<T: Ord + Clone> LwwRegister<T> {
+impl<T: PartialOrd + Clone> LwwRegister<T> {
     /// Writes `value` in the name of `replica`, which must be the caller's own id, at the physical time
     /// `now`, and returns the delta. The write wins over the value here and over all writes that `clock` has
     /// observed.
@@ -120,7 +122,7 @@ impl<T> Default for LwwRegister<T> {
     }
 }
 
-impl<T: Ord + Clone> Lattice for LwwRegister<T> {
+impl<T: PartialOrd + Clone> Lattice for LwwRegister<T> {
     fn join(&mut self, other: &Self) {
         if *self < *other {
             self.clone_from(other);
@@ -128,7 +130,8 @@ impl<T: Ord + Clone> Lattice for LwwRegister<T> {
     }
 
     fn includes(&self, other: &Self) -> bool {
-        *self >= *other
+        // A write of NaN is not comparable with itself, so `>=` would be false.
+        self.partial_cmp(other) != Some(Ordering::Less)
     }
 
     fn difference(&self, known: &Self) -> Self {

@@ -18,14 +18,14 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
 /// let mut at_alice: Causal<MvRegister<&str>> = Causal::default();
 /// let mut at_bob = at_alice.clone();
-/// let a = at_alice.write(alice, "a")?;
-/// let b = at_bob.write(bob, "b")?;
+/// let a = at_alice.set(alice, "a")?;
+/// let b = at_bob.set(bob, "b")?;
 /// at_alice.join(&b);
 /// at_bob.join(&a);
 /// assert_eq!(at_alice.value(), [&"a", &"b"]);
 ///
 /// let read = at_alice.read_context();
-/// at_bob.write_over(bob, &read, "both")?;
+/// at_bob.set_over(bob, &read, "both")?;
 /// assert_eq!(at_bob.value(), [&"both"]);
 /// # Ok::<(), quipu_crdt::Overflow>(())
 /// ```
@@ -40,9 +40,9 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// *Rule:* a value is in the register if no write or clear had seen it.
 ///
 /// # Clients that read first and write later
-/// [`MvRegister::write`] replaces all values that the replica holds at that moment, including those that
+/// [`MvRegister::set`] replaces all values that the replica holds at that moment, including those that
 /// arrived after the client read. To replace only what the client has read, keep the [`ReadContext`] of the
-/// read and use [`MvRegister::write_over`]. This also works at another replica.
+/// read and use [`MvRegister::set_over`]. This also works at another replica.
 ///
 /// # Cost
 /// For s siblings, a write takes O(s), and `value` or a join O(s log s). A delta holds one value. To let one
@@ -55,7 +55,7 @@ pub struct MvRegister<T> {
     siblings: DotFun<T>,
 }
 
-/// The writes that a reader has seen in a register. Pass it to [`MvRegister::write_over`] to replace these
+/// The writes that a reader has seen in a register. Pass it to [`MvRegister::set_over`] to replace these
 /// and no others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(
@@ -72,7 +72,7 @@ impl<T: Clone + PartialEq> MvRegister<T> {
     /// [`Overflow`] if the replica has made 2^64 - 1 changes; then nothing is changed.
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
-    pub fn write(&mut self, writer: &mut Writer<'_>, value: T) -> Result<Self, Overflow> {
+    pub fn set(&mut self, writer: &mut Writer<'_>, value: T) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
 
         // There is usually one sibling, which needs no loop.
@@ -90,8 +90,8 @@ impl<T: Clone + PartialEq> MvRegister<T> {
     /// Replaces the values that were read, and no others, and returns the delta.
     ///
     /// # Errors
-    /// As for [`MvRegister::write`].
-    pub fn write_over(
+    /// As for [`MvRegister::set`].
+    pub fn set_over(
         &mut self,
         writer: &mut Writer<'_>,
         read: &ReadContext,
@@ -109,6 +109,25 @@ impl<T: Clone + PartialEq> MvRegister<T> {
         Ok(Self {
             siblings: DotFun::of(dot, value),
         })
+    }
+
+    /// The older name of [`Self::set`].
+    #[deprecated(since = "0.1.5", note = "renamed to `set`")]
+    #[inline]
+    pub fn write(&mut self, writer: &mut Writer<'_>, value: T) -> Result<Self, Overflow> {
+        self.set(writer, value)
+    }
+
+    /// The older name of [`Self::set_over`].
+    #[deprecated(since = "0.1.5", note = "renamed to `set_over`")]
+    #[inline]
+    pub fn write_over(
+        &mut self,
+        writer: &mut Writer<'_>,
+        read: &ReadContext,
+        value: T,
+    ) -> Result<Self, Overflow> {
+        self.set_over(writer, read, value)
     }
 
     /// Removes all values that are here and returns the delta.
@@ -143,7 +162,7 @@ impl<T> MvRegister<T> {
         self.siblings.is_empty()
     }
 
-    /// The context of a read at this moment. Pass it to [`MvRegister::write_over`] with the write.
+    /// The context of a read at this moment. Pass it to [`MvRegister::set_over`] with the write.
     pub fn read_context(&self) -> ReadContext {
         ReadContext(self.siblings.dots())
     }
@@ -177,33 +196,52 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
     /// returns the delta.
     ///
     /// # Errors
-    /// As for [`MvRegister::write`].
+    /// As for [`MvRegister::set`].
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
-    pub fn write(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
+    pub fn set(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
         let (register, mut writer) = self.begin(replica);
-        let delta = register.write(&mut writer, value)?;
+        let delta = register.set(&mut writer, value)?;
         Ok(Self::end(&mut writer, delta))
     }
 
     /// Replaces the values that were read, and no others, and returns the delta.
     ///
     /// # Errors
-    /// As for [`MvRegister::write`].
-    pub fn write_over(
+    /// As for [`MvRegister::set`].
+    pub fn set_over(
         &mut self,
         replica: ReplicaId,
         read: &ReadContext,
         value: T,
     ) -> Result<Self, Overflow> {
         self.change(replica, |register, writer| {
-            register.write_over(writer, read, value)
+            register.set_over(writer, read, value)
         })
+    }
+
+    /// The older name of [`Self::set`].
+    #[deprecated(since = "0.1.5", note = "renamed to `set`")]
+    #[inline]
+    pub fn write(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
+        self.set(replica, value)
+    }
+
+    /// The older name of [`Self::set_over`].
+    #[deprecated(since = "0.1.5", note = "renamed to `set_over`")]
+    #[inline]
+    pub fn write_over(
+        &mut self,
+        replica: ReplicaId,
+        read: &ReadContext,
+        value: T,
+    ) -> Result<Self, Overflow> {
+        self.set_over(replica, read, value)
     }
 
     /// Removes all values that are here and returns the delta.
     pub fn clear(&mut self, replica: ReplicaId) -> Self {
-        self.apply(replica, MvRegister::clear)
+        self.change_infallible(replica, MvRegister::clear)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// (OR-Map). The state is `Causal<OrMap<K, S>>`.
 ///
 /// A key is in the map while its value is not empty. Removing a key resets its value. Values may be maps
-/// again.
+/// again, structs of [`dot_store!`](crate::dot_store), or any other state in a [`Nested`](crate::Nested).
 ///
 /// ```
 /// use quipu_crdt::{Causal, Lattice, NodeName, OrMap, Overflow, ReplicaId, ResettableCounter};
@@ -245,6 +245,16 @@ impl<K, S> OrMap<K, S> {
         self.iter().map(|(key, _)| key)
     }
 
+    /// The values, in the order of their keys.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &S> + ExactSizeIterator + '_ {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// The live dots, in runs.
+    pub(crate) fn spans(&self) -> impl Iterator<Item = Span> {
+        self.index.iter().map(|(span, _)| span)
+    }
+
     /// The number of keys.
     pub fn len(&self) -> usize {
         self.entries.len()
@@ -280,7 +290,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
         K: Borrow<Q>,
         S: DotStore,
     {
-        self.apply(replica, |map, writer| map.remove(writer, key))
+        self.change_infallible(replica, |map, writer| map.remove(writer, key))
     }
 
     /// Removes all keys that are known here and returns the delta.
@@ -288,7 +298,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
     where
         S: DotStore,
     {
-        self.apply(replica, OrMap::clear)
+        self.change_infallible(replica, OrMap::clear)
     }
 }
 
@@ -385,17 +395,22 @@ pub(crate) mod wire {
     use core::fmt;
     use core::marker::PhantomData;
 
-    use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
+    use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::OrMap;
     use crate::DotStore;
-    use crate::encoding::Key;
+    use crate::encoding::{self, Key, is_scalar};
 
     impl<K: Serialize, S: Serialize> Serialize for OrMap<K, S> {
-        /// Serializes as a map from keys to values. JSON only supports keys that can be written as a string.
+        /// Serializes as a map from keys to values. JSON has no keys such as structs, so a map with such a key is a
+        /// list of pairs in human-readable formats.
         fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
-            serializer.collect_map(self.entries.iter())
+            if serializer.is_human_readable() && !self.keys().all(is_scalar) {
+                serializer.collect_seq(self.entries.iter())
+            } else {
+                serializer.collect_map(self.entries.iter())
+            }
         }
     }
 
@@ -405,11 +420,41 @@ pub(crate) mod wire {
         /// Rejects maps that no replica writes: a key that occurs twice, an empty value, or a dot under two
         /// keys.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            MapSeed {
+            encoding::read(deserializer, MapOrPairs(PhantomData), D::deserialize_map)
+        }
+    }
+
+    struct MapOrPairs<K, S>(PhantomData<(K, S)>);
+
+    impl<'de, K: Deserialize<'de> + Clone + Ord, S: DotStore + Deserialize<'de>> Visitor<'de>
+        for MapOrPairs<K, S>
+    {
+        type Value = OrMap<K, S>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a map without empty values, or its pairs")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+            let seed = MapSeed {
                 value: PhantomData,
                 key: PhantomData,
+            };
+            seed.visit_map(map)
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
+            let mut decoded = OrMap::default();
+            while let Some((key, value)) = seq.next_element()? {
+                decoded
+                    .insert_decoded(key, value)
+                    .map_err(A::Error::custom)?;
             }
-            .deserialize(deserializer)
+
+            if decoded.is_empty() {
+                return Err(A::Error::invalid_length(0, &self));
+            }
+            Ok(decoded)
         }
     }
 

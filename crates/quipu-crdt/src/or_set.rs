@@ -259,12 +259,12 @@ impl<T: Clone + Ord + Hash> Causal<OrSet<T>> {
     where
         T: Borrow<Q>,
     {
-        self.apply(replica, |set, writer| set.remove(writer, element))
+        self.change_infallible(replica, |set, writer| set.remove(writer, element))
     }
 
     /// Removes all elements that are known here and returns the delta.
     pub fn clear(&mut self, replica: ReplicaId) -> Self {
-        self.apply(replica, OrSet::clear)
+        self.change_infallible(replica, OrSet::clear)
     }
 }
 

@@ -1,42 +1,117 @@
-//! Pairs and triples of dot stores are dot stores: see [`OrMap`](crate::OrMap) for their use.
+//! Dot stores made of several dot stores: tuples, and the structs of [`dot_store!`](crate::dot_store).
 //!
 //! One `Writer` numbers the changes of all parts, so a dot is alive in at most one part.
 
-use crate::{CausalContext, Dot, DotStore, Lattice};
+use crate::DotStore;
+
+/// The methods of [`DotStore`] for a type with these fields.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __dot_store_by_parts {
+    ($($part:tt)+) => {
+        fn join(&mut self, ours: &$crate::CausalContext, other: &Self, theirs: &$crate::CausalContext) {
+            $($crate::DotStore::join(&mut self.$part, ours, &other.$part, theirs);)+
+        }
+
+        fn is_empty(&self) -> bool {
+            $($crate::DotStore::is_empty(&self.$part))&&+
+        }
+
+        fn for_each_dot(&self, visit: &mut dyn FnMut($crate::Dot)) {
+            $($crate::DotStore::for_each_dot(&self.$part, visit);)+
+        }
+
+        fn dots(&self) -> $crate::CausalContext {
+            let mut dots = $crate::CausalContext::default();
+            $($crate::Lattice::join(&mut dots, &$crate::DotStore::dots(&self.$part));)+
+            dots
+        }
+
+        fn dots_within(&self, context: &$crate::CausalContext) -> $crate::CausalContext {
+            let mut dots = $crate::CausalContext::default();
+            $($crate::Lattice::join(&mut dots, &$crate::DotStore::dots_within(&self.$part, context));)+
+            dots
+        }
+
+        fn unknown_to(&self, context: &$crate::CausalContext) -> Self {
+            let mut unknown = Self::default();
+            $(unknown.$part = $crate::DotStore::unknown_to(&self.$part, context);)+
+            unknown
+        }
+    };
+}
+
+/// Defines a struct of dot stores that is a dot store itself, so that it can be a value of an [`OrMap`](crate::OrMap).
+///
+/// The struct gets `Clone`, `Default`, `PartialEq` and [`DotStore`]. If it derives serde's traits and has at most
+/// twelve fields, [`wire`](crate::wire) encodes it like the tuple of its fields.
+///
+/// ```
+/// use quipu_crdt::{EwFlag, Lattice, MvRegister, NodeName, OrMapState, Overflow, ReplicaId, dot_store};
+///
+/// dot_store! {
+///     #[derive(Debug)]
+///     pub struct Todo {
+///         pub title: MvRegister<String>,
+///         pub done: EwFlag,
+///     }
+/// }
+///
+/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let mut at_alice = OrMapState::<u32, Todo>::new();
+///
+/// // A change returns a struct with the deltas of the fields that it has changed.
+/// let mut at_bob = at_alice.update(alice, 7, |todo, writer| {
+///     let title = todo.title.set(writer, "pay rent".into())?;
+///     Ok::<_, Overflow>(Todo { title, ..Todo::default() })
+/// })?;
+/// let ticked = at_bob.update(bob, 7, |todo, writer| {
+///     todo.done.enable(writer).map(|done| Todo { done, ..Todo::default() })
+/// })?;
+///
+/// at_alice.join(&ticked);
+/// assert!(at_alice.get(&7).is_some_and(|todo| todo.done.value()));
+/// # Ok::<(), Overflow>(())
+/// ```
+///
+/// Each field is joined separately. If a key is removed while another replica changes one field, only that change
+/// remains. Use [`Nested`](crate::Nested) for values that must be gone or whole.
+#[macro_export]
+macro_rules! dot_store {
+    (
+        $(#[$attribute:meta])*
+        $visible:vis struct $store:ident {
+            $($(#[$about:meta])* $seen:vis $part:ident: $type:ty),+ $(,)?
+        }
+    ) => {
+        $(#[$attribute])*
+        #[derive(Clone, Default, PartialEq)]
+        $visible struct $store {
+            $($(#[$about])* $seen $part: $type),+
+        }
+
+        impl $crate::DotStore for $store {
+            $crate::__dot_store_by_parts! { $($part)+ }
+        }
+
+        impl $crate::Composed for $store {
+            type Parts = ($($type,)+);
+        }
+    };
+}
 
 macro_rules! product {
-    ($($name:ident $at:tt),+) => {
+    ($($name:ident $part:tt),+) => {
         impl<$($name: DotStore),+> DotStore for ($($name,)+) {
-            fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-                $(self.$at.join(ours, &other.$at, theirs);)+
-            }
-
-            fn is_empty(&self) -> bool {
-                $(DotStore::is_empty(&self.$at))&&+
-            }
-
-            fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-                $(self.$at.for_each_dot(visit);)+
-            }
-
-            fn dots(&self) -> CausalContext {
-                let mut dots = CausalContext::default();
-                $(dots.join(&DotStore::dots(&self.$at));)+
-                dots
-            }
-
-            fn dots_within(&self, context: &CausalContext) -> CausalContext {
-                let mut dots = CausalContext::default();
-                $(dots.join(&self.$at.dots_within(context));)+
-                dots
-            }
-
-            fn unknown_to(&self, context: &CausalContext) -> Self {
-                ($(self.$at.unknown_to(context),)+)
-            }
+            $crate::__dot_store_by_parts! { $($part)+ }
         }
     };
 }
 
 product!(A 0, B 1);
 product!(A 0, B 1, C 2);
+product!(A 0, B 1, C 2, D 3);
+product!(A 0, B 1, C 2, D 3, E 4);
+product!(A 0, B 1, C 2, D 3, E 4, F 5);
+product!(A 0, B 1, C 2, D 3, E 4, F 5, G 6);
+product!(A 0, B 1, C 2, D 3, E 4, F 5, G 6, H 7);

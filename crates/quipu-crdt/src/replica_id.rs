@@ -38,7 +38,7 @@ use crate::padded::padded;
 ///
 /// | type | continue under an ended id | remove the entry |
 /// |---|---|---|
-/// | [`Causal`](crate::Causal) types | yes: [`Causal::has_all_of`](crate::Causal::has_all_of) | yes: [`Causal::forget`](crate::Causal::forget) |
+/// | [`Causal`](crate::Causal) types | yes: [`Causal::has_all_of`](crate::Causal::has_all_of) | yes: [`Causal::retire`](crate::Causal::retire) |
 /// | [`GCounter`](crate::GCounter), [`PnCounter`](crate::PnCounter), [`AmountCounter`](crate::AmountCounter) | yes, if no member has a larger count of it | no |
 /// | [`BoundedCounter`](crate::BoundedCounter) | only as [`BoundedCounter::inherit`](crate::BoundedCounter::inherit) says | no |
 /// | [`Text`](crate::Text) | yes, if no member has more characters of it | no: the ids order the text |

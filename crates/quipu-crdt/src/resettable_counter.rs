@@ -132,6 +132,11 @@ impl ResettableCounter {
         self.steps.rows().map(|(_, runs)| runs.count()).sum()
     }
 
+    /// The runs of live steps, in the order of dots.
+    pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, i64)> {
+        self.steps.iter().map(|(span, step)| (span, *step))
+    }
+
     /// True if some live step is negative.
     #[cfg(feature = "serde")]
     pub(crate) fn has_decrements(&self) -> bool {
@@ -177,7 +182,7 @@ impl Causal<ResettableCounter> {
 
     /// Removes the steps that are known here and returns the delta.
     pub fn reset(&mut self, replica: ReplicaId) -> Self {
-        self.apply(replica, ResettableCounter::reset)
+        self.change_infallible(replica, ResettableCounter::reset)
     }
 }
 

@@ -57,7 +57,7 @@ impl<S: DotStore> Causal<S> {
     /// # Errors
     /// [`StillAlive`] if a value that the replica wrote is alive here or at a member. Nothing is changed
     /// then.
-    pub fn forget(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
+    pub fn retire(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
         if self.version().has_live_dots(ended)
             || members.iter().any(|member| member.has_live_dots(ended))
         {
@@ -65,6 +65,13 @@ impl<S: DotStore> Causal<S> {
         }
         self.context.forget(ended);
         Ok(())
+    }
+
+    /// The older name of [`Self::retire`].
+    #[deprecated(since = "0.1.5", note = "renamed to `retire`")]
+    #[inline]
+    pub fn forget(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
+        self.retire(ended, members)
     }
 }
 

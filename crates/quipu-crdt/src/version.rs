@@ -274,7 +274,7 @@ versioned_by_state! {
     [] PnCounter;
     [] VersionVector;
     [T: Clone + Ord] GSet<T>;
-    [T: Clone + Ord] LwwRegister<T>;
+    [T: Clone + PartialOrd] LwwRegister<T>;
     [U] AmountCounter<U>;
     [const PRECISION: u8, const KEY: u64] HyperLogLog<PRECISION, KEY>;
     [const WIDTH: u64, const WINDOW: u64, const LATENESS: u64] WindowedCounter<WIDTH, WINDOW, LATENESS>;

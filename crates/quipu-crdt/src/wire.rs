@@ -44,7 +44,7 @@ use crate::legacy;
 use crate::padded::padded;
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, OrMap, OrSet, PnCounter,
+    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
     ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
 };
 pub use named::Named;
@@ -103,6 +103,8 @@ pub enum Kind {
     End = 18,
     /// [`Named`]
     Named = 19,
+    /// [`Nested`]. The kinds of its state follow.
+    Nested = 26,
 }
 
 impl Kind {
@@ -113,7 +115,7 @@ impl Kind {
             Self::VersionVector, Self::GCounter, Self::PnCounter, Self::GSet, Self::OrSet, Self::MvRegister,
             Self::BoundedCounter, Self::ResettableCounter, Self::EwFlag, Self::DwFlag, Self::RwSet, Self::OrMap,
             Self::Cart, Self::Text, Self::Document, Self::Parts, Self::End, Self::Named, Self::LwwRegister,
-            Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version,
+            Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version, Self::Nested,
         ];
         all.into_iter()
             .find(|kind| *kind as u8 == number || legacy::kind_number(*kind) == Some(number))
@@ -124,7 +126,7 @@ impl Kind {
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be encoded by `quipu_crdt::wire`",
     note = "the types of this crate can, if their elements, keys and values implement serde's `Serialize` and `DeserializeOwned`; so \
-            can structs made by `lattice!` that derive `Serialize` and `Deserialize`"
+            can structs made by `lattice!` or `dot_store!` that derive `Serialize` and `Deserialize`"
 )]
 pub trait Encoded: Serialize + DeserializeOwned {
     /// Appends the kind of this type, then those of the types nested in it.
@@ -305,6 +307,10 @@ tuple!(A B C D E);
 tuple!(A B C D E F);
 tuple!(A B C D E F G);
 tuple!(A B C D E F G H);
+tuple!(A B C D E F G H I);
+tuple!(A B C D E F G H I J);
+tuple!(A B C D E F G H I J K);
+tuple!(A B C D E F G H I J K L);
 
 impl<T: Composed + Serialize + DeserializeOwned> Encoded for T
 where
@@ -348,7 +354,7 @@ encoded! {
     EwFlag for EwFlag;
     DwFlag for DwFlag;
     RwSet for RwSet<T>, T: Clone Ord;
-    LwwRegister for LwwRegister<T>, T: Clone Ord;
+    LwwRegister for LwwRegister<T>, T: Clone PartialOrd;
     Cart for Cart<K>, K: Clone Ord;
     Document for Document;
     Version for Version;
@@ -380,6 +386,13 @@ where
 
     fn parameters() -> Vec<u8> {
         S::parameters()
+    }
+}
+
+impl<T: Encoded + Lattice> Encoded for Nested<T> {
+    fn kinds(kinds: &mut Vec<Kind>) {
+        kinds.push(Kind::Nested);
+        T::kinds(kinds);
     }
 }
 

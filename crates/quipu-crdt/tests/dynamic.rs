@@ -39,14 +39,14 @@ fn value(state: &AnyState) -> Value {
     serde_json::from_str(&state.to_json(0)).unwrap()
 }
 
-/// The encoded states of the test vectors, by file. Skips two types whose vectors use other const parameters than
-/// `AnyState` supports.
+/// The encoded states of the test vectors, by file. Skips the types and parameters that `AnyState` does not support.
 fn recorded_states() -> Vec<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/vectors")).unwrap();
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     paths.retain(|path| {
-        !path.ends_with("hyper-log-log.json") && !path.ends_with("windowed-counter.json")
+        let unsupported = ["hyper-log-log.json", "nested.json", "windowed-counter.json"];
+        !unsupported.iter().any(|name| path.ends_with(name))
     });
     paths.sort();
 

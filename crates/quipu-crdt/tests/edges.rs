@@ -74,7 +74,7 @@ fn the_last_dot_can_be_given_out_and_no_further_one() {
 fn a_key_under_the_largest_dot_can_be_removed_after_a_join() {
     let n0 = replica("n0");
     let mut here = Causal::<OrMap<u8, EwFlag>>::default();
-    here.apply(n0, |_, writer| {
+    here.change_infallible(n0, |_, writer| {
         writer.forget(Dot::new(n0, NonZeroU64::new(u64::MAX - 1).expect("not 0")));
         OrMap::default()
     });

@@ -2,7 +2,7 @@
 #![expect(deprecated, reason = "these are the names under test")]
 
 use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{Document, GSet, NodeName, wire};
+use quipu_crdt::{Document, GSet, MvRegister, MvRegisterState, NodeName, wire};
 
 #[test]
 fn old_limits_are_the_new_ones() {
@@ -19,4 +19,25 @@ fn news_are_the_delta() {
     let news = empty.news(&state).unwrap();
     assert!(news.is_some());
     assert_eq!(news, empty.delta_from(&state).unwrap());
+}
+
+#[test]
+fn old_mutators_are_the_new_ones() {
+    assert_eq!(GSet::new().insert(1), GSet::new().add(1));
+
+    let alice = crate::replica("alice");
+    let mut old = MvRegisterState::new();
+    let mut new = MvRegisterState::new();
+    let read = old.read_context();
+    assert_eq!(old.write(alice, 1), new.set(alice, 1));
+    assert_eq!(
+        old.write_over(alice, &read, 2),
+        new.set_over(alice, &read, 2)
+    );
+    assert_eq!(
+        old.apply(alice, MvRegister::clear),
+        new.change_infallible(alice, MvRegister::clear)
+    );
+    assert_eq!(old.forget(alice, &[]), new.retire(alice, &[]));
+    assert_eq!(old, new);
 }

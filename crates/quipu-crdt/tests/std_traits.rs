@@ -129,9 +129,9 @@ fn len_is_empty_and_iteration_agree() {
     let mut register = Causal::<MvRegister<u8>>::default();
     let mut beside = register.clone();
     assert_eq!((register.len(), register.is_empty()), (0, true));
-    register.write(alice(), 1).expect("fits");
+    register.set(alice(), 1).expect("fits");
     assert_eq!((register.len(), register.is_empty()), (1, false));
-    register.join(&beside.write(bob(), 1).expect("fits"));
+    register.join(&beside.set(bob(), 1).expect("fits"));
     assert_eq!(
         (register.len(), register.is_empty()),
         (2, false),

@@ -17,7 +17,7 @@ fn count(map: &mut Counters, by: ReplicaId, key: &'static str, step: i64) -> Cou
 }
 
 fn write(map: &mut Registers, by: ReplicaId, key: &'static str, value: u8) -> Registers {
-    map.update(by, key, |register, writer| register.write(writer, value))
+    map.update(by, key, |register, writer| register.set(writer, value))
         .expect("fits")
 }
 
@@ -95,7 +95,7 @@ fn a_dot_is_seen_from_its_own_number_on_and_not_before() {
     for known in 0..=4_u64 {
         // A replica that saw the first changes, and where all of them were removed.
         let mut empty = Causal::<OrSet<u64>>::default();
-        empty.apply(alice, |_, writer| {
+        empty.change_infallible(alice, |_, writer| {
             (1..=known).for_each(|n| writer.forget(Dot::new(alice, n.try_into().expect("not 0"))));
             OrSet::default()
         });
@@ -134,8 +134,8 @@ fn two_updates_of_one_replica_may_arrive_in_any_order() {
 
     let mut register = Causal::<MvRegister<u8>>::default();
     let writes = [
-        register.write(alice, 1).expect("fits"),
-        register.write(alice, 2).expect("fits"),
+        register.set(alice, 1).expect("fits"),
+        register.set(alice, 2).expect("fits"),
     ];
     let late = writes[1].clone().joined(&writes[0]);
     assert_eq!((late.value(), &late), (vec![&2], &register));
@@ -173,14 +173,14 @@ fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut at_alice = Causal::<MvRegister<&str>>::default();
-    at_alice.write(alice, "draft").expect("fits");
+    at_alice.set(alice, "draft").expect("fits");
     let read = at_alice.read_context();
     let mut at_bob = at_alice.clone();
-    let unseen = at_bob.write(bob, "from bob").expect("fits");
+    let unseen = at_bob.set(bob, "from bob").expect("fits");
     at_alice.join(&unseen);
     // A client of Alice now writes a value that depends on its earlier read.
     at_alice
-        .write_over(alice, &read, "from the client")
+        .set_over(alice, &read, "from the client")
         .expect("fits");
     assert_eq!(at_alice.value(), [&"from bob", &"from the client"]);
 }
@@ -191,7 +191,7 @@ fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
 fn a_delta_without_new_changes_has_no_effect() {
     let alice = replica("alice");
     let mut register = Causal::<MvRegister<u8>>::default();
-    register.write(alice, 1).expect("fits");
+    register.set(alice, 1).expect("fits");
     let nothing = register.difference(&register.clone());
     assert!(nothing.is_bottom());
     assert_eq!(register.clone().joined(&nothing), register);

@@ -115,3 +115,6 @@ pub(crate) const BATCH_ERRORS: u8 = 7;
 /// The first format in which snapshots have a sparse matrix clock, and the first frame of an incarnation omits the
 /// dependencies that an earlier first frame implies.
 pub(crate) const BASELINES: u8 = 8;
+
+/// The first format whose states can hold decrements of carts, and moves, times and removal rules of documents.
+pub(crate) const REVISED_STATES: u8 = 8;

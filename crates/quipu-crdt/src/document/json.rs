@@ -34,9 +34,11 @@ pub enum Json {
 }
 
 impl Json {
-    /// The value without conflicts: the first value of each. That is the object, else the list, else the
-    /// counter, else the smallest scalar, where null comes before booleans, numbers and texts. The choice
-    /// does not depend on which value is newer.
+    /// The value without conflicts: the first value of each.
+    ///
+    /// That is the newest value of [`Document::set_timed`](crate::Document::set_timed). Among values without a time,
+    /// it is the object, else the list, else the counter, else the smallest scalar, where null comes before booleans,
+    /// numbers and texts.
     #[must_use]
     #[inline]
     pub fn resolved(self) -> Self {

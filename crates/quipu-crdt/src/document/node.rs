@@ -5,14 +5,19 @@
 //! containers are fields, items and *steps*, the increments of a counter. A container exists while its assignment or
 //! anything in it is alive. So an edit inside a container survives a replacement that had not seen the edit.
 //!
+//! The store of the assignments also holds *annotations*: the times of assignments, and the moves and the removal rule
+//! of a [list](super::list). A document without annotations has the encoding of release 0.1.4.
+//!
 //! Invariant: `inner` is `None` or not empty.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
-use super::{DocumentError, Float, Json, Position, Step};
+use super::list::Fragments;
+use super::{DocumentError, Float, ItemId, Json, Position, Step};
 use crate::{CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, ResettableCounter, Writer};
 
 /// Fields by key, items by position, and the steps of a counter.
@@ -33,7 +38,7 @@ pub(crate) struct Node {
     pub(super) inner: Option<Box<Inner>>,
 }
 
-/// The kind of value that an assignment wrote, with the value itself if it is a scalar.
+/// The kind of value that an assignment wrote, with the value itself if it is a scalar; or an annotation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(rename = "Mark", rename_all = "snake_case"))]
@@ -47,6 +52,13 @@ pub(crate) enum Assignment {
     Int(i64),
     Float(Float),
     Text(String),
+    /// Annotation: the time of the assignment under the previous dot.
+    #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))]
+    Time(u64),
+    /// Annotation: an item of this list is shown at another position.
+    Move(ItemId, Position),
+    /// Annotation: this list hides all fragments except these.
+    Whole(Fragments),
 }
 
 /// A change of a node: it returns the delta's node.
@@ -61,9 +73,19 @@ impl Node {
         &mut self,
         writer: &mut Writer<'_>,
         value: &Json,
+        time: Option<u64>,
     ) -> Result<Self, DocumentError> {
         let mut node = Self::default();
-        node.build(writer, value)?;
+        node.build(writer, value, time)?;
+
+        // A list that replaces another one keeps its removal rule, unless the replica has just used its last dot.
+        if matches!(value, Json::List(_))
+            && self.hides_fragments()
+            && let Ok(dot) = writer.dot()
+        {
+            node.assignments
+                .insert(dot, Assignment::Whole(Fragments::default()));
+        }
 
         writer.forget_all(&self.dots());
         *self = node.clone();
@@ -72,15 +94,24 @@ impl Node {
 
     /// Writes this value into an empty node.
     #[inline]
-    fn build(&mut self, writer: &mut Writer<'_>, value: &Json) -> Result<(), DocumentError> {
+    fn build(
+        &mut self,
+        writer: &mut Writer<'_>,
+        value: &Json,
+        time: Option<u64>,
+    ) -> Result<(), DocumentError> {
         self.assignments = DotFun::of(writer.dot()?, Assignment::of(value)?);
+        if let Some(time) = time {
+            self.assignments
+                .insert(writer.dot()?, Assignment::Time(time));
+        }
 
         let (mut field_nodes, mut item_nodes, mut steps) = Inner::default();
         match value {
             Json::Object(fields) => {
                 for (key, value) in fields {
                     let mut node = Self::default();
-                    node.build(writer, value)?;
+                    node.build(writer, value, time)?;
                     field_nodes.insert_new(key.clone(), node);
                 }
             }
@@ -90,7 +121,7 @@ impl Node {
                     let position = Position::between(last.as_ref(), None, writer.next_dot()?);
                     let position = position.ok_or(DocumentError::Overflow)?;
                     let mut node = Self::default();
-                    node.build(writer, value)?;
+                    node.build(writer, value, time)?;
                     item_nodes.insert_new(position.clone(), node);
                     last = Some(position);
                 }
@@ -120,47 +151,41 @@ impl Node {
             return change(self, writer);
         };
 
-        let mut inner = self.take_inner();
-        let (fields, items, _) = &mut inner;
-        let delta = match step {
-            Step::Key(key) if self.has_container(&Assignment::Object, !fields.is_empty()) => {
-                let fields = update_field(fields, writer, key, rest, may_create, change);
-                fields.map(|fields| {
-                    Self::from_inner((fields, OrMap::default(), ResettableCounter::default()))
-                })
-            }
-            Step::At(index) if self.has_container(&Assignment::List, !items.is_empty()) => {
-                let items = update_item(items, writer, *index, rest, may_create, change);
-                items.map(|items| {
-                    Self::from_inner((OrMap::default(), items, ResettableCounter::default()))
-                })
+        match *step {
+            Step::Key(key) if self.is_object() => {
+                let fields = self.with_inner(|(fields, _, _)| {
+                    update_field(fields, writer, key, rest, may_create, change)
+                })?;
+                Ok(Self::from_inner((
+                    fields,
+                    OrMap::default(),
+                    ResettableCounter::default(),
+                )))
             }
             Step::Key(_) => Err(DocumentError::NotAnObject),
-            Step::At(_) => Err(DocumentError::NotAList),
-        };
-        self.set_inner(inner);
-        delta
+            Step::At(index) => {
+                let key = self.item(index)?.key.clone();
+                self.update_item(writer, key, &mut |node, writer| {
+                    node.update_at(writer, rest, may_create, change)
+                })
+            }
+        }
     }
 
-    /// Inserts a new item before the one at `index`, or at the end. Returns the delta.
+    /// Applies `change` to the item under `key`, which may be new. Returns the delta for this node.
     #[inline]
-    pub(super) fn insert(
+    pub(super) fn update_item(
         &mut self,
         writer: &mut Writer<'_>,
-        index: usize,
-        value: &Json,
+        key: Position,
+        change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
-        let mut inner = self.take_inner();
-        let (_, items, _) = &mut inner;
-        let delta = if !self.has_container(&Assignment::List, !items.is_empty()) {
-            Err(DocumentError::NotAList)
-        } else if index > items.len() {
-            Err(DocumentError::NoSuchPlace)
-        } else {
-            insert_item(items, writer, index, value)
-        };
-        self.set_inner(inner);
-        delta.map(|items| Self::from_inner((OrMap::default(), items, ResettableCounter::default())))
+        let items = self.with_inner(|(_, items, _)| items.update(writer, key, change))?;
+        Ok(Self::from_inner((
+            OrMap::default(),
+            items,
+            ResettableCounter::default(),
+        )))
     }
 
     /// Removes the field or item at `step`. Returns an empty node as the delta, because the writer records the removed
@@ -171,29 +196,19 @@ impl Node {
         writer: &mut Writer<'_>,
         step: Step<'_>,
     ) -> Result<Self, DocumentError> {
-        let mut inner = self.take_inner();
-        let (fields, items, _) = &mut inner;
-        let found = match step {
-            Step::Key(key) if fields.contains_key(key) => {
-                fields.remove(writer, key);
-                true
+        match step {
+            Step::Key(key) => {
+                self.find(&[step]).ok_or(DocumentError::NoSuchPlace)?;
+                self.with_inner(|(fields, _, _)| fields.remove(writer, key));
             }
-            Step::Key(_) => false,
-            Step::At(index) => match positions_around(items, index)[1].cloned() {
-                Some(position) => {
-                    items.remove(writer, &position);
-                    true
-                }
-                None => false,
-            },
-        };
-        self.set_inner(inner);
-
-        if found {
-            Ok(Self::default())
-        } else {
-            Err(DocumentError::NoSuchPlace)
+            Step::At(index) => {
+                let item = self.item(index).map_err(|_| DocumentError::NoSuchPlace)?;
+                let key = item.key.clone();
+                self.with_inner(|(_, items, _)| items.remove(writer, &key));
+                self.remove_moves(writer, key.item_id());
+            }
         }
+        Ok(Self::default())
     }
 
     /// Adds to the counter of this node, and returns the delta.
@@ -203,15 +218,16 @@ impl Node {
         writer: &mut Writer<'_>,
         step: i64,
     ) -> Result<Self, DocumentError> {
-        let mut inner = self.take_inner();
-        let (_, _, steps) = &mut inner;
-        let delta = if self.has_container(&Assignment::Counter, !steps.is_empty()) {
-            steps.add(writer, step).map_err(DocumentError::from)
-        } else {
-            Err(DocumentError::NotACounter)
-        };
-        self.set_inner(inner);
-        delta.map(|steps| Self::from_inner((OrMap::default(), OrMap::default(), steps)))
+        if !self.is_counter() {
+            return Err(DocumentError::NotACounter);
+        }
+
+        let steps = self.with_inner(|(_, _, steps)| steps.add(writer, step))?;
+        Ok(Self::from_inner((
+            OrMap::default(),
+            OrMap::default(),
+            steps,
+        )))
     }
 
     /// The node at the end of the path.
@@ -220,57 +236,98 @@ impl Node {
         let Some((step, rest)) = path.split_first() else {
             return Some(self);
         };
-        let (fields, items, _) = &**self.inner.as_ref()?;
+        let (fields, _, _) = &**self.inner.as_ref()?;
         let node = match step {
             Step::Key(key) => fields.get(*key)?,
-            Step::At(index) => items.iter().nth(*index)?.1,
+            Step::At(index) => self.item(*index).ok()?.node,
         };
         node.find(rest)
-    }
-
-    /// The items, in order, if there is a list.
-    #[inline]
-    pub(super) fn items(&self) -> Option<impl DoubleEndedIterator<Item = &Self>> {
-        let items = self.inner.as_deref().map(|(_, items, _)| items.iter());
-        let is_list = self.has_container(
-            &Assignment::List,
-            items.as_ref().is_some_and(|items| items.len() > 0),
-        );
-        is_list.then(|| items.into_iter().flatten().map(|(_, item)| item))
     }
 
     /// The plain value, conflicts included.
     #[inline]
     pub(super) fn value(&self) -> Json {
-        let none = Inner::default();
-        let (fields, _, steps) = self.inner.as_deref().unwrap_or(&none);
-
-        // Containers come first, in the order that `Json::resolved` prefers.
-        let mut values = Vec::new();
-        if self.has_container(&Assignment::Object, !fields.is_empty()) {
-            values.push(object(fields));
+        match self.alternatives()[..] {
+            [] => Json::Null,
+            [only] => self.value_of(only),
+            ref all => Json::Conflict(all.iter().map(|one| self.value_of(one)).collect()),
         }
-        values.extend(
-            self.items()
-                .map(|items| Json::List(items.map(Self::value).collect())),
-        );
-        if self.has_container(&Assignment::Counter, !steps.is_empty()) {
-            values.push(Json::Counter(steps.value()));
-        }
+    }
 
-        let mut scalars: Vec<&Assignment> = self
-            .assignments
+    /// The different values of this node, each as an assignment, in the order that [`Json::resolved`] prefers.
+    #[inline]
+    pub(super) fn alternatives(&self) -> Vec<&Assignment> {
+        // A container may have outlived its assignment.
+        let containers = [
+            self.is_object().then_some(&Assignment::Object),
+            self.is_list().then_some(&Assignment::List),
+            self.is_counter().then_some(&Assignment::Counter),
+        ];
+        let containers = containers
+            .into_iter()
+            .flatten()
+            .map(|kind| (kind, Reverse(None)));
+        let assigned = self
+            .assigned()
+            .map(|(dot, value)| (value, Reverse(self.time_of(dot))));
+
+        // Keep the latest time of each value, and then put the latest value first.
+        let mut all: Vec<_> = containers.chain(assigned).collect();
+        all.sort_unstable();
+        all.dedup_by_key(|(value, _)| *value);
+        all.sort_unstable_by_key(|(value, time)| (*time, *value));
+        all.into_iter().map(|(value, _)| value).collect()
+    }
+
+    /// The plain value of one of the [alternatives](Node::alternatives).
+    #[inline]
+    pub(super) fn value_of(&self, alternative: &Assignment) -> Json {
+        let inner = self.inner.as_deref();
+        match alternative {
+            Assignment::Object => inner.map_or_else(Json::object, |(fields, _, _)| object(fields)),
+            Assignment::List => {
+                Json::List(self.items().iter().map(|item| item.node.value()).collect())
+            }
+            Assignment::Counter => Json::Counter(inner.map_or(0, |(_, _, steps)| steps.value())),
+            Assignment::Bool(value) => Json::Bool(*value),
+            Assignment::Int(value) => Json::Int(*value),
+            Assignment::Float(value) => Json::Float(*value),
+            Assignment::Text(value) => Json::Text(value.clone()),
+            Assignment::Null
+            | Assignment::Time(_)
+            | Assignment::Move(..)
+            | Assignment::Whole(_) => Json::Null,
+        }
+    }
+
+    /// The assignments without the annotations.
+    #[inline]
+    pub(super) fn assigned(&self) -> impl Iterator<Item = (Dot, &Assignment)> {
+        self.assignments
             .iter()
-            .map(|(_, assignment)| assignment)
-            .collect();
-        scalars.sort_unstable();
-        scalars.dedup();
-        values.extend(scalars.into_iter().filter_map(Assignment::scalar));
+            .filter(|(_, entry)| !entry.is_annotation())
+    }
 
-        if values.len() == 1 {
-            values.remove(0)
-        } else {
-            Json::Conflict(values)
+    /// True if this node, or one below it, has an annotation.
+    #[cfg(feature = "dynamic")]
+    pub(super) fn has_annotations(&self) -> bool {
+        let mut children = self
+            .inner
+            .iter()
+            .flat_map(|inner| inner.0.values().chain(inner.1.values()));
+        self.assignments
+            .iter()
+            .any(|(_, entry)| entry.is_annotation())
+            || children.any(Self::has_annotations)
+    }
+
+    /// The time of the assignment under `dot`, if it has one.
+    #[inline]
+    fn time_of(&self, dot: Dot) -> Option<u64> {
+        let next = Dot::new(dot.replica, dot.counter.checked_add(1)?);
+        match self.assignments.get(next)? {
+            Assignment::Time(time) => Some(*time),
+            _ => None,
         }
     }
 
@@ -282,14 +339,36 @@ impl Node {
         node
     }
 
+    #[inline]
+    fn is_object(&self) -> bool {
+        self.has_container(&Assignment::Object, |(fields, _, _)| !fields.is_empty())
+    }
+
+    #[inline]
+    pub(super) fn is_list(&self) -> bool {
+        self.has_container(&Assignment::List, |(_, items, _)| !items.is_empty())
+            || self.has_list_annotations()
+    }
+
+    #[inline]
+    fn is_counter(&self) -> bool {
+        self.has_container(&Assignment::Counter, |(_, _, steps)| !steps.is_empty())
+    }
+
     /// True if this node has a container of this kind: its assignment or some of its content is alive.
     #[inline]
-    fn has_container(&self, assignment: &Assignment, has_content: bool) -> bool {
-        has_content
-            || self
-                .assignments
-                .iter()
-                .any(|(_, alive)| alive == assignment)
+    fn has_container(&self, kind: &Assignment, has_content: fn(&Inner) -> bool) -> bool {
+        self.inner.as_deref().is_some_and(has_content)
+            || self.assigned().any(|(_, alive)| alive == kind)
+    }
+
+    /// Changes the contents, and drops them if they are empty afterwards.
+    #[inline]
+    fn with_inner<R>(&mut self, change: impl FnOnce(&mut Inner) -> R) -> R {
+        let mut inner = self.take_inner();
+        let result = change(&mut inner);
+        self.set_inner(inner);
+        result
     }
 
     /// Moves the contents out, so that they can be changed. [`Node::set_inner`] puts them back.
@@ -337,55 +416,6 @@ pub(super) fn update_field(
     })
 }
 
-/// Applies `change` to the item at `index`, or to the node at the path `rest` below it. Returns the delta of the items.
-#[inline]
-fn update_item(
-    items: &mut OrMap<Position, Node>,
-    writer: &mut Writer<'_>,
-    index: usize,
-    rest: &[Step<'_>],
-    may_create: bool,
-    change: &mut Change<'_>,
-) -> Result<OrMap<Position, Node>, DocumentError> {
-    let position = positions_around(items, index)[1]
-        .cloned()
-        .ok_or(DocumentError::NoSuchPlace)?;
-    items.update(writer, position, |node, writer| {
-        node.update_at(writer, rest, may_create, change)
-    })
-}
-
-/// Inserts an item before the one at `index`, at a new position between its neighbours.
-#[inline]
-fn insert_item(
-    items: &mut OrMap<Position, Node>,
-    writer: &mut Writer<'_>,
-    index: usize,
-    value: &Json,
-) -> Result<OrMap<Position, Node>, DocumentError> {
-    let [left, right] = positions_around(items, index);
-    let position = Position::between(left, right, writer.next_dot()?);
-    let position = position.ok_or(DocumentError::Overflow)?;
-    items.update(writer, position, |node, writer| node.assign(writer, value))
-}
-
-/// The positions of the items at `index - 1` and at `index`, searched from the nearer end of the list.
-#[inline]
-fn positions_around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2] {
-    let mut keys = items.keys();
-    if index <= items.len() / 2 {
-        let left = index.checked_sub(1).and_then(|left| keys.nth(left));
-        [left, keys.next()]
-    } else {
-        let behind = items
-            .len()
-            .checked_sub(index)
-            .and_then(|behind| behind.checked_sub(1));
-        let right = behind.and_then(|behind| keys.nth_back(behind));
-        [keys.next_back(), right]
-    }
-}
-
 /// Copies items so that their positions share memory with the positions in `known`, the list that they will be joined
 /// with.
 #[inline]
@@ -426,17 +456,9 @@ impl Assignment {
         })
     }
 
-    /// The plain value, or `None` for a container.
     #[inline]
-    fn scalar(&self) -> Option<Json> {
-        match self {
-            Self::Object | Self::List | Self::Counter => None,
-            Self::Null => Some(Json::Null),
-            Self::Bool(value) => Some(Json::Bool(*value)),
-            Self::Int(value) => Some(Json::Int(*value)),
-            Self::Float(value) => Some(Json::Float(*value)),
-            Self::Text(value) => Some(Json::Text(value.clone())),
-        }
+    const fn is_annotation(&self) -> bool {
+        matches!(self, Self::Time(_) | Self::Move(..) | Self::Whole(_))
     }
 }
 

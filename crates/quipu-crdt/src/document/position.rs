@@ -44,6 +44,7 @@ use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::ItemId;
 use crate::Dot;
 
 /// The maximum number of steps of a [`Way`]. The steps and two bits for the sides are encoded in one `u64`.
@@ -272,6 +273,13 @@ impl Position {
         let more = self.segments().into_iter().skip(common as usize);
         more.fold(rest, |rest, segment| Some(Self::new(rest, segment)))
             .unwrap_or_else(|| self.clone())
+    }
+
+    /// The id of the item that was inserted here. Moves store it, so the digest is part of the encoding.
+    ///
+    /// The dot of the insertion cannot serve as the id, because the positions of release 0.1.0 do not contain it.
+    pub(super) fn item_id(&self) -> ItemId {
+        ItemId((self.0.digest >> 64) as u64)
     }
 
     pub(super) fn depth(&self) -> u32 {

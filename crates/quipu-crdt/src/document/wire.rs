@@ -10,14 +10,16 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::list::Fragments;
 use super::node::{Inner, Node};
 pub(crate) use super::position::wire::{Written, WrittenSegment};
 use super::{Document, Position};
 use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
+use crate::untrusted_vec::UntrustedVec;
 use crate::{CausalContext, DotStore, Lattice, OrMap};
 
-/// The keys of an encoded node. `Is` holds the assignments. Empty parts are left out.
+/// The keys of an encoded node. `Is` holds the assignments and annotations. Empty parts are left out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Part {
@@ -44,6 +46,37 @@ impl<'de> Deserialize<'de> for Document {
             key: PhantomData,
         };
         seed.deserialize(deserializer).map(|fields| Self { fields })
+    }
+}
+
+impl Serialize for Position {
+    /// Serializes the target of a move, as all its segments.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.encode(None).1.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Position {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let UntrustedVec(segments) = UntrustedVec::deserialize(deserializer)?;
+        Self::decode(Written(0, segments), None).map_err(D::Error::custom)
+    }
+}
+
+impl Serialize for Fragments {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Fragments {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let UntrustedVec(ids) = UntrustedVec::deserialize(deserializer)?;
+        if ids.is_sorted_by(|a, b| a < b) {
+            Ok(Self(ids.into_boxed_slice()))
+        } else {
+            Err(D::Error::custom("an item id is out of order or duplicated"))
+        }
     }
 }
 

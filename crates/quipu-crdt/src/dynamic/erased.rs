@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use crate::wire::DecodeError;
-use crate::{Json, Lattice, Versioned};
+use crate::{Cart, Causal, Document, Json, Lattice, Versioned};
 
 /// The identity of a type. States can be joined if their classes are equal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +42,8 @@ pub(super) trait Erased: Any + Send + Sync {
     /// Drops the content of deleted characters. Does nothing unless the state is a text.
     fn drop_deleted_text(&mut self);
     fn as_text(&self) -> Option<&crate::Text>;
+    /// See [`AnyState::revision`](super::AnyState::revision).
+    fn revision(&self) -> u8;
 }
 
 /// The operations of a class beyond those of its lattice: its name, its encoding and its plain value.
@@ -147,6 +149,16 @@ impl<C: Codec> Erased for Typed<C> {
 
     fn as_text(&self) -> Option<&crate::Text> {
         (&self.state as &dyn Any).downcast_ref()
+    }
+
+    fn revision(&self) -> u8 {
+        let state: &dyn Any = &self.state;
+        let cart = state.downcast_ref::<Causal<Cart<String>>>();
+        let document = state.downcast_ref::<Causal<Document>>();
+        u8::from(
+            cart.is_some_and(|cart| cart.has_decrements())
+                || document.is_some_and(|document| document.has_annotations()),
+        )
     }
 }
 

@@ -298,6 +298,24 @@ impl AnyState {
         }
     }
 
+    /// The revision of the encoding that a reader of this state needs. A server checks it before it passes a state on
+    /// to an earlier release.
+    ///
+    /// | revision | read by | adds |
+    /// |---|---|---|
+    /// | 0 | all releases with `AnyState` | |
+    /// | 1 | 0.1.5 and later | `Cart::decrement`; `Document::move_item`, `remove_item` and `set_timed` |
+    pub fn revision(&self) -> u8 {
+        match &self.0 {
+            Shape::Single(state) => state.revision(),
+            Shape::Named(parts) => parts
+                .values()
+                .map(|part| part.revision())
+                .max()
+                .unwrap_or(0),
+        }
+    }
+
     /// The part with this name. A single state is its own part, under every name.
     fn part(&self, name: &str) -> Option<&dyn Erased> {
         match &self.0 {

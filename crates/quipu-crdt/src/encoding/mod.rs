@@ -12,6 +12,7 @@
 //! | live dots and their values | a list | a map from replicas |
 //! | number of 2^53 or more | text, because JavaScript would round it | number |
 //! | key of a map that is a number | text, because JSON has no other keys | number |
+//! | map whose keys are structs or tuples | a list of pairs | a map |
 //! | amount, float | text | numbers |
 //! | text | a map | bytes |
 //!
@@ -19,6 +20,7 @@
 
 mod key;
 pub(crate) mod number;
+mod scalar;
 
 use core::fmt;
 
@@ -27,6 +29,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(crate) use key::Key;
 pub(crate) use number::Number;
+pub(crate) use scalar::is_scalar;
 
 use crate::{NodeName, ReplicaId};
 

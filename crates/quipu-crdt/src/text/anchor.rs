@@ -3,7 +3,7 @@
 use core::num::NonZeroU64;
 
 use super::change::Id;
-use super::offset::{Offset, TextError, Unit};
+use super::offset::{Offset, OffsetUnit, TextError};
 use super::sequence::{Gap, Sequence};
 use super::span::Measure;
 use crate::Dot;
@@ -24,7 +24,7 @@ pub enum Bias {
 /// character by its id.
 ///
 /// ```
-/// use quipu_crdt::text::{Bias, Offset, Unit};
+/// use quipu_crdt::text::{Bias, Offset, OffsetUnit};
 /// use quipu_crdt::{NodeName, ReplicaId, Text};
 ///
 /// let alice = ReplicaId::new(NodeName::new("alice"), 1);
@@ -32,7 +32,7 @@ pub enum Bias {
 /// text.insert(alice, Offset::Chars(0), "milk, tea")?;
 /// let end = text.anchor(Offset::Chars(4), Bias::Left)?;
 /// text.insert(alice, Offset::Chars(0), "oat ")?;
-/// assert_eq!(text.resolve(end, Unit::Chars), Some(8));
+/// assert_eq!(text.resolve(end, OffsetUnit::Chars), Some(8));
 /// # Ok::<(), quipu_crdt::text::TextError>(())
 /// ```
 ///
@@ -83,7 +83,7 @@ impl Sequence {
         Some(Dot::new(id.replica, NonZeroU64::new(id.seq.into())?))
     }
 
-    pub(super) fn resolve(&self, anchor: Anchor, unit: Unit) -> Option<usize> {
+    pub(super) fn resolve(&self, anchor: Anchor, unit: OffsetUnit) -> Option<usize> {
         let Some(character) = anchor.character else {
             let end = if anchor.bias == Bias::Left {
                 Measure::default()

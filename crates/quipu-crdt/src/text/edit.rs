@@ -10,7 +10,7 @@ use core::ops::Range;
 use smallvec::{Array, SmallVec};
 
 use super::change::{Change, Id, IdRange, Ranges, Run, Snippet};
-use super::offset::{Offset, TextError, Unit};
+use super::offset::{Offset, OffsetUnit, TextError};
 use super::sequence::{Gap, Sequence};
 use super::span::{Local, Measure, Span, narrow};
 use super::tree::{Cursor, LEAF, NONE};
@@ -226,7 +226,7 @@ impl Sequence {
         let final_len = self.tree.total().chars - (end - start);
         let mut deleted = Deleted::new();
         while let remaining @ 1.. = self.tree.total().chars - final_len {
-            let cursor = self.find(Unit::Chars, start + 1);
+            let cursor = self.find(OffsetUnit::Chars, start + 1);
             let span = self.tree.span(cursor.leaf, cursor.index);
             let from = narrow(start - cursor.start.chars);
             // Whole spans are deleted together. A part of a span needs a split.

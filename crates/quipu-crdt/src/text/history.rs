@@ -11,7 +11,7 @@ mod step;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::{Anchor, Bias, Edit, Offset, Text, TextError, Unit};
+use super::{Anchor, Bias, Edit, Offset, OffsetUnit, Text, TextError};
 use crate::{Lattice, ReplicaId};
 use step::UndoStep;
 
@@ -55,7 +55,7 @@ use step::UndoStep;
 #[derive(Clone, Debug)]
 pub struct History<K = ()> {
     replica: ReplicaId,
-    unit: Unit,
+    unit: OffsetUnit,
     /// The undo stack and the redo stack, indexed by [`Direction`]. The newest step is at the back.
     stacks: [VecDeque<(K, UndoStep)>; 2],
     /// The time of the last edit, while more edits may join its step.
@@ -112,7 +112,7 @@ impl<K: Clone + PartialEq> History<K> {
     pub fn new(replica: ReplicaId) -> Self {
         Self {
             replica,
-            unit: Unit::default(),
+            unit: OffsetUnit::default(),
             stacks: Default::default(),
             last_edit_ms: None,
         }
@@ -120,7 +120,7 @@ impl<K: Clone + PartialEq> History<K> {
 
     /// Sets the unit of the offsets in [`Reverted`]. The default is characters.
     #[must_use]
-    pub fn with_unit(self, unit: Unit) -> Self {
+    pub fn with_unit(self, unit: OffsetUnit) -> Self {
         Self { unit, ..self }
     }
 

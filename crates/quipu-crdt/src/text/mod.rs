@@ -51,7 +51,10 @@ use core::ops::Range;
 pub use crate::legacy::anchor_without_before;
 pub use anchor::{Anchor, Bias};
 pub use history::{Direction, History, Reverted, Selection, Texts};
-pub use offset::{Edit, Offset, TextError, Unit};
+/// The older name of [`OffsetUnit`].
+// A deprecated type alias would break programs that import the variants through it.
+pub use offset::OffsetUnit as Unit;
+pub use offset::{Edit, Offset, OffsetUnit, TextError};
 
 use crate::{Lattice, ReplicaId, VersionVector};
 use change::{Change, Ranges, Run};
@@ -63,7 +66,7 @@ use whole::Whole;
 /// interleaved.
 ///
 /// ```
-/// use quipu_crdt::text::{Edit, Offset, Unit};
+/// use quipu_crdt::text::{Edit, Offset, OffsetUnit};
 /// use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
@@ -75,7 +78,7 @@ use whole::Whole;
 /// let rum = at_bob.insert(bob, Offset::Bytes(4), " rum")?;
 /// at_bob.join(&tea);
 /// // The edits that show Bob's change in Alice's editor, which counts in UTF-16.
-/// let edits = at_alice.apply(&rum, Unit::Utf16);
+/// let edits = at_alice.apply(&rum, OffsetUnit::Utf16);
 /// assert_eq!(edits, [Edit::Insert { at: 8, text: " rum".into() }]);
 /// assert_eq!(at_alice.to_string(), "milk tea rum");
 /// assert_eq!(at_alice, at_bob);
@@ -174,7 +177,7 @@ impl Text {
     }
 
     /// Joins `delta` and returns the edits with which an editor turns the old text into the new one.
-    pub fn apply(&mut self, delta: &Self, unit: Unit) -> Vec<Edit> {
+    pub fn apply(&mut self, delta: &Self, unit: OffsetUnit) -> Vec<Edit> {
         let mut log = Log {
             unit: Some(unit),
             edits: Vec::new(),
@@ -184,7 +187,7 @@ impl Text {
     }
 
     /// The length of the visible text.
-    pub fn len(&self, unit: Unit) -> usize {
+    pub fn len(&self, unit: OffsetUnit) -> usize {
         #[cfg(feature = "wire")]
         if let Some(saved) = self.saved() {
             return saved.len(unit);
@@ -195,7 +198,7 @@ impl Text {
     /// True if no text is visible. There may still be deleted text, and text that waits for the text on which
     /// it builds.
     pub fn is_empty(&self) -> bool {
-        self.len(Unit::Bytes) == 0
+        self.len(OffsetUnit::Bytes) == 0
     }
 
     /// Returns a position that moves with the text. `bias` is the side on which it stays when text is inserted
@@ -209,7 +212,7 @@ impl Text {
 
     /// The current offset of an anchor; `None` if its character is not part of this text, or has not arrived
     /// yet.
-    pub fn resolve(&self, anchor: Anchor, unit: Unit) -> Option<usize> {
+    pub fn resolve(&self, anchor: Anchor, unit: OffsetUnit) -> Option<usize> {
         self.to_sequence().resolve(anchor, unit)
     }
 

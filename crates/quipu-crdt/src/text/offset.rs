@@ -7,8 +7,8 @@ use crate::ReplicaId;
 use crate::padded::padded;
 
 /// The unit in which a text is counted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Unit {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum OffsetUnit {
     /// Unicode scalar values: `char` in Rust, characters of strings in Python.
     #[default]
     Chars,
@@ -19,7 +19,7 @@ pub enum Unit {
 }
 
 /// A position between two characters, counted from the start of the text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Offset {
     /// After that many characters.
     Chars(usize),
@@ -31,20 +31,20 @@ pub enum Offset {
 
 impl Offset {
     /// The offset after `count` of these units.
-    pub const fn new(unit: Unit, count: usize) -> Self {
+    pub const fn new(unit: OffsetUnit, count: usize) -> Self {
         match unit {
-            Unit::Chars => Self::Chars(count),
-            Unit::Utf16 => Self::Utf16(count),
-            Unit::Bytes => Self::Bytes(count),
+            OffsetUnit::Chars => Self::Chars(count),
+            OffsetUnit::Utf16 => Self::Utf16(count),
+            OffsetUnit::Bytes => Self::Bytes(count),
         }
     }
 
     /// The unit of the offset.
-    pub const fn unit(self) -> Unit {
+    pub const fn unit(self) -> OffsetUnit {
         match self {
-            Self::Chars(_) => Unit::Chars,
-            Self::Utf16(_) => Unit::Utf16,
-            Self::Bytes(_) => Unit::Bytes,
+            Self::Chars(_) => OffsetUnit::Chars,
+            Self::Utf16(_) => OffsetUnit::Utf16,
+            Self::Bytes(_) => OffsetUnit::Bytes,
         }
     }
 
@@ -68,7 +68,7 @@ impl fmt::Display for Offset {
 
 /// An edit with which an editor makes a change in a plain string. Offsets and lengths are in the unit that
 /// was requested.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Edit {
     /// Insert `text` at `at`.
     Insert {

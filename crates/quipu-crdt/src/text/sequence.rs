@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use super::change::{Id, Part, Run, byte_of_char};
-use super::offset::{Edit, Offset, TextError, Unit};
+use super::offset::{Edit, Offset, OffsetUnit, TextError};
 use super::pending::Pending;
 use super::replicas::Replicas;
 use super::span::{Local, Measure, Span};
@@ -44,7 +44,7 @@ pub(super) struct Gap {
 #[derive(Debug, Default)]
 pub(super) struct Log {
     /// The unit of the offsets in `edits`. Nothing is recorded if it is `None`.
-    pub(super) unit: Option<Unit>,
+    pub(super) unit: Option<OffsetUnit>,
     pub(super) edits: Vec<Edit>,
 }
 
@@ -152,7 +152,7 @@ impl Sequence {
         let found = self.find(unit, count);
         let span = self.tree.span(found.leaf, found.index);
         let within = count - found.start.in_unit(unit);
-        let offset = if span.is_ascii() || unit == Unit::Chars {
+        let offset = if span.is_ascii() || unit == OffsetUnit::Chars {
             super::span::narrow(within)
         } else {
             self.chars_before(span, unit, within)
@@ -168,11 +168,11 @@ impl Sequence {
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
     #[inline]
-    pub(super) fn find(&self, unit: Unit, offset: usize) -> Cursor {
+    pub(super) fn find(&self, unit: OffsetUnit, offset: usize) -> Cursor {
         let near = match unit {
-            Unit::Chars => self.find_near_cursor(offset, |size| size.chars),
-            Unit::Utf16 => self.find_near_cursor(offset, |size| size.utf16),
-            Unit::Bytes => self.find_near_cursor(offset, |size| size.bytes),
+            OffsetUnit::Chars => self.find_near_cursor(offset, |size| size.chars),
+            OffsetUnit::Utf16 => self.find_near_cursor(offset, |size| size.utf16),
+            OffsetUnit::Bytes => self.find_near_cursor(offset, |size| size.bytes),
         };
         near.unwrap_or_else(|| self.tree.find(unit, offset))
     }
@@ -217,14 +217,14 @@ impl Sequence {
     }
 
     /// The number of characters in the first `within` units of a span; `None` if that is inside a character.
-    fn chars_before(&self, span: &Span, unit: Unit, within: usize) -> Option<u32> {
+    fn chars_before(&self, span: &Span, unit: OffsetUnit, within: usize) -> Option<u32> {
         let mut chars = 0;
         let mut units = 0;
         for char in self.replicas.text(span).chars() {
             if units >= within {
                 break;
             }
-            units += if unit == Unit::Utf16 {
+            units += if unit == OffsetUnit::Utf16 {
                 char.len_utf16()
             } else {
                 char.len_utf8()

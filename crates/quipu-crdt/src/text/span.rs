@@ -3,7 +3,7 @@
 //! A *span* is a stretch of a run that is contiguous in the text. Insertions into a run, and deletions of a part of
 //! it, split the run into several spans.
 
-use super::Unit;
+use super::OffsetUnit;
 
 /// Converts a size within a span. It fits into 32 bits because of [`Span::MAX_BYTES`] and the width of the
 /// numbers.
@@ -78,11 +78,11 @@ impl Measure {
     }
 
     #[inline]
-    pub(super) fn in_unit(self, unit: Unit) -> usize {
+    pub(super) fn in_unit(self, unit: OffsetUnit) -> usize {
         match unit {
-            Unit::Chars => self.chars,
-            Unit::Utf16 => self.utf16,
-            Unit::Bytes => self.bytes,
+            OffsetUnit::Chars => self.chars,
+            OffsetUnit::Utf16 => self.utf16,
+            OffsetUnit::Bytes => self.bytes,
         }
     }
 

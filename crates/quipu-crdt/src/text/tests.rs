@@ -11,7 +11,7 @@ use fastrand::Rng;
 use super::change::Id;
 use super::sequence::Sequence;
 use super::span::{Local, Measure, Span};
-use super::{Offset, Repr, Text, Unit};
+use super::{Offset, OffsetUnit, Repr, Text};
 use crate::{Lattice, NodeName, ReplicaId};
 
 fn replica(name: &str) -> ReplicaId {
@@ -136,7 +136,7 @@ const TEXTS: [&str; 6] = ["a", "bc", "é", "日本", "🪢", "x🪢é"];
 
 /// Makes a random edit, usually near the last one, and returns the delta.
 fn edit(text: &mut Text, who: ReplicaId, last: &mut usize, rng: &mut Rng) -> Text {
-    let len = text.len(Unit::Chars);
+    let len = text.len(OffsetUnit::Chars);
     let at = if rng.u8(..4) == 0 {
         rng.usize(..=len)
     } else {

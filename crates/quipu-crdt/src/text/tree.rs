@@ -8,7 +8,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use super::Unit;
+use super::OffsetUnit;
 use super::span::{Measure, Span};
 
 /// The number of spans in a full leaf.
@@ -224,13 +224,13 @@ impl Tree {
     }
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
-    pub(super) fn find(&self, unit: Unit, offset: usize) -> Cursor {
+    pub(super) fn find(&self, unit: OffsetUnit, offset: usize) -> Cursor {
         if self.is_ascii() {
             let Cursor {
                 leaf,
                 index,
                 start: Measure { chars, .. },
-            } = self.search::<true>(Unit::Chars, offset);
+            } = self.search::<true>(OffsetUnit::Chars, offset);
             return Cursor {
                 leaf,
                 index,
@@ -248,7 +248,7 @@ impl Tree {
 
     /// The implementation of [`Tree::find`]. It sums only characters if `CHARS` is true.
     #[inline]
-    fn search<const CHARS: bool>(&self, unit: Unit, offset: usize) -> Cursor {
+    fn search<const CHARS: bool>(&self, unit: OffsetUnit, offset: usize) -> Cursor {
         let sum = |start: Measure, size: Measure| {
             if CHARS {
                 Measure {

@@ -2,11 +2,14 @@
 //! inputs.
 
 mod cart;
+mod decrement;
 mod document;
 mod flags;
+mod lists;
 mod or_map;
 mod resettable_counter;
 mod retire;
+mod structs;
 
 /// All permutations of the numbers below `n`.
 fn permutations(n: usize) -> Vec<Vec<usize>> {

@@ -90,7 +90,7 @@ fn every_order_of_remove_update_and_add_again_for_a_counter() {
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_register() {
     check_every_delivery_order::<MvRegister<u8>>(&Nested {
-        update: |register, writer, n| register.write(writer, n),
+        update: |register, writer, n| register.set(writer, n),
         read: |register| register.value().into_iter().copied().collect(),
         replaces: true,
     });
@@ -191,7 +191,7 @@ fn a_read_context_of_another_key_does_the_same_everywhere() {
             outer,
             |registers: &mut OrMap<&str, MvRegister<u8>>, writer| {
                 registers.update(writer, inner, |register, writer| {
-                    register.write_over(writer, read, n)
+                    register.set_over(writer, read, n)
                 })
             },
         )
@@ -214,18 +214,18 @@ fn a_read_context_of_another_key_removes_nothing_else() {
     let bob = replica("bob");
     let mut map: Causal<OrMap<&str, MvRegister<u8>>> = Causal::default();
     let first = map
-        .update(alice, "a", |register, writer| register.write(writer, 1))
+        .update(alice, "a", |register, writer| register.set(writer, 1))
         .expect("fits");
     let nothing = ReadContext::default();
     map.update(bob, "a", |register, writer| {
-        register.write_over(writer, &nothing, 2)
+        register.set_over(writer, &nothing, 2)
     })
     .expect("fits");
     let before = map.clone();
     let read = ReadContext::from(first.context().clone());
     let delta = map
         .update(bob, "b", |register, writer| {
-            register.write_over(writer, &read, 3)
+            register.set_over(writer, &read, 3)
         })
         .expect("fits");
     assert_eq!(before.joined(&delta), map);

@@ -120,7 +120,7 @@ fn a_step_of_zero_is_no_change_and_the_last_dot_is_the_last_step() {
     let alice = replica("alice");
     let mut state = Counter::default();
     assert_eq!(state.add(alice, 0), Ok(Counter::default()));
-    state.apply(alice, |_, writer| {
+    state.change_infallible(alice, |_, writer| {
         writer.forget(dot(alice, u64::MAX - 1));
         ResettableCounter::default()
     });

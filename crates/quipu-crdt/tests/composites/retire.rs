@@ -32,16 +32,16 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
     at_bob.remove(bob, &2);
     let before = at_bob.clone();
     assert_eq!(
-        at_bob.forget(alice, &[at_alice.version()]),
+        at_bob.retire(alice, &[at_alice.version()]),
         Err(StillAlive(alice)),
         "alive elsewhere"
     );
-    assert_eq!(at_bob.forget(bob, &[]), Err(StillAlive(bob)), "alive here");
+    assert_eq!(at_bob.retire(bob, &[]), Err(StillAlive(bob)), "alive here");
     assert_eq!(at_bob, before);
 
     at_alice.join(&at_bob);
     at_bob
-        .forget(alice, &[at_alice.version()])
+        .retire(alice, &[at_alice.version()])
         .expect("removed everywhere");
     assert_eq!(
         (at_bob.value(), at_bob.context().largest(alice)),
@@ -55,7 +55,7 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
     );
     for member in [&mut at_alice, &mut at_bob] {
         member
-            .forget(alice, &[before.version()])
+            .retire(alice, &[before.version()])
             .expect("removed everywhere");
     }
     assert_eq!(at_alice, at_bob);
@@ -106,7 +106,7 @@ fn forgetting_changes_no_element() {
                     let node = rng.usize(..3);
                     let versions = versions_of_others(&members, at);
                     for ended in 1..incarnations[node] {
-                        match members[at].forget(replica_id(node, ended), &versions) {
+                        match members[at].retire(replica_id(node, ended), &versions) {
                             Ok(()) => forgotten += 1,
                             Err(StillAlive(_)) => refused += 1,
                         }

@@ -79,6 +79,12 @@ fn a_plain_counter_in_a_map_points_at_the_resettable_one() {
 }
 
 #[test]
+fn a_state_in_a_map_points_at_the_wrapper() {
+    let errors = errors("let notes = OrMapState::<u8, Text>::new();");
+    assert!(errors.contains("in `Nested`"), "{errors}");
+}
+
+#[test]
 fn a_bare_dot_store_points_at_causal() {
     let errors = errors("fn send<T: Lattice>(_: T) {} send(OrSet::<u8>::default());");
     assert!(errors.contains("`Causal<OrSet<String>>`"), "{errors}");

@@ -85,7 +85,7 @@ fn a_map_of_registers_with_gaps() {
         "map of registers",
         |map, writer, number| {
             map.update(writer, number % 100, |register, writer| {
-                register.write(writer, number)
+                register.set(writer, number)
             })
         },
     );

@@ -2,10 +2,10 @@
 //!
 //! A command is *in force* until a later command undoes it. A *past* is the set of commands that a replica knows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{Cart, Causal, ReplicaId};
-use quipu_laws::{OperationId, Past, Record};
+use quipu_laws::{OperationId, Operations, Past, Record};
 
 use crate::kind::{Args, Command, Kind, number, unknown};
 use crate::store::check_dots_agree;
@@ -18,7 +18,9 @@ fn undoes(later: Args, earlier: Args) -> bool {
     let is_same_product = later[1] == earlier[1];
     let is_checkout = later[0] == "checkout";
     match earlier[0] {
-        "add" | "set" => is_checkout || is_same_product && matches!(later[0], "set" | "remove"),
+        "add" | "set" | "decrement" => {
+            is_checkout || is_same_product && matches!(later[0], "set" | "remove")
+        }
         "note" => {
             is_checkout
                 || is_same_product && matches!(later, ["note" | "remove", ..] | ["set", _, "0", _])
@@ -27,42 +29,111 @@ fn undoes(later: Args, earlier: Args) -> bool {
     }
 }
 
-/// The content that the cart should have after this past.
-fn lines(past: Past<'_, Command>) -> Lines {
-    let mut added: BTreeMap<String, u128> = BTreeMap::new();
-    let mut set: BTreeMap<String, u128> = BTreeMap::new();
-    let mut notes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+/// The effect of one command at the replica that made it.
+struct Effect {
+    /// The command. A decrement that leaves nothing is a removal.
+    args: Args,
+    /// The commands that were in force there.
+    seen: Operations,
+    undone: Operations,
+}
 
-    // A command that was not refused undoes those that were in force where it was made.
-    let standing = past
-        .filter(Record::has_delta)
-        .standing(|later, earlier| undoes(later.0, earlier.0));
-    for id in standing.iter() {
-        let [verb, product, argument, _] = past.record(id).operation.0;
-        let product = product.to_owned();
-        match verb {
-            "add" => *added.entry(product).or_default() += number::<u128>(argument),
-            "set" => {
-                let largest = set.entry(product).or_default();
-                *largest = number::<u128>(argument).max(*largest);
-            }
-            "note" => notes.entry(product).or_default().push(argument.into()),
-            _ => {}
+/// The effects of all commands that were not refused.
+struct Effects<'a> {
+    past: Past<'a, Command>,
+    all: BTreeMap<OperationId, Effect>,
+}
+
+impl<'a> Effects<'a> {
+    fn of(past: Past<'a, Command>) -> Self {
+        let mut effects = Self {
+            past,
+            all: BTreeMap::new(),
+        };
+        for (id, record) in past.whole().filter(Record::has_delta).iter() {
+            let seen = effects.in_force(record.seen);
+            let args = match record.operation.0 {
+                ["decrement", product, by, _] if effects.quantity(seen, product) <= number(by) => {
+                    ["remove", product, "", ""]
+                }
+                args => args,
+            };
+            let undone = seen
+                .iter()
+                .filter(|earlier| undoes(args, effects.all[earlier].args))
+                .collect();
+            effects.all.insert(id, Effect { args, seen, undone });
         }
+        effects
     }
 
-    for (product, quantity) in set {
-        *added.entry(product).or_default() += quantity;
+    /// The content that the cart should have after this past.
+    fn lines(&self, past: Past<'_, Command>) -> Lines {
+        let in_force = self.in_force(past.operations());
+        let mut lines = Lines::new();
+        for product in ["1", "2"] {
+            let notes = self.select(in_force, "note", product);
+            let notes: BTreeSet<String> =
+                notes.iter().map(|id| self.all[id].args[2].into()).collect();
+            let quantity = self.quantity(in_force, product);
+            if quantity > 0 {
+                lines.insert(product.into(), (quantity, Vec::from_iter(notes)));
+            }
+        }
+        lines
     }
 
-    let mut lines = Lines::new();
-    for (product, quantity) in added.into_iter().filter(|(_, quantity)| *quantity > 0) {
-        let mut notes = notes.remove(&product).unwrap_or_default();
-        notes.sort();
-        notes.dedup();
-        lines.insert(product, (quantity, notes));
+    /// Lists the units of a product one by one, and lets each decrement strike out some that it covers.
+    fn quantity(&self, in_force: Operations, product: &str) -> u128 {
+        let count = |id: &OperationId| number::<usize>(self.all[id].args[2]);
+        let dot = |id: &OperationId| (self.past.record(*id).replica, *id);
+        let covers = |decrement: &OperationId, unit: &OperationId| {
+            let seen =
+                ["add", "set"].map(|verb| self.select(self.all[decrement].seen, verb, product));
+            seen.iter()
+                .flatten()
+                .any(|id| count(id) > 0 && dot(id).0 == dot(unit).0 && id >= unit)
+        };
+
+        let mut sources = self.select(in_force, "add", product);
+        let settings = self.select(in_force, "set", product);
+        sources.extend(settings.into_iter().max_by_key(|id| (count(id), dot(id))));
+        sources.sort_by_key(dot);
+        let mut units: Vec<OperationId> =
+            sources.iter().flat_map(|id| vec![*id; count(id)]).collect();
+
+        let mut decrements = self.select(in_force, "decrement", product);
+        decrements.sort_by_key(|id| {
+            (
+                units.iter().filter(|unit| covers(id, unit)).count(),
+                dot(id),
+            )
+        });
+        for id in &decrements {
+            units
+                .extract_if(.., |unit| covers(id, unit))
+                .take(count(id))
+                .for_each(drop);
+        }
+        units.len() as u128
     }
-    lines
+
+    fn in_force(&self, known: Operations) -> Operations {
+        let known: Operations = known
+            .iter()
+            .filter(|id| self.all.contains_key(id))
+            .collect();
+        known
+            .iter()
+            .fold(known, |rest, id| rest.without(self.all[&id].undone))
+    }
+
+    fn select(&self, commands: Operations, verb: &str, product: &str) -> Vec<OperationId> {
+        commands
+            .iter()
+            .filter(|id| self.all[id].args[..2] == [verb, product])
+            .collect()
+    }
 }
 
 /// The checkouts whose orders are open, in the order of their replicas.
@@ -90,11 +161,12 @@ fn closed_order(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<
         .copied()
 }
 
-fn should_be_refused(past: Past<'_, Command>, id: OperationId) -> bool {
+fn should_be_refused(effects: &Effects<'_>, id: OperationId) -> bool {
+    let past = effects.past;
     let before = past.before(id);
     match past.record(id).operation.0 {
-        ["note", product, ..] => !lines(before).contains_key(product),
-        ["checkout", ..] => lines(before).is_empty(),
+        ["note", product, ..] => !effects.lines(before).contains_key(product),
+        ["checkout", ..] => effects.lines(before).is_empty(),
         ["close", ..] => open_orders(before).is_empty(),
         _ => false,
     }
@@ -108,7 +180,8 @@ impl Kind for Causal<Cart<String>> {
 
     fn commands() -> Vec<Command> {
         Command::all(
-            "add 1 1, checkout, set 1 3, note 1 ada, note 1 bob, note 2 blue, add 1 2, add 2 1, set 1 2, set 1 0, \
+            "add 1 2, decrement 1 1, checkout, set 1 3, note 1 ada, note 1 bob, note 2 blue, add 1 1, add 2 1, \
+             set 1 2, set 1 0, add 1 4, decrement 1 1, decrement 1 2, decrement 2 3, \
              set 2 5, remove 1, remove 2, close 0, close 1",
         )
     }
@@ -120,6 +193,7 @@ impl Kind for Causal<Cart<String>> {
         match args[0] {
             "add" => self.add(replica, own, number(argument)).ok(),
             "set" => self.set_quantity(replica, own, number(argument)).ok(),
+            "decrement" => self.decrement(replica, own, number(argument)).ok(),
             "remove" => Some(self.remove(replica, product)),
             "note" => self.set_note(replica, own, argument.into()).ok(),
             "checkout" => self.checkout(replica).ok(),
@@ -150,21 +224,22 @@ impl Kind for Causal<Cart<String>> {
         (lines.collect(), ordered.collect())
     }
 
-    /// A quantity is the sum of the `add` commands in force, plus the largest `set` in force. An order holds the
-    /// content of the cart at the checkout, until it is closed.
+    /// A quantity is the sum of the `add` commands in force, plus the largest `set` in force, minus the decrements.
+    /// An order holds the content of the cart at the checkout, until it is closed.
     fn specification(past: Past<'_, Command>) -> Self::View {
+        let effects = Effects::of(past);
         for (id, record) in past.iter() {
             assert_eq!(
                 record.has_delta(),
-                !should_be_refused(past, id),
+                !should_be_refused(&effects, id),
                 "{record:?}"
             );
         }
         (
-            lines(past),
+            effects.lines(past),
             open_orders(past)
                 .into_iter()
-                .map(|id| lines(past.before(id)))
+                .map(|id| effects.lines(past.before(id)))
                 .collect(),
         )
     }

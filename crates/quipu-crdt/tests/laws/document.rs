@@ -142,7 +142,9 @@ impl Kind for Causal<Document> {
         Command::all(concat!(
             r#"set a ["x","y"], set a.b ["x"], set a.b counter, set b {"a":[{"b":1}]}, set a.b {"a":1}, "#,
             r#"remove a.b, remove a.0, increment a.b -1, insert a.1 {"b":1}, insert a.b.0 [1], "#,
-            r#"set a.1 {"a":2}, set a.0.b 1, remove a.1, set b.a.0 2, insert b.a.0 3"#,
+            r#"set a.1 {"a":2}, set a.0.b 1, remove a.1, set b.a.0 2, insert b.a.0 3, "#,
+            r#"set a [{"b":1},2,3], move a.0 1, move a.2 0, move a.1 0, remove-item a.0, remove-item a.1, "#,
+            r#"set-timed a [{"b":2},4] 5, set-timed a.0.b 7 3, set-timed b 0 9"#,
         ))
     }
 
@@ -154,6 +156,11 @@ impl Kind for Causal<Document> {
             ["set", _, value, _] => self.set(replica, &path, json(value)),
             ["insert", _, value, _] => self.insert(replica, &path, json(value)),
             ["remove", ..] => self.remove(replica, &path),
+            ["remove-item", ..] => self.remove_item(replica, &path),
+            ["move", _, to, _] => self.move_item(replica, &path, number(to)),
+            ["set-timed", _, value, now] => {
+                self.set_timed(replica, &path, json(value), number(now))
+            }
             ["increment", _, by, _] => self.increment(replica, &path, number(by)),
             _ => unknown(args),
         }

@@ -84,6 +84,7 @@ mod forms;
 mod json;
 mod kind;
 mod maxima;
+mod nested;
 #[path = "../oracle/mod.rs"]
 mod oracle;
 mod registers;

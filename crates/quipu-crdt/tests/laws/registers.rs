@@ -37,9 +37,9 @@ impl Store for MvRegister<String> {
 
     fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
         match args {
-            ["write", value, ..] => self.write(writer, value.to_owned()).ok(),
+            ["write", value, ..] => self.set(writer, value.to_owned()).ok(),
             ["write-over", read, value, _] => self
-                .write_over(writer, &read_context(read), value.to_owned())
+                .set_over(writer, &read_context(read), value.to_owned())
                 .ok(),
             ["clear", ..] => Some(self.clear(writer)),
             _ => unknown(args),
@@ -98,10 +98,10 @@ impl Subject for RegisterWithReader {
                 self.read = self.register.read_context();
                 None
             }
-            ["write", value, ..] => self.register.write(self.id, value.to_owned()).ok(),
+            ["write", value, ..] => self.register.set(self.id, value.to_owned()).ok(),
             [_, value, ..] => self
                 .register
-                .write_over(self.id, &self.read, value.to_owned())
+                .set_over(self.id, &self.read, value.to_owned())
                 .ok(),
         }
     }

@@ -19,7 +19,7 @@ impl Kind for GSet<String> {
 
     fn perform(&mut self, _: ReplicaId, args: Args) -> Option<Self> {
         match args {
-            ["insert", element, ..] => Some(self.insert(element.to_owned())),
+            ["insert", element, ..] => Some(self.add(element.to_owned())),
             _ => unknown(args),
         }
     }

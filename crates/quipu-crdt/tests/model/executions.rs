@@ -72,7 +72,7 @@ impl Set for DotFun<u64> {
             .filter(|(_, other)| **other == element)
             .map(|(dot, _)| dot)
             .collect();
-        state.apply(replica, |store, writer| {
+        state.change_infallible(replica, |store, writer| {
             for dot in gone {
                 assert_eq!(store.remove(dot), Some(element));
                 writer.forget(dot);
@@ -82,7 +82,7 @@ impl Set for DotFun<u64> {
     }
 
     fn clear(state: &mut Causal<Self>, replica: ReplicaId) -> Causal<Self> {
-        state.apply(replica, |store, writer| {
+        state.change_infallible(replica, |store, writer| {
             writer.forget_all(&store.dots());
             *store = Self::default();
             Self::default()

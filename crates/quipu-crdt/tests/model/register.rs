@@ -10,7 +10,7 @@ fn siblings(writers: std::ops::Range<u64>) -> Register {
     writers.fold(Register::default(), |register, writer| {
         register.joined(
             &Register::default()
-                .write(replica(writer), writer)
+                .set(replica(writer), writer)
                 .expect("the first"),
         )
     })
@@ -33,11 +33,11 @@ fn any_number_of_siblings_is_kept_until_read_and_replaced() {
                 .collect::<Vec<_>>()
         );
 
-        let over_the_left = right.write_over(replica(0), &read, 1_000).expect("fits");
+        let over_the_left = right.set_over(replica(0), &read, 1_000).expect("fits");
         assert_eq!(right.len() as u64, count + 1);
         left.join(&over_the_left);
         assert_eq!(left, right);
-        let over_all = left.write(replica(1), 2_000).expect("fits");
+        let over_all = left.set(replica(1), 2_000).expect("fits");
         right.join(&over_all);
         assert_eq!(left, right);
         assert_eq!(right.value(), [&2_000]);

@@ -80,7 +80,7 @@ fn an_add_that_arrives_after_its_removal_stays_removed() {
     let bob = replica(2);
     let added = Causal::<OrSet<u8>>::default().add(alice, 1).expect("fits");
     let mut at_bob = Causal::<OrSet<u8>>::default();
-    at_bob.apply(bob, |_, writer| {
+    at_bob.change_infallible(bob, |_, writer| {
         added.dots().dots().for_each(|dot| writer.forget(dot));
         OrSet::default()
     });

@@ -217,7 +217,7 @@ impl Subject for HyperLogLog {
 
 impl Subject for GSet<String> {
     fn mutate(&mut self, _: ReplicaId, rng: &mut StableRng) -> Self {
-        self.insert(rng.word())
+        self.add(rng.word())
     }
 
     fn show(&self) -> String {
@@ -275,7 +275,7 @@ pub(crate) trait Store: DotStore {
 
 impl<S: Store> Subject for Causal<S> {
     fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
-        self.apply(by, |store, writer| store.mutate(writer, rng))
+        self.change_infallible(by, |store, writer| store.mutate(writer, rng))
     }
 
     fn show(&self) -> String {
@@ -376,7 +376,7 @@ impl Store for MvRegister<String> {
     fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         match rng.below(8) {
             0 => self.clear(writer),
-            _ => self.write(writer, rng.word()).unwrap_or_default(),
+            _ => self.set(writer, rng.word()).unwrap_or_default(),
         }
     }
 

@@ -70,7 +70,7 @@ impl Fixture {
     }
 
     fn add(&mut self, element: i64) {
-        let changed: Result<(), ()> = self.gossip.update(|state| Ok(state.insert(element.into())));
+        let changed: Result<(), ()> = self.gossip.update(|state| Ok(state.add(element.into())));
         changed.expect("an insertion does not fail");
     }
 
@@ -473,7 +473,7 @@ fn the_fingerprint_of_a_set_is_updated_by_new_and_by_redundant_deltas() {
     let mut gossip = Fixture::with_defaults(2, 0).gossip;
     for element in 0..20_u64 {
         let change = |set: &mut Elements| {
-            let delta = set.insert(element.into());
+            let delta = set.add(element.into());
             Ok::<_, ()>(if element % 5 == 0 { set.clone() } else { delta })
         };
         gossip.update(change).unwrap();

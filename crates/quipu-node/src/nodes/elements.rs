@@ -33,7 +33,7 @@ impl Elements {
         self.persist(cx, &element);
         let Ok(()) = self
             .gossip
-            .update(|set| Ok::<_, Infallible>(set.insert(element)));
+            .update(|set| Ok::<_, Infallible>(set.add(element)));
         self.list = None;
     }
 

@@ -66,8 +66,8 @@ impl MvRegisterNode {
     /// Writes a value. It replaces the values that `read` covers or, without `read`, all values of this node.
     fn write(&mut self, cx: &mut Cx<'_>, read: Option<&ReadContext>, value: Value) -> Reply {
         let written = self.register.change(cx, |register, me| match read {
-            Some(read) => register.write_over(me, read, value),
-            None => register.write(me, value),
+            Some(read) => register.set_over(me, read, value),
+            None => register.set(me, value),
         });
         match written {
             Ok(delta) => Reply::Changed(change_of(ChangeKind::Write, &delta)),

@@ -94,7 +94,7 @@ impl OwnedLogs {
                         let entry = Value::List([Value::Text(key), offset.into()].into());
                         let Ok(_) = self
                             .entries
-                            .change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
+                            .change(cx, |entries, _| Ok::<_, Infallible>(entries.add(entry)));
                     }
                 }
                 LogReply::OffsetsCommitted
@@ -203,7 +203,7 @@ impl OwnedLogs {
         .into_value();
         let Ok(delta) = self
             .entries
-            .change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
+            .change(cx, |entries, _| Ok::<_, Infallible>(entries.add(entry)));
         self.apply_delta(cx, &delta);
     }
 

@@ -72,7 +72,7 @@ impl TextByIndex {
 
         let Ok(_) = self
             .edits
-            .change(cx, |edits, _| Ok::<_, Infallible>(edits.insert(entry)));
+            .change(cx, |edits, _| Ok::<_, Infallible>(edits.add(entry)));
     }
 
     /// The text that results from all edits, in the order of their numbers.

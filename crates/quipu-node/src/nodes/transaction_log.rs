@@ -113,7 +113,7 @@ impl TransactionLog {
                 Value::text(me.to_string()),
                 MicroOperation::to_value(writes),
             ];
-            Ok(log.insert(Value::List(transaction.into())))
+            Ok(log.add(Value::List(transaction.into())))
         })?;
         self.index(&delta);
         Ok(())

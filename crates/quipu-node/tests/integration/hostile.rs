@@ -589,9 +589,7 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
         }
         1 => {
             let mut register = Causal::<MvRegister<Value>>::default();
-            register
-                .write(replica, value(rng, 1))
-                .expect("a first write");
+            register.set(replica, value(rng, 1)).expect("a first write");
             return register.into();
         }
         2 => {

@@ -252,7 +252,7 @@ impl Nodes for Claims {
                         "user {user} asks n{node} for {item}; it is taken there, refused"
                     ));
                 }
-                self.states[node].insert(user);
+                self.states[node].add(user);
                 Some(format!(
                     "user {user} asks n{node} for {item}; it is free there, granted"
                 ))

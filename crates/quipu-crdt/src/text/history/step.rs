@@ -9,7 +9,7 @@ use crate::text::change::{Id, IdRange, Part, Ranges, Run};
 use crate::text::knowledge::Parts;
 use crate::text::sequence::{Gap, Log, Sequence};
 use crate::text::span::{Measure, Span};
-use crate::text::{Edit, Repr, Text, TextError, Unit};
+use crate::text::{Edit, OffsetUnit, Repr, Text, TextError};
 use crate::{Dot, ReplicaId};
 
 /// The edits that one undo reverts.
@@ -112,7 +112,7 @@ impl UndoStep {
 
         // The step deleted as many characters as it inserted. They may be the same ones, so try it on a copy.
         let mut trial = text.clone();
-        self.revert(replica, &mut trial, Unit::Chars).is_err()
+        self.revert(replica, &mut trial, OffsetUnit::Chars).is_err()
             || trial.to_string() != text.to_string()
     }
 
@@ -121,7 +121,7 @@ impl UndoStep {
         &self,
         replica: ReplicaId,
         text: &mut Text,
-        unit: Unit,
+        unit: OffsetUnit,
     ) -> Result<Reversal, TextError> {
         let sequence = text.sequence_mut();
         let (runs, renames) = restore(sequence, &self.deleted, replica)?;
@@ -213,7 +213,7 @@ impl Reversal {
         &self,
         direction: Direction,
         text: &Text,
-        unit: Unit,
+        unit: OffsetUnit,
     ) -> (usize, usize) {
         let recorded = match direction {
             Direction::Undo => self.inverse.selection,

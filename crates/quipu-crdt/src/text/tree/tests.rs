@@ -2,7 +2,7 @@
 
 use super::*;
 
-const UNITS: [Unit; 3] = [Unit::Chars, Unit::Utf16, Unit::Bytes];
+const UNITS: [OffsetUnit; 3] = [OffsetUnit::Chars, OffsetUnit::Utf16, OffsetUnit::Bytes];
 
 impl Tree {
     /// Panics unless the links and the sizes are right, and every look-up gives the same result as in a list.

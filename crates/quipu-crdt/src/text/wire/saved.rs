@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::number::{Input, write as write_number};
 use super::{Malformed, columns, delta, full};
-use crate::text::offset::{Offset, Unit};
+use crate::text::offset::{Offset, OffsetUnit};
 use crate::text::sequence::Sequence;
 use crate::text::span::{Measure, Span};
 use crate::text::whole::Whole;
@@ -195,7 +195,7 @@ impl Saved {
         core::str::from_utf8(&self.bytes[self.text.clone()]).expect("checked when it was loaded")
     }
 
-    pub(in super::super) fn len(&self, unit: Unit) -> usize {
+    pub(in super::super) fn len(&self, unit: OffsetUnit) -> usize {
         self.size.in_unit(unit)
     }
 

@@ -5,8 +5,8 @@
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet,
-    HyperLogLog, Lattice, LwwRegister, MvRegister, OrMap, OrSet, PnCounter, ResettableCounter,
-    RwSet, Text, Unit, VersionVector, WindowedCounter,
+    HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter,
 };
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -37,7 +37,7 @@ pub enum Encoding {
 }
 
 /// The decoders that are fuzzed. The first byte of an input is an index into this list. New ones go to the end.
-static DECODERS: [Decoder; 20] = [
+static DECODERS: [Decoder; 21] = [
     Decoder::of::<VersionVector>(),
     Decoder::of::<GCounter>(),
     Decoder::of::<PnCounter>(),
@@ -67,6 +67,7 @@ static DECODERS: [Decoder; 20] = [
             check: check_json::<Text>,
         },
     },
+    Decoder::of::<Causal<OrMap<String, Nested<GCounter>>>>(),
 ];
 
 /// A unit for decimal amounts.

@@ -172,7 +172,7 @@ fn sets_and_registers_round_trip() {
         "MvRegister",
         &changed_by_two_replicas(|state: &mut Causal<MvRegister<Vec<(String, u8)>>>, by| {
             _ = state
-                .write_over(by, &ReadContext::default(), vec![("b".into(), 1)])
+                .set_over(by, &ReadContext::default(), vec![("b".into(), 1)])
                 .unwrap();
         }),
         0,
@@ -267,6 +267,8 @@ fn maps_round_trip() {
             state.set_note(by, "1".into(), "blue".into()).unwrap();
             state.checkout(by).unwrap();
             state.set_quantity(by, "2".into(), u32::MAX).unwrap();
+            state.add(by, "3".into(), 5).unwrap();
+            state.decrement(by, "3".into(), 2).unwrap();
         }),
         0,
     );
@@ -290,6 +292,12 @@ fn documents_and_texts_round_trip() {
                 .unwrap();
             state
                 .set(by, &path!["count"], Json::Counter(i128::from(i64::MAX)))
+                .unwrap();
+            state.insert(by, &path!["list", 0], "first").unwrap();
+            state.move_item(by, &path!["list", 1], 3).unwrap();
+            state.remove_item(by, &path!["list", 0]).unwrap();
+            state
+                .set_timed(by, &path!["timed"], true, u64::MAX)
                 .unwrap();
             state.set(by, &path!["object"], Json::object()).unwrap();
         }),

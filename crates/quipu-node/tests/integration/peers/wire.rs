@@ -149,7 +149,7 @@ fn a_message_with_an_invalid_state_is_rejected() {
 fn every_state_type_round_trips() {
     let replica = ReplicaId::new(NodeName::new("n0"), 0x1f);
     let mut register: Causal<MvRegister<Value>> = Causal::default();
-    register.write(replica, Value::Null).expect("a first write");
+    register.set(replica, Value::Null).expect("a first write");
 
     let mut cart: Causal<Cart<Arc<str>>> = Causal::default();
     cart.add(replica, "tea".into(), 2)

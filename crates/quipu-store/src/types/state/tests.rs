@@ -115,6 +115,22 @@ fn only_new_changes_are_written() {
 }
 
 #[test]
+fn a_decrement_is_refused_until_all_sites_can_read_it() {
+    let mut cart: Causal<Cart<String>> = Causal::new();
+    let added = wire::encode(&cart.add(id("ada", 1), "tea".into(), 3).unwrap());
+    let lowered = wire::encode(&cart.decrement(id("ada", 1), "tea".into(), 1).unwrap());
+
+    let mut paris = old_store("paris");
+    paris.upgrade_format(7);
+    assert_eq!(state(&mut paris, "JOIN", &[&added]), CHANGED);
+    let refusal = state(&mut paris, "JOIN", &[&lowered]);
+    assert!(matches!(refusal, Reply::Error(it) if it.contains("older")));
+
+    paris.upgrade_format(8);
+    assert_eq!(state(&mut paris, "JOIN", &[&lowered]), CHANGED);
+}
+
+#[test]
 fn errors_name_their_cause_and_change_nothing() {
     let mut paris = store("paris", 1);
     let mut ada = Editor::new("ada");
@@ -309,7 +325,7 @@ fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
         ),
         2 => wire::encode(
             &decoded::<Causal<MvRegister<String>>>(current)
-                .write(writer, text)
+                .set(writer, text)
                 .unwrap(),
         ),
         3 => wire::encode(

@@ -9,7 +9,7 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
-use crate::format::{SETTLEMENTS, STATES};
+use crate::format::{REVISED_STATES, SETTLEMENTS, STATES};
 use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
@@ -32,6 +32,7 @@ pub(super) fn join_state(
     require_format(store)?;
     let current = store.part(key)?.and_then(Generations::visible);
     let delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
+    require_revision(store, &delta)?;
 
     let Some(current) = current else {
         if delta.is_bottom() && !creates {
@@ -110,6 +111,14 @@ fn require_format(store: &Store) -> Result {
     store.require(STATES, "states")
 }
 
+/// Fails if some site cannot decode this state yet. That site would skip the change, and differ for ever.
+fn require_revision(store: &Store, state: &AnyState) -> Result {
+    if state.revision() == 0 {
+        return Ok(());
+    }
+    store.require(REVISED_STATES, "decrement, move, deleteItem or setTimed")
+}
+
 fn write(store: &mut Store, key: &[u8], change: StateChange<'_>) {
     store.change(&Change::Part {
         key: Bytes::new(key),
@@ -137,11 +146,11 @@ impl Portable for Generations {
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        if dumped_state(value).is_some() {
-            require_format(store)
-        } else {
-            Ok(())
-        }
+        let Some(state) = dumped_state(value) else {
+            return Ok(());
+        };
+        require_format(store)?;
+        require_revision(store, &state)
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

@@ -1,0 +1,112 @@
+//! Reading a document level by level, for user interfaces that rebuild only what has changed.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::node::{Assignment, Node};
+use super::{Document, ItemId, Json};
+use crate::OrMap;
+use crate::dot_runs::Span;
+
+/// A location in a [`Document`], borrowed from it. A conflict shows the value that [`Json::resolved`] prefers.
+///
+/// ```
+/// use quipu_crdt::{DocumentError, DocumentState, NodeName, ReplicaId, path};
+///
+/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let mut document = DocumentState::new();
+/// document.set(alice, &path!["title"], "Shopping")?;
+/// let shown = document.view(&path!["title"]).map(|title| title.fingerprint());
+///
+/// document.set(alice, &path!["done"], true)?;
+/// assert_eq!(document.view(&path!["title"]).map(|title| title.fingerprint()), shown);
+/// # Ok::<(), DocumentError>(())
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct DocumentView<'a>(pub(super) Location<'a>);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Location<'a> {
+    Root(&'a Document),
+    Node(&'a Node),
+}
+
+/// One level of a [`DocumentView`].
+#[derive(Clone, Debug)]
+pub enum ViewContent<'a> {
+    /// The fields of an object, ascending by name.
+    Object(Vec<(&'a str, DocumentView<'a>)>),
+    /// The items of a list, in order.
+    List(Vec<(ItemId, DocumentView<'a>)>),
+    /// A scalar or a counter.
+    Leaf(Json),
+}
+
+impl<'a> DocumentView<'a> {
+    /// The value at this location, without reading the values nested in it.
+    #[inline]
+    pub fn content(self) -> ViewContent<'a> {
+        let node = match self.0 {
+            Location::Root(document) => return Self::object(Some(&document.fields)),
+            Location::Node(node) => node,
+        };
+
+        match node.alternatives().first() {
+            Some(Assignment::Object) => Self::object(node.inner.as_ref().map(|inner| &inner.0)),
+            Some(Assignment::List) => {
+                let items = node.items().into_iter();
+                ViewContent::List(
+                    items
+                        .map(|item| (item.key.item_id(), Self(Location::Node(item.node))))
+                        .collect(),
+                )
+            }
+            leaf => ViewContent::Leaf(leaf.map_or(Json::Null, |leaf| node.value_of(leaf))),
+        }
+    }
+
+    /// A hash of the live changes at and below this location. While it stays the same, so does the value, except once
+    /// in 2^64. It reads no values. Do not store it: another release may compute another number.
+    #[inline]
+    pub fn fingerprint(self) -> u64 {
+        let node = match self.0 {
+            Location::Root(document) => return document.fields.spans().fold(0, hash),
+            Location::Node(node) => node,
+        };
+
+        let own = node
+            .assignments
+            .iter()
+            .map(|(dot, _)| (dot.replica, dot.counter.get(), dot.counter.get()));
+        let own = own.fold(0, hash);
+        node.inner.as_deref().map_or(own, |(fields, items, steps)| {
+            let steps = steps.spans().map(|(span, _)| span);
+            steps.fold(
+                items.spans().fold(fields.spans().fold(own, hash), hash),
+                hash,
+            )
+        })
+    }
+
+    #[inline]
+    fn object(fields: Option<&'a OrMap<String, Node>>) -> ViewContent<'a> {
+        let fields = fields.into_iter().flat_map(OrMap::iter);
+        ViewContent::Object(
+            fields
+                .map(|(key, node)| (key.as_str(), Self(Location::Node(node))))
+                .collect(),
+        )
+    }
+}
+
+/// Adds a run of dots to a hash.
+fn hash(before: u64, (replica, first, last): Span) -> u64 {
+    let words = [
+        replica.node.word(),
+        u128::from(replica.incarnation) << 64 | u128::from(before),
+        u128::from(first) << 64 | u128::from(last),
+    ];
+    xxh3_64(words.map(u128::to_le_bytes).as_flattened())
+}
