@@ -129,7 +129,6 @@ class Cursors {
     const name = shorten(typeof value.name === "string" ? value.name : (peer.user ?? ""));
     const color = typeof value.color === "string" && COLOR.test(value.color) ? value.color : colorOf(peer.user ?? peer.id);
     const mark = Decoration.mark({ class: "cm-peerSelection", attributes: { style: `background-color: ${color}33` } });
-    const caret = Decoration.widget({ widget: new Caret(name, color), side: 1 });
 
     const decorations = [];
     for (const range of value.ranges.slice(0, MAX_RANGES)) {
@@ -137,7 +136,7 @@ class Cursors {
       const head = this.resolve(range?.[1], layout);
       if (anchor === undefined || head === undefined) continue;
 
-      decorations.push(caret.range(head));
+      decorations.push(Decoration.widget({ widget: new Caret(name, color, head), side: 1 }).range(head));
       if (anchor !== head) decorations.push(mark.range(Math.min(anchor, head), Math.max(anchor, head)));
     }
     return decorations;
@@ -163,16 +162,18 @@ class Caret extends WidgetType {
   /**
    * @param {string} name
    * @param {string} color
+   * @param {number} position a caret that moves gets a new element, which shows its name again
    */
-  constructor(name, color) {
+  constructor(name, color, position) {
     super();
     this.name = name;
     this.color = color;
+    this.position = position;
   }
 
   /** @param {Caret} other */
   eq(other) {
-    return other.name === this.name && other.color === this.color;
+    return other.name === this.name && other.color === this.color && other.position === this.position;
   }
 
   /** @param {EditorView} view */
@@ -211,5 +212,9 @@ const theme = EditorView.baseTheme({
     color: "white",
     font: "0.75em/1.2 sans-serif",
     whiteSpace: "nowrap",
+    // The name covers text of the line above, so it fades.
+    animation: "cm-peerFade 0.3s 3s forwards",
   },
+  ".cm-line:hover .cm-peerCursor[data-name]::after": { animation: "none" },
+  "@keyframes cm-peerFade": { to: { opacity: 0 } },
 });

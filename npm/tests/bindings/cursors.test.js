@@ -61,6 +61,11 @@ test("a selection is drawn, moves with the text, and goes with its editor", asyn
   await kenSees(["ada 11"]);
   assert.equal(await page.evaluate(() => ken.note.body.value), "Buy 👍\r\nmint tea");
 
+  const opacity = () => page.locator(".cm-peerCursor").evaluate((caret) => getComputedStyle(caret, "::after").opacity);
+  await eventually(opacity, "0");
+  await page.locator(".cm-line:has(.cm-peerCursor)").hover();
+  await eventually(opacity, "1");
+
   await page.evaluate(() => ada.view.destroy());
   await kenSees([]);
 });
