@@ -175,7 +175,7 @@ export class StateSync {
     const { connection, discards } = this.#context;
     const observation = this.#observation();
     // Without a server, changes have no markers.
-    const content = connection.site ? undefined : this.replica.encode();
+    const content = connection.site ? undefined : encodeUnlessFreed(this.replica);
 
     this.#abandon();
     await discards.discardObserved(this.key, observation, content && ((records) => this.#hasMore(records, content)));
@@ -628,6 +628,15 @@ export class StateSync {
     this.#unmark(saved);
     void this.#copy.write(deletions(saved.map(idOf)), { saved });
     this.#changed();
+  }
+}
+
+/** @param {Replica} replica */
+function encodeUnlessFreed(replica) {
+  try {
+    return replica.encode();
+  } catch {
+    return undefined;
   }
 }
 

@@ -80,6 +80,19 @@ describe("discard", { concurrency: true }, () => {
     assert.deepEqual([later.saved, later.errors.map(({ code }) => code)], [true, ["DISCARDED"]]);
   });
 
+  for (const method of ["dropHistory", "free"]) {
+    test(`one without a site deletes the copy after ${method}`, async (t) => {
+      const client = device(t, []);
+      const text = await client.open("local", Text);
+      text.insert(0, "hello");
+      text.delete(1, 3);
+      text[method]();
+
+      await text.discard();
+      assert.equal((await client.open("local", Text)).value, "");
+    });
+  }
+
   test("one by key refuses to lose changes that can still be saved", async (t) => {
     const [link, storage] = [await network(t, paris), newStorage()];
     link.cut();

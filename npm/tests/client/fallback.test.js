@@ -1,5 +1,8 @@
 // The tests of the client in Node again, where no WebSocket can be opened.
 
+// Each site has a listener for `exit`.
+process.setMaxListeners(50);
+
 globalThis.WebSocket = class Refused {
   constructor() {
     setTimeout(() => this.onerror());

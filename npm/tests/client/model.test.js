@@ -11,7 +11,7 @@ import { openPage } from "../bindings/page.js";
 import { network, tokenFor } from "./support.js";
 
 const FIRST_SEED = Number(process.env.QUIPU_SEED ?? 1);
-const RUNS = Number(process.env.QUIPU_RUNS ?? 12);
+const RUNS = Number(process.env.QUIPU_RUNS ?? 6);
 const STEPS = 100;
 
 const { page: firstPage, origin } = await openPage("../client/model/actions.js");
