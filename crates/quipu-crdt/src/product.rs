@@ -9,30 +9,36 @@ use crate::DotStore;
 #[macro_export]
 macro_rules! __dot_store_by_parts {
     ($($part:tt)+) => {
+        #[inline]
         fn join(&mut self, ours: &$crate::CausalContext, other: &Self, theirs: &$crate::CausalContext) {
             $($crate::DotStore::join(&mut self.$part, ours, &other.$part, theirs);)+
         }
 
+        #[inline]
         fn is_empty(&self) -> bool {
             $($crate::DotStore::is_empty(&self.$part))&&+
         }
 
+        #[inline]
         fn for_each_dot(&self, visit: &mut dyn FnMut($crate::Dot)) {
             $($crate::DotStore::for_each_dot(&self.$part, visit);)+
         }
 
+        #[inline]
         fn dots(&self) -> $crate::CausalContext {
             let mut dots = $crate::CausalContext::default();
             $($crate::Lattice::join(&mut dots, &$crate::DotStore::dots(&self.$part));)+
             dots
         }
 
+        #[inline]
         fn dots_within(&self, context: &$crate::CausalContext) -> $crate::CausalContext {
             let mut dots = $crate::CausalContext::default();
             $($crate::Lattice::join(&mut dots, &$crate::DotStore::dots_within(&self.$part, context));)+
             dots
         }
 
+        #[inline]
         fn unknown_to(&self, context: &$crate::CausalContext) -> Self {
             let mut unknown = Self::default();
             $(unknown.$part = $crate::DotStore::unknown_to(&self.$part, context);)+

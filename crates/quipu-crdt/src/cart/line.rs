@@ -4,16 +4,17 @@
 //! Instead, a decrement records which additions and settings it had seen, and takes only their units. Once these are
 //! ordered or removed, it has no effect.
 
+// The functions are `#[inline]`, so that a program compiles them with its own settings, as it does the generic cart.
+
 use alloc::collections::BinaryHeap;
 use alloc::string::String;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
 use crate::dot_runs::Span;
-use crate::small_map::SmallMap;
 use crate::{
-    CausalContext, Dot, DotFun, DotStore, Lattice, MvRegister, Overflow, ReplicaId,
-    ResettableCounter, Writer,
+    CausalContext, Dot, DotFun, DotStore, Lattice, MvRegister, Overflow, ResettableCounter, Writer,
 };
 
 /// The live changes of one product.
@@ -44,6 +45,7 @@ struct Decrement {
 }
 
 impl Line {
+    #[inline]
     pub(super) fn add(&mut self, writer: &mut Writer<'_>, quantity: u32) -> Result<Self, Overflow> {
         Ok(Self {
             added: self.added.add(writer, quantity.into())?,
@@ -52,6 +54,7 @@ impl Line {
     }
 
     /// Records a decrement. `quantity` must be positive, and less than the quantity of the line.
+    #[inline]
     pub(super) fn decrement(
         &mut self,
         writer: &mut Writer<'_>,
@@ -73,6 +76,7 @@ impl Line {
         })
     }
 
+    #[inline]
     pub(super) fn set_quantity(
         &mut self,
         writer: &mut Writer<'_>,
@@ -88,6 +92,7 @@ impl Line {
         })
     }
 
+    #[inline]
     pub(super) fn set_note(
         &mut self,
         writer: &mut Writer<'_>,
@@ -100,6 +105,7 @@ impl Line {
     }
 
     /// The sum of the additions, plus the largest setting, minus the units that decrements take from them.
+    #[inline]
     pub(super) fn quantity(&self) -> u128 {
         let added = u128::try_from(self.added.value()).unwrap_or(0);
         let set = self
@@ -109,18 +115,22 @@ impl Line {
     }
 
     /// The dots of the additions and settings.
+    #[inline]
     pub(super) fn quantity_dots(&self) -> CausalContext {
         self.added.dots().joined(&self.set.dots())
     }
 
+    #[inline]
     pub(super) fn notes(&self) -> Vec<&str> {
         self.notes.value().into_iter().map(String::as_str).collect()
     }
 
+    #[inline]
     pub(super) fn has_decrements(&self) -> bool {
         !self.decrements.is_empty()
     }
 
+    #[inline]
     fn largest_setting(&self) -> Option<(u32, Dot)> {
         self.set
             .siblings()
@@ -129,6 +139,7 @@ impl Line {
     }
 
     /// The number of units that the decrements take. Each takes the first free units that it covers, in dot order.
+    #[inline]
     fn units_taken(&self) -> u128 {
         if !self.has_decrements() {
             return 0;
@@ -143,20 +154,20 @@ impl Line {
         }
         let queue = queue.into_sorted_vec();
 
-        let mut taken: SmallMap<ReplicaId, u128> = SmallMap::default();
+        let mut taken = vec![0; units.runs.len() + 1];
         for decrement in queue
             .iter()
             .filter_map(|(_, dot)| self.decrements.get(*dot))
         {
             let mut wanted = u128::from(decrement.quantity);
             for newest in &decrement.seen {
-                let taken = taken.or_default(newest.replica);
+                let taken = &mut taken[units.slot(*newest)];
                 let count = units.up_to(*newest).saturating_sub(*taken).min(wanted);
                 *taken += count;
                 wanted -= count;
             }
         }
-        taken.iter().map(|(_, count)| count).sum()
+        taken.iter().sum()
     }
 }
 
@@ -180,6 +191,7 @@ struct Run {
 }
 
 impl Units {
+    #[inline]
     fn of(line: &Line) -> Self {
         let mut runs: Vec<Run> = Vec::new();
         for (span, step) in line.added.spans() {
@@ -197,7 +209,19 @@ impl Units {
         }
     }
 
+    /// A number for the replica of `dot`: the index of its first run, or else the number of runs. Of the replicas
+    /// without a run, only that of the setting has units.
+    #[inline]
+    fn slot(&self, dot: Dot) -> usize {
+        let first = self.runs.partition_point(|run| run.span.0 < dot.replica);
+        match self.runs.get(first) {
+            Some(run) if run.span.0 == dot.replica => first,
+            _ => self.runs.len(),
+        }
+    }
+
     /// The units of one replica's changes up to and including `newest`.
+    #[inline]
     fn up_to(&self, newest: Dot) -> u128 {
         let counter = newest.counter.get();
         let begun = self
@@ -217,6 +241,7 @@ impl Units {
 
 impl Run {
     /// The replica's added units up to `counter`, which must not be before this run. The result is below 2^127.
+    #[inline]
     fn up_to(&self, counter: u64) -> u128 {
         let (_, first, last) = self.span;
         self.before + u128::from(counter.min(last) - first + 1) * self.quantity
@@ -298,6 +323,7 @@ mod wire {
     }
 
     impl Line {
+        #[inline]
         fn is_valid(&self) -> bool {
             let quantities = self.quantity_dots();
             !self.added.has_decrements()
@@ -316,6 +342,7 @@ mod wire {
     }
 
     impl Decrement {
+        #[inline]
         fn is_valid(&self) -> bool {
             self.quantity > 0
                 && !self.seen.is_empty()

@@ -12,9 +12,11 @@
 //! *Source* of the moves: Kleppmann, *Moving Elements in List CRDTs*, 2020.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 
 use super::node::{Assignment, Node};
 use super::{DocumentError, Json, Position, Step};
@@ -114,9 +116,12 @@ impl Node {
     }
 
     /// The visible items, in order.
-    #[inline]
     pub(super) fn items(&self) -> Vec<Item<'_>> {
-        let mut moves = BTreeMap::new();
+        let Some((_, stored, _)) = self.inner.as_deref() else {
+            return Vec::new();
+        };
+
+        let mut moves = HashMap::with_hasher(FixedState::default());
         let mut exceptions = Vec::new();
         for (_, entry) in self.assignments.iter() {
             match entry {
@@ -127,28 +132,29 @@ impl Node {
             }
         }
 
-        let mut items = Vec::new();
-        for (key, node) in self.inner.iter().flat_map(|inner| inner.1.iter()) {
+        let mut unmoved = Vec::with_capacity(stored.len());
+        let mut relocated = Vec::new();
+        for (key, node) in stored.iter() {
             let id = key.item_id();
-            let position = moves.get(&id).copied().unwrap_or(key);
             let item = Item {
                 key,
-                position,
+                position: key,
                 node,
             };
             if exceptions
                 .iter()
-                .all(|shown| shown.binary_search(&id).is_ok())
-                || !item.is_fragment()
+                .any(|shown| shown.binary_search(&id).is_err())
+                && item.is_fragment()
             {
-                items.push(item);
+                continue;
+            }
+
+            match moves.get(&id) {
+                Some(position) => relocated.push(Item { position, ..item }),
+                None => unmoved.push(item),
             }
         }
-
-        if !moves.is_empty() {
-            items.sort_by_key(|item| item.position);
-        }
-        items
+        merge(unmoved, relocated)
     }
 
     /// The visible item at `index`.
@@ -230,6 +236,26 @@ impl Item<'_> {
     fn is_fragment(&self) -> bool {
         self.node.assigned().next().is_none()
     }
+}
+
+/// Inserts items into a list that is sorted by position. For few items, this is much faster than sorting all.
+fn merge<'a>(sorted: Vec<Item<'a>>, mut others: Vec<Item<'a>>) -> Vec<Item<'a>> {
+    if others.is_empty() {
+        return sorted;
+    }
+    others.sort_unstable_by_key(|item| (item.position, item.key));
+
+    let mut all = Vec::with_capacity(sorted.len() + others.len());
+    let mut rest = sorted.as_slice();
+    for item in others {
+        let (before, after) =
+            rest.split_at(rest.partition_point(|next| next.position < item.position));
+        all.extend_from_slice(before);
+        all.push(item);
+        rest = after;
+    }
+    all.extend_from_slice(rest);
+    all
 }
 
 /// The elements at `index - 1` and at `index`, searched from the nearer end. `None` if `index` exceeds the length.

@@ -362,6 +362,10 @@ impl Ord for Position {
         if self == other {
             return Ordering::Equal;
         }
+        if self.0.rest == other.0.rest {
+            return self.0.last.cmp(&other.0.last);
+        }
+
         let common = self.common_prefix_len(other);
         self.segment(common).cmp(&other.segment(common))
     }

@@ -3,8 +3,6 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use super::node::{Assignment, Node};
 use super::{Document, ItemId, Json};
 use crate::OrMap;
@@ -67,9 +65,8 @@ impl<'a> DocumentView<'a> {
         }
     }
 
-    /// A hash of the live changes at and below this location. While it stays the same, so does the value, except once
-    /// in 2^64. It reads no values. Do not store it: another release may compute another number.
-    #[inline]
+    /// A hash of the live changes at and below this location. While it stays the same, so does the value, barring a
+    /// collision. It reads no values. Do not store it: another release may compute another number.
     pub fn fingerprint(self) -> u64 {
         let node = match self.0 {
             Location::Root(document) => return document.fields.spans().fold(0, hash),
@@ -101,12 +98,25 @@ impl<'a> DocumentView<'a> {
     }
 }
 
-/// Adds a run of dots to a hash.
+/// Adds a run of dots to a hash. It avoids products of 128 bits, which are slow in WebAssembly.
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "splits the name into its halves"
+)]
 fn hash(before: u64, (replica, first, last): Span) -> u64 {
+    /// 2^64 divided by the golden ratio. It is odd, so each round is a bijection.
+    const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+    let round = |hash: u64| (hash ^ hash >> 32).wrapping_mul(FACTOR);
+
+    let name = replica.node.word();
     let words = [
-        replica.node.word(),
-        u128::from(replica.incarnation) << 64 | u128::from(before),
-        u128::from(first) << 64 | u128::from(last),
+        name as u64,
+        (name >> 64) as u64,
+        replica.incarnation,
+        first,
+        last,
     ];
-    xxh3_64(words.map(u128::to_le_bytes).as_flattened())
+    words
+        .into_iter()
+        .fold(before, |hash, word| round(round(hash ^ word)))
 }
