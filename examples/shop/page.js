@@ -1,4 +1,4 @@
-// The user interface of the shop. It reads `value`, calls `add` and `setQuantity`, and redraws in
+// The user interface of the shop. It reads `value`, calls `add` and `decrement`, and redraws in
 // `subscribe`.
 import { find, frame } from "../launcher/frame.js";
 import { logIn, logOut } from "./account.js";
@@ -52,7 +52,7 @@ async function showProduct(product) {
 const lines = PRODUCTS.map((product) => {
   const line = addItem("#cart", product);
   find(".more", line).onclick = () => cart.add(product.id);
-  find(".less", line).onclick = () => cart.setQuantity(product.id, cart.quantity(product.id) - 1);
+  find(".less", line).onclick = () => cart.decrement(product.id);
   find(".remove", line).onclick = () => cart.delete(product.id);
   return line;
 });

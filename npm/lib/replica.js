@@ -3,7 +3,7 @@
 // The files in this directory use no destructuring, which esbuild refuses to build for Safari 14.
 import * as check from "./checks.js";
 import { Observable, announce, deliver, track } from "./observable.js";
-import { freezeCounters, reuse } from "./reuse.js";
+import { reuse } from "./reuse.js";
 
 /** @import { Change } from "./types.js" */
 
@@ -98,13 +98,14 @@ export class Replica extends Observable {
    * Reads a getter of the glue, at most once for each change.
    *
    * @param {string} name
+   * @param {boolean} [isShared] true if the getter itself keeps the unchanged parts of its last value
    */
-  [cached](name) {
+  [cached](name, isShared) {
     this[track]();
     const revision = this[inner].revision;
     const old = this[inner].values.get(name);
     if (old?.revision === revision) return old.value;
-    const value = reuse(old?.value, freezeCounters(this[core][name]));
+    const value = isShared ? this[core][name] : reuse(old?.value, this[core][name]);
     this[inner].values.set(name, { revision, value });
     return value;
   }

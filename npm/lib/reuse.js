@@ -1,23 +1,7 @@
 // Structural sharing between the old and the new value of a state, so that `===` tells what has changed.
 
-/** The hidden property in which a document's objects and lists name their counters. See `src/value.rs`. */
-const counters = Symbol.for("quipu-crdt.counters");
-
 /** @type {(value: unknown) => boolean} */
 const isContainer = (value) => typeof value === "object" && value !== null;
-
-/**
- * Freezes the hidden lists in a value of a document, and returns the value. Vue would wrap them otherwise, which a proxy must
- * not do to a constant property.
- *
- * @param {any} value
- */
-export function freezeCounters(value) {
-  if (!isContainer(value)) return value;
-  Object.freeze(value[counters]);
-  for (const child of Object.values(value)) freezeCounters(child);
-  return value;
-}
 
 /**
  * Returns `old` if it equals `fresh`. Otherwise returns `fresh`, with its unchanged children replaced by the old ones.
@@ -29,7 +13,7 @@ export function freezeCounters(value) {
 export function reuse(old, fresh) {
   if (!isContainer(old) || !isContainer(fresh) || Array.isArray(old) !== Array.isArray(fresh)) return fresh;
   const keys = Object.keys(fresh);
-  let isSame = keys.length === Object.keys(old).length && String(old[counters]) === String(fresh[counters]);
+  let isSame = keys.length === Object.keys(old).length;
   for (const key of keys) {
     const wasThere = Object.prototype.hasOwnProperty.call(old, key);
     if (wasThere) fresh[key] = reuse(old[key], fresh[key]);

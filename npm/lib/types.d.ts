@@ -7,6 +7,17 @@ export type Bytes = ReturnType<typeof Uint8Array.of>;
 /** Bytes as an argument. */
 export type BytesInput = ArrayBufferLike | ArrayBufferView | number[];
 
+/** The type at a path in `Shape`. It is `Any` if the shape or the path does not tell, and `never` for a wrong path. */
+export type ValueAt<Shape, Steps extends unknown[], Any> = unknown extends Shape
+  ? Any
+  : number extends Steps["length"]
+    ? Any
+    : Descend<Shape, Steps>;
+
+type Descend<Shape, Steps> = Steps extends [infer Step, ...infer Rest] ? Descend<Child<Shape, Step>, Rest> : Shape;
+
+type Child<Shape, Step> = Shape extends object ? (Step extends keyof Shape ? Exclude<Shape[Step], undefined> : never) : never;
+
 /** A change of a state, as its listeners get it. */
 export interface Change {
   /** The bytes that other replicas need. */

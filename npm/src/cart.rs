@@ -45,6 +45,14 @@ impl Cart {
         self.0.change(|cart, id| cart.add(id, product, quantity))
     }
 
+    /// Lowers the quantity of a product by `quantity`, by default 1, and returns the delta. If none is left, the
+    /// product is removed. Unlike `setQuantity`, it does not put the product back after a concurrent checkout or removal.
+    pub fn decrement(&mut self, product: String, quantity: Option<f64>) -> Change {
+        let quantity = unsigned("quantity", quantity.unwrap_or(1.0))?;
+        self.0
+            .change(|cart, id| cart.decrement(id, product, quantity))
+    }
+
     /// Replaces the quantity of a product and returns the delta. 0 removes the product.
     #[wasm_bindgen(js_name = setQuantity)]
     pub fn set_quantity(&mut self, product: String, quantity: f64) -> Change {

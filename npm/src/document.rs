@@ -1,9 +1,12 @@
 //! JSON-like documents.
 
+use std::cell::RefCell;
+
 use js_sys::Array;
 use quipu_crdt::{Causal, DocumentError, Json, Lattice, Step};
 use wasm_bindgen::prelude::*;
 
+use crate::cache::Cache;
 use crate::copy::{Write, plan};
 use crate::failure::{Failure, signed, unsigned};
 use crate::replica::{Change, Replica};
@@ -23,7 +26,7 @@ export type Json = null | boolean | number | string | Json[] | { [key: string]: 
 /// The root is an object. Changes at different paths are merged. If one path is set to two values at the
 /// same time, `get` returns the same one at all replicas, and `conflicts` returns both.
 #[wasm_bindgen]
-pub struct Document(Replica<Causal<quipu_crdt::Document>>);
+pub struct Document(Replica<Causal<quipu_crdt::Document>, RefCell<Cache>>);
 
 causal!(Document);
 
@@ -38,30 +41,20 @@ impl Document {
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
         #[wasm_bindgen(unchecked_param_type = "Json")] value: &JsValue,
     ) -> Change {
-        let value = from_js(value, path.len())?;
-        with_steps(&path, |path| {
-            let old = if path.is_empty() {
-                None
-            } else {
-                self.0.get(path)
-            };
-            let writes = plan(path, old.as_ref(), &value)?;
-            self.0.change(|document, id| {
-                let mut deltas = writes.into_iter().map(|(path, write)| match write {
-                    Write::Set(value) => {
-                        document.change(id, |store, writer| store.set(writer, &path, value))
-                    }
-                    Write::Insert(value) => {
-                        document.change(id, |store, writer| store.insert(writer, &path, value))
-                    }
-                    Write::Remove => document.remove(id, &path),
-                });
-                let first = deltas.next().transpose()?.unwrap_or_default();
-                deltas.try_fold(first, |all, delta| {
-                    Ok::<_, DocumentError>(all.joined(&delta?))
-                })
-            })
-        })?
+        self.write(&path, value, None)
+    }
+
+    /// Like `set`, but records the time `now`, by default `Date.now()`. Of concurrent values, `get` returns the newest.
+    /// A value of `set` counts as older than any with a time.
+    #[wasm_bindgen(js_name = setTimed)]
+    pub fn set_timed(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+        #[wasm_bindgen(unchecked_param_type = "Json")] value: &JsValue,
+        now: Option<f64>,
+    ) -> Change {
+        let now = unsigned("now", now.unwrap_or_else(js_sys::Date::now))?;
+        self.write(&path, value, Some(now))
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is the item's index.
@@ -74,7 +67,30 @@ impl Document {
         self.change_at(&path, |document, id, path| document.insert(id, path, value))
     }
 
-    /// Removes a field or an item and returns the delta. Concurrent changes inside it stay.
+    /// Moves the item at `path` within its list, so that its index becomes `to`, and returns the delta. The item keeps
+    /// its id, and concurrent edits follow it. After concurrent moves, it is there once.
+    #[wasm_bindgen(js_name = "move")]
+    pub fn move_item(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+        to: f64,
+    ) -> Change {
+        let to = unsigned("to", to)?;
+        self.change_at(&path, |document, id, path| document.move_item(id, path, to))
+    }
+
+    /// Removes an item of a list, together with concurrent edits in it, and returns the delta. Only a concurrent `set`
+    /// of the item itself brings it back, and then it is whole. From then on, all removals from this list act so.
+    #[wasm_bindgen(js_name = deleteItem)]
+    pub fn delete_item(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+    ) -> Change {
+        self.change_at(&path, Causal::<quipu_crdt::Document>::remove_item)
+    }
+
+    /// Removes a field or an item and returns the delta. Concurrent changes inside it stay, so an item may return with
+    /// only some of its fields. `deleteItem` prevents that.
     pub fn delete(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
@@ -128,10 +144,52 @@ impl Document {
         })
     }
 
+    /// The ids of a list's items, in order, or `[]` if there is no list. An id is the same at all replicas, and stays the
+    /// same when its item is edited or moved. Use it as a `key` in React.
+    #[wasm_bindgen(unchecked_return_type = "string[]")]
+    pub fn ids(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+    ) -> Result<Array, Failure> {
+        let ids = with_steps(&path, |path| self.0.item_ids(path))?;
+        Ok(self.0.cache.borrow_mut().ids(ids.unwrap_or_default()))
+    }
+
     /// The whole document as a plain object.
     #[wasm_bindgen(getter, unchecked_return_type = "{ [key: string]: Json }")]
     pub fn value(&self) -> JsValue {
-        to_js(quipu_crdt::Document::value(&self.0))
+        self.0.cache.borrow_mut().value(&self.0)
+    }
+
+    /// Sets a path, without replacing unchanged counters.
+    fn write(&mut self, path: &[JsValue], value: &JsValue, time: Option<u64>) -> Change {
+        let value = from_js(value, path.len())?;
+        with_steps(path, |path| {
+            // These values replace anything, so the old one does not matter.
+            let replaces = matches!(value, Json::Null | Json::Bool(_) | Json::Text(_));
+            let old = if replaces || path.is_empty() {
+                None
+            } else {
+                self.0.get(path)
+            };
+            let writes = plan(path, old.as_ref(), &value)?;
+            self.0.change(|document, id| {
+                let mut deltas = writes.into_iter().map(|(path, write)| match write {
+                    Write::Set(value) => document.change(id, |store, writer| match time {
+                        Some(now) => store.set_timed(writer, &path, value, now),
+                        None => store.set(writer, &path, value),
+                    }),
+                    Write::Insert(value) => {
+                        document.change(id, |store, writer| store.insert(writer, &path, value))
+                    }
+                    Write::Remove => document.remove(id, &path),
+                });
+                let first = deltas.next().transpose()?.unwrap_or_default();
+                deltas.try_fold(first, |all, delta| {
+                    Ok::<_, DocumentError>(all.joined(&delta?))
+                })
+            })
+        })?
     }
 
     /// Applies a change at a path from JavaScript, and returns the encoded delta.

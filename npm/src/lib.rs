@@ -21,6 +21,7 @@
 //! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs` with `resettable.rs`, `cart.rs`, `document.rs`, `text.rs`:
 //!   the classes, by family.
 //! - `value.rs`: plain JavaScript values, to and from the values of documents.
+//! - `cache.rs`: the last value of a document, of which a change rebuilds only a part.
 //! - `copy.rs`: splits a write to a document, so that it does not replace unchanged counters by plain numbers.
 //! - `diff.rs`: the difference between two strings.
 //!
@@ -39,6 +40,8 @@
 
 #[macro_use]
 mod replica;
+#[cfg(feature = "document")]
+mod cache;
 #[cfg(feature = "cart")]
 mod cart;
 #[cfg(feature = "document")]

@@ -31,14 +31,16 @@ export interface Writer {
 ";
 
 /// A CRDT state, and the replica id of its local changes.
-pub(crate) struct Replica<T> {
+pub(crate) struct Replica<T, C = ()> {
     pub(crate) id: ReplicaId,
     pub(crate) state: T,
+    /// Values that the class has derived from the state.
+    pub(crate) cache: C,
     /// True if the state has changed since the last call of `take_changed`.
     changed: bool,
 }
 
-impl<T> Replica<T>
+impl<T, C: Default> Replica<T, C>
 where
     T: Versioned<Version: Encoded> + Encoded,
 {
@@ -53,6 +55,7 @@ where
         Ok(Self {
             id: ReplicaId::new(node, incarnation),
             state: T::default(),
+            cache: C::default(),
             changed: false,
         })
     }
@@ -119,7 +122,7 @@ where
     }
 }
 
-impl<S: DotStore> Replica<Causal<S>> {
+impl<S: DotStore, C> Replica<Causal<S>, C> {
     /// The replicas that changed the state, as list of `Writer`.
     pub(crate) fn writers(&self) -> Array {
         let context = self.state.context();
@@ -147,11 +150,11 @@ impl<S: DotStore> Replica<Causal<S>> {
             )?)
         };
         let members = members.iter().map(version).collect::<Result<Vec<_>, _>>()?;
-        Ok(self.state.forget(ended, &members)?)
+        Ok(self.state.retire(ended, &members)?)
     }
 }
 
-impl<T> Deref for Replica<T> {
+impl<T, C> Deref for Replica<T, C> {
     type Target = T;
 
     fn deref(&self) -> &T {

@@ -11,7 +11,7 @@ use crate::failure::{Failure, exact};
 use crate::replica::{object, record};
 
 thread_local! {
-    /// The key of the hidden property. `lib/reuse.js` reads it too.
+    /// The key of the hidden property.
     static COUNTERS: Symbol = Symbol::for_("quipu-crdt.counters");
 }
 
@@ -102,9 +102,11 @@ fn is_counter(value: &Json) -> bool {
 }
 
 /// Adds the hidden property to a container, if it has counters.
-fn mark_counters(container: JsValue, counters: Vec<JsValue>) -> JsValue {
+pub(crate) fn mark_counters(container: JsValue, counters: Vec<JsValue>) -> JsValue {
     if !counters.is_empty() {
-        let property = object([("value", counters.into_iter().collect::<Array>().into())]);
+        // Vue would wrap a list that is not frozen, which a proxy must not do to a constant property.
+        let list: Object = counters.into_iter().collect::<Array>().into();
+        let property = object([("value", Object::freeze(&list).into())]);
         let target: &Object = container.unchecked_ref();
         COUNTERS.with(|key| Object::define_property(target, key, property.unchecked_ref()));
     }

@@ -17,7 +17,11 @@ const samples = {
   Json: [1, [undefined, new Date(), { a: () => 1 }]],
 };
 
-const declarations = readFileSync(new URL("../dist/classes.d.ts", import.meta.url), "utf8");
+/** The declarations without the type parameters of `Document`. */
+const declarations = readFileSync(new URL("../dist/classes.d.ts", import.meta.url), "utf8")
+  .replace(/(?<=class Document)<.*>|<Steps extends Path>/g, "")
+  .replaceAll("[...Steps]", "Path")
+  .replaceAll("ValueAt<Shape, Steps, Json>", "Json");
 const create = (name) => (name === "AmountCounter" ? new quipu.AmountCounter("a", "EUR", 2) : new quipu[name]());
 
 for (const [, name, body] of declarations.matchAll(/^export class (\w+) .*?\{\n(.*?)^\}/gms)) {

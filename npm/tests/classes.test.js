@@ -210,7 +210,7 @@ test("a text takes over the content of a field", () => {
 });
 
 test("the entry for text has this class alone, and its bytes are the same", () => {
-  assert.deepEqual(Object.keys(alone).filter((name) => /^[A-Z]/.test(name)), ["Text"]);
+  assert.deepEqual(Object.keys(alone).filter((name) => /^[A-Z]/.test(name)), ["SharedText", "Text"]);
   const [small, large] = [new alone.Text("a", 1), new quipu.Text("b", 1)];
   large.join(small.insert(0, "Hello"));
   small.join(large.insert(5, " world"));
@@ -233,9 +233,13 @@ const removable = {
   SetMap: [(map) => map.add("fruit", "apple"), (map) => map.clear()],
 };
 
+test("the classes that shadow DOM globals have a second name", () => {
+  assert.deepEqual([quipu.SharedDocument, quipu.SharedText], [quipu.Document, quipu.Text]);
+});
+
 test("every class with a causal context can forget replicas", () => {
   const able = Object.keys(quipu).filter((name) => quipu[name].prototype && "forget" in quipu[name].prototype);
-  assert.deepEqual(able.sort(), Object.keys(removable));
+  assert.deepEqual(able.sort(), [...Object.keys(removable), "SharedDocument"]);
 });
 
 for (const [name, [change, remove]] of Object.entries(removable)) {

@@ -22,6 +22,7 @@ export const types = {
   "cart": [quipu.Cart, {
     add: (cart, product, quantity) => cart.add(product, Number(quantity)),
     set: (cart, product, quantity) => cart.setQuantity(product, Number(quantity)),
+    decrement: (cart, product, quantity) => cart.decrement(product, Number(quantity)),
     remove: (cart, product) => cart.delete(product),
     note: (cart, product, note) => cart.setNote(product, note),
     checkout: (cart) => cart.checkout(),
@@ -32,6 +33,9 @@ export const types = {
       value === "counter" ? document.setCounter(path(at)) : document.set(path(at), JSON.parse(value)),
     insert: (document, at, value) => document.insert(path(at), JSON.parse(value)),
     remove: (document, at) => document.delete(path(at)),
+    "remove-item": (document, at) => document.deleteItem(path(at)),
+    move: (document, at, to) => document.move(path(at), Number(to)),
+    "set-timed": (document, at, value, now) => document.setTimed(path(at), JSON.parse(value), Number(now)),
     increment: (document, at, step) => document.increment(path(at), Number(step)),
   }],
   "dw-flag": [quipu.DwFlag, flag],

@@ -8,7 +8,7 @@ import { build } from "esbuild";
 /** The imported names, the families of the bundled modules, and the limit of the script in kB with gzip. */
 const pages = [
   ["Parts", [], 3],
-  ["Cart", ["cart"], 180],
+  ["Cart", ["cart"], 190],
   ["Text", ["text"], 200],
   ["Parts, PnCounter, Text", ["counters", "text"], 300],
 ];

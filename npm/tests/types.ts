@@ -1,5 +1,6 @@
 // Compiles only if the types are what a program in TypeScript needs.
 import { AmountCounter, Cart, Document, OrSet, Parts, Text, type CartLine, type Edit, type Json, type Writer } from "quipu-crdt";
+import { SharedDocument, SharedText, type Path } from "quipu-crdt";
 import { init, PnCounter } from "quipu-crdt/init";
 import { Cart as CartAlone } from "quipu-crdt/cart";
 import { Text as TextAlone } from "quipu-crdt/text";
@@ -39,3 +40,23 @@ export { edits, hadNews, place, same, stop, sum, title, undone };
 
 // @ts-expect-error: a product is text
 cart.add(5);
+
+// Without a shape, a document takes any path and any plain value.
+export const copy = (path: Path, key: string) => document.set([...path, key], document.get(path) ?? null);
+export const generic = <Steps extends Path>(path: Steps, value: Json) => document.set(path, value);
+export const root: { [key: string]: Json } = document.value;
+
+interface Todo {
+  title: string;
+  done: boolean;
+}
+const list = new SharedDocument<{ todos?: Todo[] }>();
+list.insert(["todos", 0], { title: new SharedText().value, done: false });
+list.set(["todos", list.ids(["todos"]).length - 1, "done"], true);
+export const first: Todo | undefined = list.get(["todos", 0]) ?? list.value.todos?.[0];
+export const todos: Todo[] | undefined = new Parts({ list: SharedDocument<{ todos?: Todo[] }> }).value.list.todos;
+export const untyped: Json = new Parts({ list: Document }).value.list.todos;
+// @ts-expect-error: `done` is a boolean
+list.set(["todos", 0, "done"], "yes");
+// @ts-expect-error: there is no such field
+list.set(["todos", 0, "dnoe"], true);

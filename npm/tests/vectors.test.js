@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { perform, replica, types } from "./replicas.js";
 
 const folder = new URL("../../crates/quipu-crdt/vectors/", import.meta.url);
-const recorded = readdirSync(folder).filter((name) => name.endsWith(".json"));
+// `Nested` is generic over the states of a Rust program, and has no class.
+const recorded = readdirSync(folder).filter((name) => name.endsWith(".json") && name !== "nested.json");
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
 
 // A count of 2^53 or more, which JavaScript does not represent exactly. Such a change is taken from the record.

@@ -58,7 +58,7 @@ if (mode === undefined) {
  * @param {string} directory
  */
 async function record(directory) {
-  const classes = Object.keys(quipu).filter((name) => /^[A-Z]/.test(name));
+  const classes = Object.keys(quipu).filter((name) => /^(?!Shared)[A-Z]/.test(name));
   assert.deepEqual(app.classes, classes, "released-app.js must use every class");
   const files = new Map();
   for (const kind of Object.keys(DEVICES)) {
