@@ -44,6 +44,7 @@ use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::ItemId;
 use crate::Dot;
 
 /// The maximum number of steps of a [`Way`]. The steps and two bits for the sides are encoded in one `u64`.
@@ -274,6 +275,13 @@ impl Position {
             .unwrap_or_else(|| self.clone())
     }
 
+    /// The id of the item that was inserted here. Moves store it, so the digest is part of the encoding.
+    ///
+    /// The dot of the insertion cannot serve as the id, because the positions of release 0.1.0 do not contain it.
+    pub(super) fn item_id(&self) -> ItemId {
+        ItemId((self.0.digest >> 64) as u64)
+    }
+
     pub(super) fn depth(&self) -> u32 {
         self.0.depth
     }
@@ -354,6 +362,10 @@ impl Ord for Position {
         if self == other {
             return Ordering::Equal;
         }
+        if self.0.rest == other.0.rest {
+            return self.0.last.cmp(&other.0.last);
+        }
+
         let common = self.common_prefix_len(other);
         self.segment(common).cmp(&other.segment(common))
     }
