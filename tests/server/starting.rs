@@ -90,6 +90,19 @@ fn a_joining_site_shows_its_progress_and_does_not_warn_of_another_new_site() {
 }
 
 #[test]
+fn a_failed_transfer_of_a_snapshot_is_reported() {
+    let mut paris = Site::start("paris", "");
+    fill(&paris, 100);
+    let proxy = Proxy::slow(paris.port, 0, 200_000);
+    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", proxy.port));
+
+    tokyo.until_reported("loading a snapshot from paris");
+    paris.kill();
+    proxy.shape(0, None);
+    tokyo.until_reported("the transfer of the snapshot from paris has failed");
+}
+
+#[test]
 fn a_site_that_replaces_a_dead_machine_is_not_taken_for_a_second_site() {
     let paris = Site::start("paris", "");
     let lost = Site::join("tokyo", &paris);

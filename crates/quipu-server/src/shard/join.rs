@@ -9,6 +9,8 @@ use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
 /// A snapshot that is being received, or whose site still catches up and saves it.
 pub(super) struct Join {
     status: LoadStatus,
+    /// The sender, until the whole snapshot has arrived.
+    source: Option<String>,
     /// The elapsed time and the loaded bytes at the latest message.
     reported: (u64, u64),
     /// True if the site has had to refuse clients. A snapshot that it drops does not interrupt them.
@@ -34,7 +36,26 @@ impl Shard {
             Input::SharedLog(EngineReply::Part(Some(part))) if self.awaits_snapshot() => {
                 self.record_join_bytes("the shared log", part.len());
             }
+            Input::Received(..) if !self.host.site.is_receiving_snapshot() => {
+                if let Some(join) = &mut self.join {
+                    join.source = None;
+                }
+            }
+            Input::Unlinked(name) => self.abort_join(name.as_str()),
             _ => {}
+        }
+    }
+
+    /// Reports a failed transfer, if the snapshot was arriving from this site.
+    fn abort_join(&mut self, site: &str) {
+        if let Some(join) = self
+            .join
+            .take_if(|join| join.source.as_deref() == Some(site))
+        {
+            let size = megabytes(join.status.loaded);
+            self.logger.warn(format!(
+                "the transfer of the snapshot from {site} has failed after {size}"
+            ));
         }
     }
 
@@ -44,6 +65,7 @@ impl Shard {
                 .notice(format!("loading a snapshot from {source}"));
             Join {
                 status: LoadStatus::begin(0),
+                source: Some(source.to_owned()),
                 reported: (0, 0),
                 was_loading: self.host.site.is_loading(),
             }
