@@ -10,6 +10,7 @@ use alloc::collections::BinaryHeap;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 use core::num::NonZeroU64;
 
 use crate::dot_runs::Span;
@@ -18,7 +19,7 @@ use crate::{
 };
 
 /// The live changes of one product.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Line {
     added: ResettableCounter,
     /// The quantities that were set (*settings*).
@@ -168,6 +169,16 @@ impl Line {
             }
         }
         taken.iter().sum()
+    }
+}
+
+/// Gossip compares states by their hashes, so a line without decrements keeps the hash of earlier releases.
+impl Hash for Line {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.added, &self.set, &self.notes).hash(state);
+        if self.has_decrements() {
+            self.decrements.hash(state);
+        }
     }
 }
 
