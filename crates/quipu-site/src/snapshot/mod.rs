@@ -31,7 +31,7 @@ const LARGE_SNAPSHOT: usize = 16;
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
     /// The incomplete snapshots from linked sites.
-    incoming: BTreeMap<NodeName, Incoming>,
+    incoming: BTreeMap<NodeName, IncomingSnapshot>,
     /// The time from which an unloaded site reloads its keys, unless a snapshot is arriving.
     next_reload: MonotonicTime,
     /// The version of the content that a received snapshot has replaced, while that snapshot is being loaded.
@@ -60,7 +60,7 @@ pub(crate) struct Snapshots {
 }
 
 /// A snapshot that is arriving.
-struct Incoming {
+struct IncomingSnapshot {
     store: Box<Store>,
     /// The bytes that have arrived.
     size: usize,
@@ -161,7 +161,7 @@ impl Snapshots {
     /// Begins to receive a peer's snapshot. `store` was restored from its head, and the chunks will fill it.
     pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
         if peers.get(name).is_some() {
-            let incoming = Incoming {
+            let incoming = IncomingSnapshot {
                 store: Box::new(store),
                 size: 0,
                 has_diverged: false,
@@ -345,7 +345,7 @@ impl Snapshots {
 
     /// Estimates the size of an arriving snapshot from its keys so far, in bytes.
     pub(crate) fn estimated_size(&self) -> Option<u64> {
-        let Incoming { store, size, .. } = self.incoming.values().next()?;
+        let IncomingSnapshot { store, size, .. } = self.incoming.values().next()?;
         let size = (*size as u64).checked_mul(store.expected_keys() as u64)?;
         size.checked_div(store.keys.stored_len() as u64)
     }

@@ -20,13 +20,13 @@ const BLOCK: usize = 256;
 /// A list of intervals, in the order of their changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Intervals {
-    older: Vec<Block>,
+    older: Vec<IntervalBlock>,
     /// The intervals after the blocks. It is empty only if there are no blocks.
     recent: Vec<Interval>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Block {
+struct IntervalBlock {
     first: Interval,
     /// For each further interval, two varints: the changes and the intervals since the previous one.
     #[serde(with = "serde_bytes")]
@@ -37,7 +37,8 @@ impl Intervals {
     pub(super) fn push(&mut self, interval: Interval) {
         self.recent.push(interval);
         if self.recent.len() >= RECENT + BLOCK {
-            self.older.push(Block::encode(&self.recent[..BLOCK]));
+            self.older
+                .push(IntervalBlock::encode(&self.recent[..BLOCK]));
             self.recent.drain(..BLOCK);
         }
     }
@@ -67,7 +68,7 @@ impl Intervals {
         if let Some(block) = self.older.first_mut() {
             let mut rest: Vec<_> = block.iter().skip(count).collect();
             rest[0].0 = 0;
-            *block = Block::encode(&rest);
+            *block = IntervalBlock::encode(&rest);
             return;
         }
 
@@ -117,7 +118,7 @@ impl Intervals {
     pub(super) fn iter(&self) -> impl Iterator<Item = Interval> {
         self.older
             .iter()
-            .flat_map(Block::iter)
+            .flat_map(IntervalBlock::iter)
             .chain(self.recent.iter().copied())
     }
 }
@@ -141,7 +142,7 @@ impl From<Vec<Interval>> for Intervals {
 }
 
 // The arithmetic wraps because a clock can be set back, and a snapshot can be corrupt.
-impl Block {
+impl IntervalBlock {
     fn encode(intervals: &[Interval]) -> Self {
         let mut deltas = Vec::new();
         for (previous, next) in intervals.iter().zip(&intervals[1..]) {
