@@ -52,9 +52,9 @@ impl Shard {
             .join
             .take_if(|join| join.source.as_deref() == Some(site))
         {
-            let size = megabytes(join.status.loaded);
+            let received = megabytes(join.status.loaded);
             self.logger.warn(format!(
-                "the transfer of the snapshot from {site} has failed after {size}"
+                "the transfer of the snapshot from {site} has failed after {received}"
             ));
         }
     }

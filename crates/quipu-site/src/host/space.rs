@@ -164,7 +164,8 @@ impl Space {
         match unapplied {
             _ if self.status.reserve == 0 => true,
             0 => 2 * size <= self.status.free,
-            _ => ENTRY_COPIES * (unapplied + size) <= (self.status.spare() + self.margin()) / 2,
+            // Frames may take the other half of the space.
+            _ => 2 * ENTRY_COPIES * (unapplied + size) <= self.status.spare() + self.margin(),
         }
     }
 
