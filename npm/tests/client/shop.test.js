@@ -61,6 +61,19 @@ test("a cart and likes survive lost replies, an offline reload and a killed home
   await everywhere("3", { assam: 2, mint: 1 });
 });
 
+test("minus lowers a quantity, and does not put back what another device has removed", async (t) => {
+  const { phone, laptop, everywhere } = await devices(t);
+  await shop.logIn(phone);
+  for (const button of ["Add Assam", "Add Assam", "Add Mint", "Add Mint", "Like Sencha"]) await click(laptop, button);
+  await everywhere("1", { assam: 2, mint: 2 });
+
+  await phone.context().setOffline(true);
+  for (const button of ["Less Assam", "Less Mint"]) await click(phone, button);
+  await click(laptop, "Remove Assam");
+  await phone.context().setOffline(false);
+  await everywhere("1", { mint: 1 });
+});
+
 test("a guest's cart joins the user's once, also offline, in two tabs and with reloads", async (t) => {
   const { phone, laptop, everywhere } = await devices(t);
   await click(laptop, "Add Assam");
