@@ -42,6 +42,7 @@ mod messages;
 mod metrics;
 mod migration;
 mod nats;
+mod nats_cluster;
 mod nats_setups;
 mod pairwise;
 mod procedures;

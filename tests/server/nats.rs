@@ -1,9 +1,12 @@
-//! A NATS server for the tests of the shared log. The log is named `shop`.
+//! A NATS server and a NATS cluster for the tests of the shared log. The log is named `shop`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
+use std::time::Duration;
 
-use quipu_testkit::{Server, TempDir, connect, temp_dir, tool_command};
+use quipu_testkit::{
+    Ports, Server, Signal, TIMEOUT, TempDir, temp_dir, tool_command, try_connect, wait_for,
+};
 use serde_json::Value;
 
 /// A running NATS server.
@@ -57,19 +60,7 @@ impl Nats {
 
     /// Sends a NATS request, and returns the JSON reply. Panics if the reply is an error.
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
-        let mut stream = connect(self.port);
-
-        let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
-        write!(
-            stream,
-            "{login}\r\nSUB reply 1\r\nPUB {subject} reply {}\r\n{body}\r\n",
-            body.len()
-        )
-        .unwrap();
-
-        let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
-        assert!(lines.any(|line| line.starts_with("MSG")));
-        let reply: Value = serde_json::from_str(&lines.next().unwrap()).unwrap();
+        let reply = try_request(self.port, subject, body, TIMEOUT).unwrap();
         assert!(reply["error"].is_null(), "{subject}: {reply}");
         reply
     }
@@ -106,4 +97,101 @@ impl Nats {
             .join(stream)
             .join("msgs")
     }
+}
+
+/// Three clustered NATS servers, the *nodes* 0, 1 and 2.
+pub(crate) struct NatsCluster {
+    nodes: [Server; 3],
+    /// False for a node that is killed, frozen or draining.
+    is_healthy: [bool; 3],
+    _routes: Ports,
+    _dir: TempDir,
+}
+
+impl NatsCluster {
+    /// Starts the nodes, and waits until they can keep a stream with three replicas.
+    pub(crate) fn start() -> Self {
+        let dir = temp_dir();
+        let ports = Ports::reserve(3);
+        let route = |node: u16| format!("nats://127.0.0.1:{}", ports.first() + node);
+
+        let nodes = [0, 1, 2].map(|node| {
+            let name = format!("nats-{node}");
+            let mut command = tool_command("nats-server-2.10");
+            command
+                .args(["--addr", "127.0.0.1", "--user", "ann", "--pass", "s3cret"])
+                .args(["--name", &name, "--cluster_name", "test"])
+                .args(["--cluster", &route(node)])
+                .args(["--routes", &[0, 1, 2].map(route).join(",")])
+                .args(["--jetstream", "--store_dir"])
+                .arg(dir.path().join(&name));
+            Server::start(&name, command)
+        });
+
+        let cluster = Self {
+            nodes,
+            is_healthy: [true; 3],
+            _routes: ports,
+            _dir: dir,
+        };
+        cluster.request(
+            "$JS.API.STREAM.CREATE.ready",
+            r#"{"name":"ready","num_replicas":3}"#,
+        );
+        cluster
+    }
+
+    /// Returns the flag that makes a site use the shared log on any of the nodes.
+    pub(crate) fn option(&self) -> String {
+        let url = |node| format!("nats://ann:s3cret@127.0.0.1:{}", self.port(node));
+        format!("--log {}/shop", [0, 1, 2].map(url).join(","))
+    }
+
+    pub(crate) const fn port(&self, node: usize) -> u16 {
+        self.nodes[node].port()
+    }
+
+    /// Kills a node with `KILL`, freezes it with `STOP`, or drains it with `USR2` (lame duck mode).
+    pub(crate) fn fail(&mut self, node: usize, signal: Signal) {
+        self.nodes[node].process.signal(signal);
+        self.is_healthy[node] = false;
+    }
+
+    /// Waits until a healthy node leads a stream, and returns that node.
+    pub(crate) fn leader(&self, stream: &str) -> usize {
+        wait_for("a leader", || {
+            let info = self.request(&format!("$JS.API.STREAM.INFO.{stream}"), "");
+            (0..3).find(|node| {
+                self.is_healthy[*node] && info["cluster"]["leader"] == format!("nats-{node}")
+            })
+        })
+    }
+
+    /// Repeats a request at a healthy node until it succeeds, and returns the JSON reply.
+    pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
+        let node = (0..3).find(|node| self.is_healthy[*node]).unwrap();
+        wait_for(subject, || {
+            try_request(self.port(node), subject, body, Duration::from_millis(500))
+                .filter(|reply| reply["error"].is_null())
+        })
+    }
+}
+
+/// Sends a NATS request, and returns the JSON reply if one arrives in time.
+fn try_request(port: u16, subject: &str, body: &str, timeout: Duration) -> Option<Value> {
+    let mut stream = try_connect(port).ok()?;
+    stream.set_read_timeout(Some(timeout)).ok()?;
+
+    let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
+    let inbox = format!("reply.{}", stream.local_addr().ok()?.port());
+    let size = body.len();
+    write!(
+        stream,
+        "{login}\r\nSUB {inbox} 1\r\nPUB {subject} {inbox} {size}\r\n{body}\r\n"
+    )
+    .ok()?;
+
+    let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+    lines.find(|line| line.starts_with("MSG"))?;
+    serde_json::from_str(&lines.next()?).ok()
 }

@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use super::{TOOLS, Tool, cache, python_program, requirements};
+use super::{TOOLS, Tool, cache, python_program, requirements, search_path};
 use crate::command::{cargo, is_installed, run, run_quietly};
 use crate::dirs;
 use crate::tools::toolchain;
@@ -80,6 +80,11 @@ fn describe(root: &Path, tool: Tool) -> String {
         Tool::Unpacked(_, package) => {
             format!(
                 "Debian's package {package}, unpacked into {TOOLS} (may run `sudo apt-get update`)"
+            )
+        }
+        Tool::UnpackedVersion(program, _, release) => {
+            format!(
+                "a link to {program} if that is new enough, or else Debian {release}'s package, unpacked into {TOOLS}"
             )
         }
         Tool::Conda(_) | Tool::CondaVersion(..) => {
@@ -161,6 +166,13 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
     match tool {
         Tool::Debian(..) | Tool::DebianLibrary(_) => {}
         Tool::Unpacked(_, package) => unpack(&tools, package)?,
+        Tool::UnpackedVersion(program, version, release) => {
+            let installed = match find_version(root, program, version) {
+                Some(path) => path,
+                None => unpack_from_release(&tools.join(release), program, release)?,
+            };
+            link(root, &installed, &tool.name())?;
+        }
         Tool::Conda(program) => install_from_conda(root, program, program, program)?,
         Tool::CondaVersion(program, version) => {
             install_from_conda(root, &format!("{program}={version}"), program, &tool.name())?;
@@ -227,6 +239,11 @@ fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> 
         run(create.arg(&prefix).arg(package))?;
     }
 
+    link(root, &installed, name)
+}
+
+/// Links a program as `target/tools/bin/NAME`.
+fn link(root: &Path, installed: &Path, name: &str) -> Result<()> {
     run(Command::new("ln")
         .arg("-sf")
         .arg(installed)
@@ -263,6 +280,65 @@ fn unpack(tools: &Path, package: &str) -> Result<()> {
         download()?;
     }
 
+    extract_packages(tools)
+}
+
+/// Returns the path of a program whose `--version` is at least `version`.
+fn find_version(root: &Path, program: &str, version: &str) -> Option<PathBuf> {
+    let mut paths = search_path(root)
+        .into_iter()
+        .map(|directory| directory.join(program));
+    paths.find(|path| {
+        run_quietly(Command::new(path).arg("--version"), &[0])
+            .is_ok_and(|output| numbers(&output.printed) >= numbers(version))
+    })
+}
+
+fn numbers(text: &str) -> Vec<u32> {
+    let words = text.split(|letter: char| !letter.is_ascii_digit());
+    words.filter_map(|word| word.parse().ok()).collect()
+}
+
+/// Unpacks a server from another Debian release into `directory`, and returns its path. It uses the system's mirror with
+/// temporary package lists, so the system's sources stay unchanged.
+fn unpack_from_release(directory: &Path, program: &str, release: &str) -> Result<PathBuf> {
+    let mut targets = Command::new("apt-get");
+    targets.args(["indextargets", "--format", "$(REPO_URI)", "Label: Debian"]);
+    if run_quietly(&mut targets, &[0])?.printed.trim().is_empty() {
+        apt(&["update"])?;
+    }
+    let mirrors = run_quietly(&mut targets, &[0])?.printed;
+    let Some(mirror) = mirrors.split_whitespace().next() else {
+        bail!("this system has no Debian mirror: put a newer `{program}` on the PATH");
+    };
+
+    let state = directory.join("apt");
+    dirs::create(&state.join("lists/partial"))?;
+    let keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
+    let source = format!("deb [signed-by={keyring} target=Packages] {mirror} {release} main\n");
+    fs::write(state.join("sources.list"), source).context("cannot write the package source")?;
+
+    let options = [
+        ("Etc::SourceList", "sources.list"),
+        ("Etc::SourceParts", "lists/partial"),
+        ("State::Lists", "lists"),
+        ("Cache", "."),
+    ]
+    .map(|(name, path)| format!("--option=Dir::{name}={}", state.join(path).display()));
+    for action in [&["update"][..], &["download", program]] {
+        run(Command::new("apt-get")
+            .args(&options)
+            .args(action)
+            .current_dir(directory))?;
+    }
+
+    fs::remove_dir_all(state).context("cannot remove the package lists")?;
+    extract_packages(directory)?;
+    Ok(directory.join("usr/sbin").join(program))
+}
+
+/// Replaces the Debian packages in a directory by their files.
+fn extract_packages(tools: &Path) -> Result<()> {
     let extract =
         r#"for package in *.deb; do dpkg --extract "$package" . && rm "$package" || exit; done"#;
     run(Command::new("sh").args(["-c", extract]).current_dir(tools))
@@ -318,6 +394,12 @@ mod tests {
                 "{answer:?}: {printed}"
             );
         }
+    }
+
+    #[test]
+    fn versions_are_compared_by_their_numbers() {
+        assert!(numbers("nats-server: v2.9.10") < numbers("2.10"));
+        assert!(numbers("nats-server: v2.10.0") >= numbers("2.10"));
     }
 
     #[test]

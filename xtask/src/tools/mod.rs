@@ -33,6 +33,9 @@ pub(crate) enum Tool {
     DebianLibrary(&'static str),
     /// A program and its Debian package, which is only unpacked because its installation would start a service.
     Unpacked(&'static str, &'static str),
+    /// Like [`Self::Unpacked`], in at least a version such as `2.10`, and linked as `PROGRAM-VERSION`. If the system's
+    /// program is older, the package comes from the named Debian release.
+    UnpackedVersion(&'static str, &'static str, &'static str),
     /// A program from conda-forge's package of the same name.
     Conda(&'static str),
     /// Like [`Self::Conda`], in a given version such as `7.4`. It is linked as `PROGRAM-VERSION`, so it hides no other
@@ -55,6 +58,7 @@ pub(crate) const CHROMIUM: Tool = Tool::Debian("chromium", "chromium");
 pub(crate) const GIT: Tool = Tool::Debian("git", "git");
 pub(crate) const GO: Tool = Tool::Conda("go");
 pub(crate) const NATS: Tool = Tool::Unpacked("nats-server", "nats-server");
+pub(crate) const NATS_CLUSTER: Tool = Tool::UnpackedVersion("nats-server", "2.10", "trixie");
 pub(crate) const NEXTEST: Tool = Tool::Conda("cargo-nextest");
 pub(crate) const NGINX: Tool = Tool::Unpacked("nginx", "nginx");
 pub(crate) const NODE: Tool = Tool::Debian("node", "nodejs");
@@ -71,7 +75,7 @@ impl Tool {
                     .iter()
                     .any(|directory| directory.join(program).is_file())
             }
-            Self::CondaVersion(..) => search_path(root)
+            Self::CondaVersion(..) | Self::UnpackedVersion(..) => search_path(root)
                 .iter()
                 .any(|directory| directory.join(self.name()).is_file()),
             // Without dpkg, the user is responsible for the package.
@@ -99,7 +103,9 @@ impl Tool {
             | Self::Unpacked(name, _)
             | Self::Conda(name)
             | Self::NpmPackage(name) => name.to_owned(),
-            Self::CondaVersion(program, version) => format!("{program}-{version}"),
+            Self::CondaVersion(program, version) | Self::UnpackedVersion(program, version, _) => {
+                format!("{program}-{version}")
+            }
             Self::Python(name) => format!("the Python packages of {}", requirements(name)),
             Self::NodeModules(directory) => {
                 format!("the npm packages of {directory}/package-lock.json")

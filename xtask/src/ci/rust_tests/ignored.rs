@@ -10,17 +10,18 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
+use crate::tools::{CC, GIT, NATS, NATS_CLUSTER, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::tree;
 
 /// The names that may follow `needs`, each with the tools that provide it.
-const NEEDS: [(&str, &[Tool]); 16] = [
+const NEEDS: [(&str, &[Tool]); 17] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
     ("faketime", &[Tool::Debian("faketime", "faketime")]),
     ("git", &[GIT]),
     ("ioredis", &[NODE, NPM, Tool::NpmPackage("ioredis@5.11.1")]),
     ("nats-server", &[NATS]),
+    ("nats-server-2.10", &[NATS, NATS_CLUSTER]),
     ("node", &[NODE]),
     ("openssl", &[Tool::Debian("openssl", "openssl")]),
     ("prometheus", &[Tool::Unpacked("prometheus", "prometheus")]),
