@@ -44,6 +44,8 @@ pub enum Corruption {
     Compression,
     /// A module's value has an unknown opcode.
     ModuleValue,
+    /// A hash has no valid template.
+    Template,
     /// A line of a command exceeds the limit.
     LongLine,
     /// A line does not begin a command.
@@ -65,6 +67,7 @@ impl fmt::Display for Corruption {
             Self::Number => "a string instead of a number",
             Self::Compression => "a string cannot be decompressed",
             Self::ModuleValue => "a value of a module cannot be skipped",
+            Self::Template => "a hash has no valid template",
             Self::LongLine => "a line is too long",
             Self::Command => "there is no command",
             Self::ArgumentCount => "a command without its number of arguments",

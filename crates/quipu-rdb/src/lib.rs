@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. Expiries of hash
+//! It reads what Redis 6.2 to 8.10 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. Expiries of hash
 //! fields need the format of Redis 7.4. It uses no files or sockets of its own. Lengths in the input are not trusted:
 //! memory grows with what has been read.
 //!
@@ -20,6 +20,7 @@
 //! - `dump.rs`: the payloads of `DUMP` and `FUNCTION DUMP`. `checksum.rs`: CRC-64.
 //! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact encodings of small collections.
 //! - `write.rs`: writing files and streams.
+//! - `template.rs`: hashes that share their field names.
 //! - `text.rs`: the encodings of lengths and strings.
 //! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: merging RDB files.
 
@@ -31,6 +32,7 @@ mod join;
 mod packs;
 mod reader;
 mod stream;
+mod template;
 mod text;
 mod value;
 mod write;

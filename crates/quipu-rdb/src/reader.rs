@@ -3,9 +3,12 @@
 //! It does not decode values: it returns their bytes as the content of a dump, as for `RESTORE`. A large collection is
 //! split into *pieces*, each a valid collection with some of the elements, so that reading needs little memory.
 
+use std::collections::BTreeMap;
 use std::io::Read;
 
 use crate::input::{Corruption, Error, Input};
+use crate::packs::listpack;
+use crate::template::{NAMES_AS_LISTPACK, NAMES_AS_STRINGS, Template, id_of_values};
 use crate::text::put_number;
 use crate::value::{VALKEY, type_byte};
 
@@ -14,6 +17,10 @@ const PIECE_SIZE: usize = 1 << 20;
 
 /// The opcodes between keys.
 pub(crate) mod opcode {
+    pub(crate) const HASH_TEMPLATE: u8 = 242;
+    /// Redis and Valkey use this number for different records.
+    pub(crate) const KEY_METADATA: u8 = 243;
+    pub(crate) const SLOT_IMPORT: u8 = 243;
     pub(crate) const SLOT: u8 = 244;
     pub(crate) const LIBRARY: u8 = 245;
     pub(crate) const MODULE: u8 = 247;
@@ -91,6 +98,7 @@ pub struct Reader<R> {
     /// The database, key and expiry of the value that is being read or comes next.
     next: Piece,
     partial: Option<PartialCollection>,
+    templates: BTreeMap<u64, Template>,
 }
 
 impl<R: Read> Reader<R> {
@@ -114,6 +122,7 @@ impl<R: Read> Reader<R> {
             stream_database: 0,
             next: Piece::default(),
             partial: None,
+            templates: BTreeMap::new(),
         })
     }
 
@@ -174,6 +183,13 @@ impl<R: Read> Reader<R> {
                         self.stream_database = String::from_utf8_lossy(&value).parse().unwrap_or(0);
                     }
                 }
+                [opcode::SLOT_IMPORT] if self.version >= VALKEY => {
+                    // The name of the migration, and its ranges of slots.
+                    self.skip(&[Text])?;
+                    self.skip_all(&[Number, Number])?;
+                }
+                [opcode::KEY_METADATA] => return self.skip_key_metadata().map(Some),
+                [opcode::HASH_TEMPLATE] if self.version < VALKEY => self.read_template()?,
                 [opcode::FREQUENCY] => self.skip(&[Bytes(1)])?,
                 [opcode::IDLE] => self.skip(&[Number])?,
                 [opcode::LIBRARY] => return Ok(Some(Item::Library(self.input.text()?))),
@@ -216,6 +232,9 @@ impl<R: Read> Reader<R> {
             type_byte::LIST_OF_LISTPACKS => (0, &[Number, Text]),
             type_byte::HASH_OF_VALKEY if self.version >= VALKEY => (0, &[Text, Text, Bytes(8)]),
             type_byte::HASH_WITH_EXPIRIES => (8, &[Number, Text, Text]),
+            type_byte::TEMPLATED_LISTPACK_BY_ID | type_byte::TEMPLATED_STRINGS_BY_ID => {
+                return self.read_hash_by_id(kind);
+            }
             _ => return self.read_whole(kind, offset),
         };
 
@@ -263,6 +282,9 @@ impl<R: Read> Reader<R> {
             | type_byte::STREAM_5 => {
                 self.skip_stream(kind)?;
             }
+            type_byte::TEMPLATED_LISTPACK | type_byte::TEMPLATED_STRINGS => {
+                self.skip_templated_hash(kind)?
+            }
             type_byte::MODULE => {
                 let name = module_name(self.input.number()?);
                 self.skip_module()?;
@@ -277,6 +299,71 @@ impl<R: Read> Reader<R> {
 
         let content = [&[kind], self.input.item()].concat();
         Ok(self.finish_piece(content))
+    }
+
+    fn read_template(&mut self) -> Result<(), Error> {
+        let id = self.input.number()?;
+        self.input.begin();
+        let fields = self.input.number()?;
+        self.skip_texts(fields)?;
+
+        let names = self.input.item().to_vec();
+        self.templates.insert(id, Template { fields, names });
+        Ok(())
+    }
+
+    /// Reads a hash that refers to a template, and returns it in the form that includes the names.
+    fn read_hash_by_id(&mut self, kind: u8) -> Result<Item, Error> {
+        let (id, kind) = if kind == type_byte::TEMPLATED_LISTPACK_BY_ID {
+            self.skip(&[Text])?;
+            (
+                id_of_values(self.input.item()),
+                type_byte::TEMPLATED_LISTPACK,
+            )
+        } else {
+            (Some(self.input.number()?), type_byte::TEMPLATED_STRINGS)
+        };
+        let Some(template) = id.and_then(|id| self.templates.get(&id)) else {
+            return self.input.corrupt(Corruption::Template);
+        };
+
+        let mut content = [&[kind, NAMES_AS_STRINGS], &template.names[..]].concat();
+        if kind == type_byte::TEMPLATED_STRINGS {
+            self.input.begin();
+            self.skip_texts(template.fields)?;
+        }
+        content.extend_from_slice(self.input.item());
+        Ok(self.finish_piece(content))
+    }
+
+    fn skip_templated_hash(&mut self, kind: u8) -> Result<(), Error> {
+        let fields = match self.input.array()? {
+            [NAMES_AS_LISTPACK] => listpack(&self.input.text()?).map(|names| names.len() as u64),
+            [NAMES_AS_STRINGS] => {
+                let count = self.input.number()?;
+                self.skip_texts(count)?;
+                Some(count)
+            }
+            _ => None,
+        };
+
+        match fields {
+            Some(_) if kind == type_byte::TEMPLATED_LISTPACK => self.skip(&[Text]),
+            Some(count) => self.skip_texts(count),
+            None => self.input.corrupt(Corruption::Template),
+        }
+    }
+
+    /// Skips what modules have attached to the next key. Each entry begins with four bytes that name its class.
+    fn skip_key_metadata(&mut self) -> Result<Item, Error> {
+        for _ in 0..self.input.number()? {
+            self.skip(&[Bytes(4)])?;
+            self.skip_module()?;
+        }
+        Ok(Item::Foreign {
+            key: None,
+            kind: "a module's metadata of a key".to_owned(),
+        })
     }
 
     /// Returns the item for `content`. After a value's last piece, clears the expiry for the next key.
@@ -310,6 +397,10 @@ impl<R: Read> Reader<R> {
             }
         }
         Ok(())
+    }
+
+    fn skip_texts(&mut self, count: u64) -> Result<(), Error> {
+        (0..count).try_for_each(|_| self.input.skip_text())
     }
 
     /// Reads a count, and skips that many elements with the layout `parts`.

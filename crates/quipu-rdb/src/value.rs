@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::packs::{Element, intset, listpack, ziplist};
 use crate::stream::Stream;
+use crate::template;
 use crate::text::Cursor;
 
 /// The type bytes of values. Valkey and Redis use the number 22 for different types.
@@ -54,6 +55,14 @@ pub mod type_byte {
     pub const STREAM_5: u8 = 27;
     /// An array, a type of Redis 8.8.
     pub const ARRAY: u8 = 28;
+    /// A hash of Redis 8.10: its field names, and a listpack of a template ID and the values.
+    pub const TEMPLATED_LISTPACK: u8 = 29;
+    /// The same without the names, which the file has in that template.
+    pub const TEMPLATED_LISTPACK_BY_ID: u8 = 30;
+    /// A hash of Redis 8.10: its field names, and a string for each value.
+    pub const TEMPLATED_STRINGS: u8 = 31;
+    /// The same with a template ID in place of the names.
+    pub const TEMPLATED_STRINGS_BY_ID: u8 = 32;
 }
 
 /// The first RDB version of Valkey's own format.
@@ -176,6 +185,9 @@ impl Value {
             | type_byte::STREAM_3
             | type_byte::STREAM_4
             | type_byte::STREAM_5 => Self::Stream(Stream::read(&mut rest, kind)?),
+            type_byte::TEMPLATED_LISTPACK | type_byte::TEMPLATED_STRINGS => {
+                template::read_hash(&mut rest, kind)?
+            }
             _ => packed(&mut rest, kind, now)?,
         };
         rest.0.is_empty().then_some(value)
@@ -183,7 +195,7 @@ impl Value {
 }
 
 /// Reads a count, and that many elements of `texts_per_element` strings each.
-fn texts(rest: &mut Cursor<'_>, texts_per_element: usize) -> Option<Texts> {
+pub(crate) fn texts(rest: &mut Cursor<'_>, texts_per_element: usize) -> Option<Texts> {
     let mut texts = Texts::default();
     for _ in 0..rest.count()? * texts_per_element {
         texts.push(&rest.text()?);

@@ -237,3 +237,53 @@ fn a_dump_has_a_checksum() {
     assert_eq!(open_dump(&dump), Some((&[0, 1, b'x'][..], 10)));
     assert!((0..dump.len()).all(|at| open_dump(&dump[..at]).is_none()));
 }
+
+/// Returns a file of Redis 8.10 with these records, and without a checksum.
+fn file_with(records: &[&[u8]]) -> Vec<u8> {
+    [b"REDIS0015", &records.concat()[..], &[255], &[0; 8]].concat()
+}
+
+#[test]
+fn keys_are_read_behind_a_slot_import_or_their_metadata() {
+    let with_metadata = file_with(&[
+        b"\xfc\x07\0\0\0\0\0\0\0",
+        b"\xf3\x01name\x02\x09\0",
+        b"\0\x01k\x01v",
+    ]);
+    let importing = include_bytes!("samples/slot-import.bin");
+    for (file, expiry) in [(&with_metadata[..], Some(7)), (importing, None)] {
+        let (piece, value) = read(file).unwrap().remove(0);
+        assert_eq!((&piece.key[..], piece.expiry), (&b"k"[..], expiry));
+        assert_eq!(value, Some(Value::String(b"v".to_vec())));
+    }
+
+    let mut reader = Reader::new(Input::new(&with_metadata[..])).unwrap();
+    assert!(matches!(reader.next_item(), Ok(Some(Item::Foreign { .. }))));
+}
+
+#[test]
+fn hashes_with_templates_become_plain_hashes() {
+    let (names, values) = (b"\x02\x01a\x01b", b"\x01x\x01y");
+    let packed_names = b"\x0d\x0d\0\0\0\x02\0\x81a\x02\x81b\x02\xff";
+    // The template has the ID 7.
+    let packed_values = b"\x0f\x0f\0\0\0\x03\0\x07\x01\x81x\x02\x81y\x02\xff";
+    let plain = Value::read(b"\x04\x02\x01a\x01x\x01b\x01y", 15, 0).unwrap();
+
+    let files: [&[&[u8]]; 4] = [
+        &[b"\x1d\x01k\x01", names, packed_values],
+        &[b"\x1f\x01k\0", packed_names, values],
+        &[b"\xf2\x07", names, b"\x1e\x01k", packed_values],
+        &[b"\xf2\x07", names, b"\x20\x01k\x07", values],
+    ];
+    for records in files {
+        assert_eq!(
+            read(&file_with(records)).unwrap()[0].1.as_ref(),
+            Some(&plain)
+        );
+    }
+
+    let without_template = file_with(&[b"\x1e\x01k", packed_values]);
+    assert!(matches!(read(&without_template), Err(Error::Corrupt(..))));
+    let with_one_name = file_with(&[b"\x1d\x01k\x01\x01\x01a", packed_values]);
+    assert_eq!(read(&with_one_name).unwrap()[0].1, None);
+}
