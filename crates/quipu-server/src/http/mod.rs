@@ -60,6 +60,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{Join, join};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
 use tower_service::Service as _;
 
 use self::caller::{CallerHandle, HttpClient};
@@ -182,8 +183,9 @@ impl HttpListener {
         let mut caller = HttpClient::new(Rc::clone(&server), &client);
         let writer = TimedWriter::new(writer, limit, &client.buffers);
         let must_finish = Rc::clone(&caller.must_finish);
+        let mut upgraded = None;
         let connection = async {
-            serve_connection(reader, writer, &gateway).await;
+            serve_connection(reader, writer, &gateway, &mut upgraded).await;
             poll_until(limit, &mut || !must_finish.get()).await;
         };
 
@@ -196,12 +198,32 @@ impl HttpListener {
         if has_panicked {
             caller.server.borrow_mut().report_panic(&client);
         }
+
+        if let Some(upgraded) = &mut upgraded {
+            let reason = if has_panicked {
+                socket::CloseReason::Internal
+            } else if server.borrow().global.pause.is_closing() {
+                socket::CloseReason::Shutdown
+            } else {
+                socket::CloseReason::Killed
+            };
+            socket::close(upgraded, reason).await;
+        }
         caller.session.close(&mut caller.server.borrow_mut());
+        if let Some(upgraded) = &mut upgraded {
+            socket::linger(upgraded.get_mut()).await;
+        }
     }
 }
 
-/// Answers the requests of a connection, and serves its WebSocket if it asks for one.
-async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Gateway) {
+/// Answers the requests of a connection, and serves its WebSocket if it asks for one. That is left in `upgraded`, so
+/// that the caller can close it after cancelling this future.
+async fn serve_connection<'a>(
+    reader: ReadEnd,
+    writer: TimedWriter<'a>,
+    gateway: &Gateway,
+    upgraded: &mut Option<Box<WebSocketStream<Join<ReadEnd, TimedWriter<'a>>>>>,
+) {
     let socket_headers = Cell::new(None);
     let respond = |request: Request| -> ResponseFuture {
         if request.uri().path() != socket::PATH || gateway.rules.is_for_metrics {
@@ -226,8 +248,9 @@ async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Ga
 
     let (stream, unread) = serve_http1(reader, writer, gateway.timeout, &respond).await;
     if let Some(headers) = socket_headers.take() {
+        let upgraded = upgraded.insert(socket::upgrade(stream, unread).await);
         // The box keeps this large future out of the connections that never need it.
-        Box::pin(socket::serve(stream, unread, headers, gateway)).await;
+        Box::pin(socket::serve(upgraded, headers, gateway)).await;
     }
 }
 

@@ -4,8 +4,10 @@
 //! request and takes the same path through the server, so both transports have the same rights and limits.
 //!
 //! - `lines.rs`: the syntax. `channels.rs`: the requests. `worker.rs`: clients for work that may wait long.
+//! - `close.rs`: the Close frame.
 
 mod channels;
+mod close;
 mod lines;
 mod worker;
 
@@ -26,6 +28,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use self::channels::SocketChannels;
+pub(super) use self::close::{CloseReason, close, linger};
 use self::lines::LineBuffer;
 use super::gateway::Gateway;
 use super::problem::Problem;
@@ -61,29 +64,35 @@ pub(super) fn handshake(request: &Request) -> Result<(Response<Body>, HeaderMap)
     Ok((response, headers.collect()))
 }
 
-/// Serves a connection after its handshake, until it ends. `unread` is what has arrived behind the handshake.
-pub(super) async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+/// Turns a connection into a WebSocket. `unread` is what has arrived behind the handshake.
+pub(super) async fn upgrade<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
     unread: Vec<u8>,
-    headers: HeaderMap,
-    gateway: &Gateway,
-) {
+) -> Box<WebSocketStream<S>> {
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER)
         .max_message_size(Some(MAX_MESSAGE))
         .max_frame_size(Some(MAX_MESSAGE));
-    let socket =
-        WebSocketStream::from_partially_read(stream, unread, Role::Server, Some(config)).await;
+    Box::new(WebSocketStream::from_partially_read(stream, unread, Role::Server, Some(config)).await)
+}
+
+/// Serves a WebSocket until it ends, and tells the client the reason.
+pub(super) async fn serve(
+    socket: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    headers: HeaderMap,
+    gateway: &Gateway,
+) {
     let (writer, reader) = socket.split();
 
     let _counted = OpenSocket::new(gateway);
     let (output, chunks) = mpsc::channel(QUEUED_CHUNKS);
     let channels = SocketChannels::new(gateway.clone(), headers, output);
     let buffers = &gateway.client.buffers;
-    tokio::select! {
-        () = read(reader, channels, gateway.timeout, buffers) => {}
-        _ = write(writer, chunks, buffers) => {}
-    }
+    let reason = tokio::select! {
+        reason = read(reader, channels, gateway.timeout, buffers) => reason,
+        _ = write(writer, chunks, buffers) => CloseReason::Internal,
+    };
+    close(socket, reason).await;
 }
 
 /// Executes requests until the client leaves, breaks the protocol or is idle for too long. A client that watches keys
@@ -93,7 +102,7 @@ async fn read(
     mut channels: SocketChannels,
     idle_timeout: Duration,
     buffers: &Buffers,
-) {
+) -> CloseReason {
     let mut buffer = LineBuffer::default();
     loop {
         let text = match timeout(idle_timeout, reader.next()).await {
@@ -101,14 +110,17 @@ async fn read(
             // The library answers these while the stream is read.
             Ok(Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Close(_)))) => continue,
             Err(_) if channels.is_watching() && buffer.size() == 0 => continue,
-            _ => return,
+            Err(_) => return CloseReason::Idle,
+            Ok(Some(Ok(_))) => return CloseReason::Binary,
+            Ok(Some(Err(error))) => return CloseReason::of_read_error(&error),
+            Ok(None) => return CloseReason::ClientLeft,
         };
 
         for piece in text.split_inclusive('\n') {
             if let Some(line) = buffer.push(piece, channels.max_line())
                 && channels.execute(line).await.is_break()
             {
-                return;
+                return CloseReason::InvalidLine;
             }
         }
         buffers.set(Buffer::Input, buffer.size());
