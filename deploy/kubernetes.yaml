@@ -62,6 +62,9 @@ spec:
           image: quipu
           imagePullPolicy: IfNotPresent
           args: [serve]
+          # Kubernetes first evicts the pods that use more than they request. Adjust the memory to your data.
+          resources:
+            requests: { cpu: "1", memory: 2Gi }
           env:
             - name: QUIPU_SITE
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

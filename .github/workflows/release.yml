@@ -22,14 +22,20 @@ jobs:
     needs: version
     strategy:
       matrix:
-        # The older Ubuntu has the older glibc, so its programs run on more systems.
-        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-15]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: cargo build --release --locked --package quipu --bins
+      - if: runner.os == 'macOS'
+        run: cargo build --release --locked --package quipu --bins
+      # The image has an older glibc than the runner, so its programs run on more systems.
+      - if: runner.os == 'Linux'
+        run: |
+          docker run --rm --user "$(id -u)" --volume "$PWD:/src" --volume "$(rustc --print sysroot):/rust:ro" \
+            --workdir /src --env CARGO_HOME=/tmp/cargo --env PATH=/rust/bin:/usr/bin \
+            buildpack-deps:22.04 cargo build --release --locked --package quipu --bins
       - run: target/release/quipu challenge 4
       - name: Pack the programs
         run: |
