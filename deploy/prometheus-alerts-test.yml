@@ -10,6 +10,7 @@ tests:
       - { series: 'quipu_home_missing{instance="paris"}', values: "1x5 0x25" }
       - { series: 'quipu_ready{instance="paris"}', values: "1x30" }
       - { series: 'quipu_log_writable{instance="paris"}', values: "1x20 0x10" }
+      - { series: 'quipu_shared_log_warnings{instance="paris"}', values: "0x10 1x20" }
       - { series: 'quipu_shared_log_up{instance="paris"}', values: "1x10 0x20" }
       - { series: 'quipu_peer_up{instance="paris", site="tokyo"}', values: "1x10 0x20" }
       - { series: 'quipu_peer_up{instance="paris", site="oslo"}', values: "1x30" }
@@ -66,6 +67,14 @@ tests:
             exp_annotations:
               summary: paris cannot reach the shared log
               description: The site keeps serving, but its changes do not replicate. With --fsync log, it rejects writes.
+      - { eval_time: 10m, alertname: QuipuSharedLogAtRisk }
+      - eval_time: 13m
+        alertname: QuipuSharedLogAtRisk
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The shared log of paris is at risk
+              description: NATS has too few replicas, too little space, or a release that loses streams. Run quipu doctor.
       - { eval_time: 12m, alertname: QuipuSiteUnlinked }
       - eval_time: 17m
         alertname: QuipuSiteUnlinked

@@ -92,6 +92,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach the shared log"
           description: The site keeps serving, but its changes do not replicate. With --fsync log, it rejects writes.
+      - alert: QuipuSharedLogAtRisk
+        expr: quipu_shared_log_warnings > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The shared log of {{ $labels.instance }} is at risk"
+          description: NATS has too few replicas, too little space, or a release that loses streams. Run quipu doctor.
       - alert: QuipuSiteUnlinked
         expr: quipu_peer_up == 0
         for: 5m

@@ -2,6 +2,8 @@
 //!
 //! The arguments, variables and probes come from the files. Only hosts, ports, paths and secrets are replaced.
 
+mod sharded;
+
 use std::fs;
 use std::process::Command;
 

@@ -208,7 +208,7 @@ fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
     }
     assert!(tokyo.client().call("GET a").starts_with("-LOADING"));
 
-    nats.configure("OBJ_shop", "max_age", 3_600_000_000_000);
+    nats.configure("OBJ_shop", "max_age", 3_600_000_000_000_i64);
     nats.configure("shop-0", "max_msgs", -1);
     until_info(&paris, "the stream OBJ_shop has max_age");
 

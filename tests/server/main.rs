@@ -36,6 +36,7 @@ mod http_limits;
 #[cfg(target_os = "linux")]
 mod large_values;
 mod log_faults;
+mod log_limits;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod lua;
 mod messages;
@@ -62,6 +63,7 @@ mod settings;
 mod sharded_http;
 mod shared_log;
 mod sites;
+mod slot_map;
 mod slow_link;
 mod starting;
 mod states;
@@ -72,6 +74,7 @@ mod tracking;
 mod upgrade;
 mod urls;
 mod users;
+mod websocket;
 
 use std::process::Output;
 use std::sync::atomic::{AtomicBool, Ordering};

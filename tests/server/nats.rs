@@ -66,7 +66,7 @@ impl Nats {
     }
 
     /// Changes a setting of a stream.
-    pub(crate) fn configure(&self, stream: &str, setting: &str, value: i64) {
+    pub(crate) fn configure(&self, stream: &str, setting: &str, value: impl Into<Value>) {
         let mut config =
             self.request(&format!("$JS.API.STREAM.INFO.{stream}"), "")["config"].take();
         config[setting] = value.into();
@@ -74,6 +74,12 @@ impl Nats {
             &format!("$JS.API.STREAM.UPDATE.{stream}"),
             &config.to_string(),
         );
+    }
+
+    /// Makes a stream refuse messages beyond a size.
+    pub(crate) fn limit(&self, stream: &str, bytes: i64) {
+        self.configure(stream, "discard", "new");
+        self.configure(stream, "max_bytes", bytes);
     }
 
     /// Returns one subject for each snapshot: the one that holds its chunks.
@@ -155,6 +161,10 @@ impl NatsCluster {
     pub(crate) fn fail(&mut self, node: usize, signal: Signal) {
         self.nodes[node].process.signal(signal);
         self.is_healthy[node] = false;
+    }
+
+    pub(crate) fn until_logged(&self, node: usize, text: &str) {
+        self.nodes[node].process.until_logged(text);
     }
 
     /// Waits until a healthy node leads a stream, and returns that node.

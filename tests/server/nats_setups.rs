@@ -42,6 +42,10 @@ fn check_replication(dir: &TempDir, options: &str) {
     second.until("GET k", |reply| reply == "\"1\"");
     second.until("SET lock 1 NX", |reply| reply == "+OK");
     assert!(!paris.log().contains("hunter2"));
+    assert_eq!(
+        first.info("replication", "shared_log_warnings").unwrap(),
+        ""
+    );
 }
 
 #[test]
@@ -152,19 +156,22 @@ fn streams_get_a_size_if_the_account_requires_one() {
     check_replication(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
 }
 
-/// NATS 2.9 lacks `handshake_first`, so OpenSSL plays a server that waits for TLS.
 #[test]
-#[ignore = "needs openssl"]
-fn a_site_begins_with_tls_if_nats_does_not_greet() {
+#[ignore = "needs nats-server-2.10 and openssl"]
+fn sites_begin_with_tls_at_any_of_several_addresses_if_nats_does_not_greet() {
     let dir = temp_dir();
-    let port = free_port();
+    let [port, down] = [free_port(), free_port()];
     create_certificates(dir.path(), &["server"]);
-    let options =
-        format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
-    let silent = spawn_tool(&dir, "openssl", &options);
-    silent.client(port);
+    let tls = "tls { cert_file: server.crt, key_file: server.key, handshake_first: true }";
+    fs::write(dir.path().join("conf"), tls).unwrap();
+    let _nats = spawn_tool(
+        &dir,
+        "nats-server-2.10",
+        &format!("-a 127.0.0.1 -p {port} -js -sd one -c conf"),
+    );
 
-    let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");
-    let _site = spawn_server(&dir, &options);
-    silent.until_logged("CONNECTION ESTABLISHED");
+    let log = format!("--shared-log tls://localhost:{down},tls://localhost:{port}");
+    let distrustful = spawn_server(&dir, &format!("--port 0 {log}"));
+    check_replication(&dir, &format!("{log} --tls-ca-cert-file ca.crt"));
+    distrustful.until_logged("not signed by a trusted CA");
 }

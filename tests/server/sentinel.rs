@@ -363,7 +363,11 @@ fn sites_of_a_shared_log_name_the_home_and_a_read_replica_only_lists_itself() {
     client.until("SENTINEL SENTINELS mymaster", |reply| {
         reply.contains("tokyo")
     });
-    client.expect(&[(GET_MASTER, "*-1")]);
+    client.expect(&[
+        (GET_MASTER, "*-1"),
+        ("CONFIG SET sentinel-no-master-error yes", "+OK"),
+    ]);
+    assert!(client.call(GET_MASTER).ends_with("ask another site"));
     assert_eq!(
         field_values(&mut client, "REPLICAS mymaster", "port"),
         [reader.port.to_string()]

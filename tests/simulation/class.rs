@@ -565,6 +565,22 @@ fn shared_log_and_power() {
 }
 
 #[test]
+fn shared_log_and_a_size_limit() {
+    let with_disks = Profile {
+        name: "a full shared log",
+        faults: &[FillEngine, FillEngine, Kill, Join, Isolate, Heal],
+        ..SHARED_LOG
+    };
+    let without_disks = Profile {
+        name: "a full shared log and sites without disks",
+        durabilities: &[Durability::SharedLog],
+        faults: &[FillEngine, KillDiskless, Isolate, Heal],
+        ..SHARED_LOG
+    };
+    search(SEEDS, &[with_disks, without_disks]);
+}
+
+#[test]
 fn shared_log_and_no_disks() {
     let profile = Profile {
         name: "a shared log and sites without disks",

@@ -47,6 +47,11 @@ impl Cluster {
         }
     }
 
+    /// Gives the shared log a size limit that it has reached.
+    pub(crate) fn fill_engine(&mut self) {
+        self.nats.log.fill();
+    }
+
     /// The final checks of a cluster with a fixed home that uses a shared log, or has used one for a while: read
     /// replicas are invisible, and a new site can load all data from the shared log alone.
     pub(crate) fn check_shared_log(&mut self) -> Result<(), String> {
@@ -127,14 +132,13 @@ impl Cluster {
         }
     }
 
-    /// Executes a request at the engine, and sends the answer, except for a trim. An append also wakes the waiting
+    /// Executes a request at the engine, and sends the answer. An append also wakes the waiting
     /// reads. On a lossy network, the request or its answer may be lost, and the site then gets a failure.
     fn serve(&mut self, at: usize, session: u64, request: EngineRequest) {
         if self.rng.u8(..20) == 0 {
             self.nats.log.sync();
         }
 
-        let is_trim = matches!(request, EngineRequest::Trim(_));
         let is_request_lost = self.network.is_isolated(at) || self.draw_loss();
         let mut answer = if is_request_lost {
             Answer::Failed
@@ -146,12 +150,21 @@ impl Cluster {
         if self.draw_loss() {
             answer = Answer::Failed;
         }
-        if !is_trim {
-            self.transmit_to_engine(at, session, Transit::Answer(answer));
-        }
+        self.transmit_to_engine(at, session, Transit::Answer(answer));
         if has_grown {
+            self.check_engine();
             for read in std::mem::take(&mut self.nats.reads) {
                 self.handle_engine_event(read);
+            }
+        }
+    }
+
+    /// Tells the sites that wait for a message about the size and the snapshot of a bounded log.
+    fn check_engine(&mut self) {
+        let readers = self.nats.reads.iter().map(|read| (read.at, read.session));
+        for (at, session) in readers.collect::<Vec<_>>() {
+            for reply in self.nats.log.check(at) {
+                self.transmit_to_engine(at, session, Transit::Answer(Answer::Other(reply)));
             }
         }
     }

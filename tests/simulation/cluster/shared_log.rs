@@ -9,6 +9,9 @@ use quipu_site::{EngineReply, EngineRequest, SnapshotStep, StoredMessage};
 /// Maximum number of messages that one answer has.
 const MAX_BATCH: usize = 3;
 
+/// The smallest size limit, in bytes.
+const MIN_LIMIT: u64 = 3000;
+
 /// The content of the engine.
 #[derive(Clone, Default)]
 pub(crate) struct Engine {
@@ -25,6 +28,8 @@ pub(crate) struct SharedLog {
     /// An earlier state, to which a power cut takes the engine back.
     on_disk: Engine,
     sessions: Vec<Session>,
+    /// The size limit of all messages, in bytes.
+    limit: Option<u64>,
 }
 
 #[derive(Clone, Default)]
@@ -34,8 +39,10 @@ struct Session {
     snapshot: Vec<Vec<u8>>,
     /// The index of the next part of `loading`.
     part: usize,
-    /// The snapshot that the site is loading, as it was at the first request.
+    /// The snapshot that the session has last opened or written.
     loading: Option<Vec<Vec<u8>>>,
+    /// The snapshot that the unfinished one may replace.
+    replaces: Option<Vec<Vec<u8>>>,
 }
 
 /// An owned [`EngineReply`].
@@ -46,6 +53,7 @@ pub(crate) enum Answer {
     Part(Option<Vec<u8>>),
     Saved,
     Failed,
+    Other(EngineReply<'static>),
 }
 
 impl Answer {
@@ -61,6 +69,7 @@ impl Answer {
             Self::Part(part) => EngineReply::Part(part.as_deref()),
             Self::Saved => EngineReply::Saved,
             Self::Failed => EngineReply::Failed,
+            Self::Other(reply) => *reply,
         }
     }
 }
@@ -68,6 +77,13 @@ impl Answer {
 impl Engine {
     fn last(&self) -> u64 {
         (self.trimmed + self.messages.len()) as u64
+    }
+
+    fn used(&self) -> u64 {
+        self.messages
+            .iter()
+            .map(|stored| stored.message.len() as u64)
+            .sum()
     }
 
     /// Returns the position of a site's last message, or 0.
@@ -86,9 +102,14 @@ impl Engine {
         self.messages.get(from..).unwrap_or_default()
     }
 
-    /// Appends a message, but only if the site's previous message is at the position `after`.
+    /// Appends a message, but only if the site's previous message is at the position `after`, or was trimmed.
     fn append(&mut self, site: NodeName, after: u64, message: Vec<u8>) -> Answer {
-        if self.last_position_of(site) != after {
+        let expected = if after <= self.trimmed as u64 {
+            0
+        } else {
+            after
+        };
+        if self.last_position_of(site) != expected {
             return Answer::Failed;
         }
         let position = self.last() + 1;
@@ -136,6 +157,28 @@ impl SharedLog {
         };
     }
 
+    /// Limits the log to its present size, unless that is very small.
+    pub(crate) fn fill(&mut self) {
+        self.limit = Some(self.engine.used().max(MIN_LIMIT));
+    }
+
+    /// Returns what the periodic check of a bounded log tells a site.
+    pub(crate) fn check(&mut self, at: usize) -> Vec<EngineReply<'static>> {
+        let Some(limit) = self.limit else {
+            return Vec::new();
+        };
+
+        self.session(at);
+        let mut replies = vec![EngineReply::Usage {
+            used: self.engine.used(),
+            limit,
+        }];
+        if self.sessions[at].loading != self.engine.snapshot {
+            replies.push(EngineReply::SnapshotReplaced(self.engine.last()));
+        }
+        replies
+    }
+
     /// Puts the engine's content on its disk.
     pub(crate) fn sync(&mut self) {
         self.on_disk = self.engine.clone();
@@ -160,6 +203,13 @@ impl SharedLog {
                 engine.last(),
                 engine.last_position_of(site),
             ),
+            EngineRequest::Append(_, message)
+                if self
+                    .limit
+                    .is_some_and(|limit| engine.used() + message.len() as u64 > limit) =>
+            {
+                Answer::Other(EngineReply::Full)
+            }
             EngineRequest::Append(after, message) => engine.append(site, after, message),
             EngineRequest::Read(after) => Answer::Read(
                 engine
@@ -183,17 +233,24 @@ impl SharedLog {
             }
             EngineRequest::Save(step) => {
                 match step {
-                    SnapshotStep::Begin => session.snapshot.clear(),
+                    SnapshotStep::Begin => {
+                        session.snapshot.clear();
+                        session.replaces.clone_from(&session.loading);
+                    }
                     SnapshotStep::Part(part) => session.snapshot.push(part.into_vec()),
+                    SnapshotStep::End(_) if session.replaces != engine.snapshot => {
+                        return Answer::Other(EngineReply::SnapshotRefused);
+                    }
                     SnapshotStep::End(_) => {
                         engine.snapshot = Some(std::mem::take(&mut session.snapshot));
+                        session.loading.clone_from(&engine.snapshot);
                     }
                 }
                 Answer::Saved
             }
             EngineRequest::Trim(before) => {
                 engine.trim(before);
-                Answer::Saved
+                Answer::Other(EngineReply::Writable)
             }
         }
     }

@@ -95,6 +95,8 @@ pub(crate) enum Fault {
     SkipMinutes,
     /// The engine of the shared log loses its latest messages.
     RollBackEngine,
+    /// The shared log reaches a size limit, which stays.
+    FillEngine,
     /// The site restarts with a shared log in place of links, or the reverse.
     SwitchTransport,
     /// The site is upgraded, or downgraded.
@@ -325,6 +327,7 @@ impl Cluster {
             Fault::JumpClock => self.machines[at].clock_offset = self.rng.i64(-8..8) * 3_000,
             Fault::SkipMinutes => self.skipped += 300_000,
             Fault::RollBackEngine => self.roll_back_engine(),
+            Fault::FillEngine => self.fill_engine(),
             Fault::SwitchTransport => {
                 self.crash(at, false, Some(1));
                 self.machines[at].is_on_shared_log ^= true;

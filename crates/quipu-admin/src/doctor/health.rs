@@ -25,6 +25,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     findings.extend(fixed_home(survey));
     findings.extend(unstable_leader(survey));
     findings.extend(missing_links(survey));
+    findings.extend(shared_log_risks(survey));
     findings.extend(clock_skew(survey));
     findings.extend(stream_id_collision(survey));
 
@@ -85,12 +86,32 @@ fn unchecked_sites(survey: &Survey) -> Vec<Finding> {
     silent.chain(partial).collect()
 }
 
-/// Reports each problem of a home once, with the sites that see it.
+/// Returns the sites that can observe the others. Without its shared log, a site would report running sites as lost.
+fn observers(survey: &Survey) -> impl Iterator<Item = &SiteStatus> {
+    survey
+        .sites
+        .iter()
+        .filter(|site| site.text("shared_log_problem").is_empty())
+}
+
 fn home_problems(survey: &Survey) -> Vec<Finding> {
+    listed_problems(observers(survey), "home_problem", "home")
+}
+
+fn shared_log_risks(survey: &Survey) -> Vec<Finding> {
+    listed_problems(survey.sites.iter(), "shared_log_warnings", "shared-log")
+}
+
+/// Reports each problem in a field of `INFO` once, with the sites that see it.
+fn listed_problems<'a>(
+    sites: impl Iterator<Item = &'a SiteStatus>,
+    field: &str,
+    check: &'static str,
+) -> Vec<Finding> {
     let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for site in &survey.sites {
+    for site in sites {
         for problem in site
-            .text("home_problem")
+            .text(field)
             .split("; ")
             .filter(|problem| !problem.is_empty())
         {
@@ -101,7 +122,7 @@ fn home_problems(survey: &Survey) -> Vec<Finding> {
     let finding = |(problem, sites): (&str, Vec<&str>)| {
         Finding::new(
             Warning,
-            "home",
+            check,
             problem.to_owned(),
             &format!("Reported by {}.", sites.join(", ")),
         )
@@ -146,11 +167,7 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
 fn missing_links(survey: &Survey) -> Vec<Finding> {
     let mut missing: BTreeMap<&str, (BTreeSet<&str>, u64)> = BTreeMap::new();
     // A read replica needs no links.
-    for site in survey
-        .sites
-        .iter()
-        .filter(|site| !site.is_set("slave_read_only"))
-    {
+    for site in observers(survey).filter(|site| !site.is_set("slave_read_only")) {
         for link in site.links().filter(|link| !link.is_up) {
             let (sites, lag) = missing.entry(link.to).or_default();
             sites.insert(site.name());

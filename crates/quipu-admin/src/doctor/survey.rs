@@ -275,6 +275,11 @@ impl SiteStatus {
             for address in others.filter_map(|node| node.split([' ', '@']).nth(1)) {
                 site.add_other("", address);
             }
+
+            let distant = site.text("servers_of_other_regions").to_owned();
+            for address in distant.split_terminator(',') {
+                site.add_other("", address);
+            }
         }
 
         if site.counts_races() {

@@ -93,6 +93,16 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "warning channel",
         ),
         ("master_left_out0:1", "", "warning migration"),
+        (
+            "shared_log_warnings:one",
+            "shared_log_warnings:one",
+            "warning shared-log",
+        ),
+        (
+            "shared_log_problem:down home_problem:lost",
+            "",
+            "warning shared-log",
+        ),
         ("clock_status:wrong", "", "warning clock"),
         (
             "clock_wrong_at:oslo",

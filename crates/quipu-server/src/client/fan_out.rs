@@ -75,11 +75,22 @@ pub(super) fn in_each_shard<T>(
     server: &mut Server,
     session: &mut Session,
     range: u16,
+    f: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
+) -> Result<Vec<T>> {
+    in_shards(server.shards.ranges(), server, session, range, f)
+}
+
+/// Like [`in_each_shard`], for the shards of some ranges.
+fn in_shards<T>(
+    ranges: Vec<u16>,
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
     mut f: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
 ) -> Result<Vec<T>> {
     with_range_restored(server, session, range, |server, session| {
         let mut results = Vec::new();
-        for range in server.shards.ranges() {
+        for range in ranges {
             let (shard, global) = session.use_shard(server, range)?;
             results.push(f(shard, global));
         }
@@ -144,7 +155,7 @@ fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>
     command.is_store() && command.writes && server.shards.iter().any(is_at_home)
 }
 
-/// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
+/// Returns the reply to a command that reads the keys of all [listed ranges](Server::listed_ranges), or `None` for any other.
 pub(super) fn read_across_shards(
     server: &mut Server,
     session: &mut Session,
@@ -161,19 +172,31 @@ pub(super) fn read_across_shards(
             scan(server, session, &args[1..])
         }),
         Routing::CountKeys => {
-            let counts = in_each_shard(server, session, range, |shard, _| {
-                let site = &mut shard.host.site;
-                let database = site.database(database)?;
-                Ok(site.count_keys(database))
-            });
+            let counts = in_shards(
+                server.listed_ranges(),
+                server,
+                session,
+                range,
+                |shard, _| {
+                    let site = &mut shard.host.site;
+                    let database = site.database(database)?;
+                    Ok(site.count_keys(database))
+                },
+            );
             counts.map(|counts| counts.iter().sum::<usize>().into())
         }
         Routing::ListKeys => {
-            let lists = in_each_shard(server, session, range, |shard, _| {
-                let site = &mut shard.host.site;
-                let keys = site.matching_keys(site.database(database)?, args[1]);
-                Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
-            });
+            let lists = in_shards(
+                server.listed_ranges(),
+                server,
+                session,
+                range,
+                |shard, _| {
+                    let site = &mut shard.host.site;
+                    let keys = site.matching_keys(site.database(database)?, args[1]);
+                    Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
+                },
+            );
             lists.map(|lists| Response::array(lists.into_iter().flatten()))
         }
         _ => return None,
@@ -190,8 +213,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
         .map_err(|_| "ERR invalid cursor")?;
 
     let mut rest = server
-        .shards
-        .ranges()
+        .listed_ranges()
         .into_iter()
         .skip_while(|range| u64::from(*range) < cursor >> CURSOR_BITS);
     let Some(range) = rest.next() else {
@@ -215,18 +237,20 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     Ok(page(next, keys))
 }
 
-/// Chooses a range with a probability proportional to its number of keys. Returns `None` if there are no keys.
+/// Chooses a listed range with a probability proportional to its number of keys.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
     let size = |shard: &Shard| shard.host.site.database_stats(database).keys;
-    let total: usize = server.shards.iter().map(size).sum();
+    let listed = server.listed_ranges();
+    let shards = listed.iter().filter_map(|range| server.shards.get(*range));
+    let total: usize = shards.clone().map(size).sum();
 
     let mut index = fastrand::usize(..total.max(1));
-    for shard in server.shards.iter() {
+    for shard in shards {
         let keys = size(shard);
         if index < keys {
             return Some(shard.range());
         }
         index -= keys;
     }
-    None
+    listed.first().copied()
 }

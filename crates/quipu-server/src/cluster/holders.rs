@@ -19,9 +19,17 @@ pub(crate) struct Holder {
     /// The total number of ranges in the server's configuration.
     #[serde(default)]
     pub(crate) count: u16,
+    /// The name of its region, which can be empty.
+    #[serde(default)]
+    pub(crate) region: String,
 }
 
 impl Holder {
+    /// Returns true if both describe the same server.
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        self.port == other.port && self.host == other.host
+    }
+
     /// Returns the address of the server, as `host:port`.
     pub(crate) fn address(&self) -> String {
         let Self { host, port, .. } = self;
@@ -33,14 +41,14 @@ impl Holder {
     }
 }
 
-/// All known servers. If several hold the same range, clients are sent to the first. Suspected servers come last.
+/// All known servers. Near ones come first, and suspected ones last.
 #[derive(Debug, Default)]
 pub(crate) struct Holders(Vec<KnownHolder>);
 
 #[derive(Debug)]
 struct KnownHolder {
     holder: Holder,
-    /// True if it is on the same machine as this server.
+    /// True if it is on the same machine or in the same region as this server.
     is_near: bool,
     /// The monotonic time of the latest announcement. `None` if the server cannot time out.
     last_seen: Option<u64>,
@@ -71,7 +79,6 @@ impl Holders {
     }
 
     fn sort(&mut self) {
-        // Servers on other machines sort in the same order at every server.
         self.0
             .sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
     }
@@ -93,6 +100,13 @@ impl Holders {
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
         self.0.iter().map(|known| &known.holder)
+    }
+
+    /// Returns all servers in an order that is the same at each of them. Suspected servers come last.
+    pub(super) fn in_common_order(&self) -> Vec<&Holder> {
+        let mut all: Vec<_> = self.0.iter().collect();
+        all.sort_by_key(|&known| (known.is_suspect, &known.holder.host, known.holder.port));
+        all.into_iter().map(|known| &known.holder).collect()
     }
 
     /// Returns the servers that serve a range, in order of preference.

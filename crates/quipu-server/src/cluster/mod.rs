@@ -4,11 +4,12 @@
 //! sites, homes and WAL. A server holds some ranges, each as a shard, and redirects clients with other keys.
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
-//! the connections to them for HTTP clients, which are not redirected.
+//! the connections to them for HTTP clients, which are not redirected. `slot_map.rs` has the roles that clients see.
 
 mod holders;
 pub(crate) mod proxies;
 pub(crate) mod route;
+pub(crate) mod slot_map;
 
 use std::collections::BTreeSet;
 
@@ -85,6 +86,7 @@ impl Ranges {
             ranges: own.clone(),
             held: own.clone(),
             count: holding.count,
+            region: config.service.region.clone(),
         };
 
         // The processes on this machine have consecutive ports.
@@ -169,7 +171,8 @@ impl Ranges {
             self.map
                 .suspect_silent(self.echo.saturating_sub(SUSPICION_TIMEOUT));
         } else {
-            let is_near = holder.host == self.me.host;
+            let is_near = holder.host == self.me.host
+                || !holder.region.is_empty() && holder.region == self.me.region;
             broker.add_route(holder.address());
             self.map.update(holder, is_near, Some(monotonic()));
         }
@@ -256,7 +259,7 @@ impl Ranges {
         self.other_holders(range).next()
     }
 
-    /// Returns the other servers of a range, in the order in which clients should try them.
+    /// Returns the other servers of a range, in the order in which a proxy should try them.
     pub(crate) fn other_holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
         self.map
             .holders(range)

@@ -6,9 +6,10 @@ use sha2::{Digest, Sha256};
 
 use super::Ranges;
 use super::holders::Holder;
+use super::slot_map::SlotMap;
 use crate::net::resp::hex;
 use crate::registry::Client;
-use crate::slots::{Range, slot};
+use crate::slots::slot;
 
 /// The error for a command whose keys are in several slots.
 pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -57,7 +58,12 @@ impl Ranges {
             return Ok(());
         }
 
-        let holder = self.other_holder(range).ok_or(RouteError::NotServed)?;
+        // The map has this server as the master of a leaving range until its next announcement.
+        let master = self.slot_map().group_of(range).map(|group| group.master);
+        let holder = master
+            .filter(|master| !master.is(&self.me))
+            .or_else(|| self.other_holder(range))
+            .ok_or(RouteError::NotServed)?;
         let Node { host, port, .. } = self.node(holder, client);
         Err(RouteError::Moved { slot, host, port })
     }
@@ -71,24 +77,22 @@ impl Ranges {
         is_here && (self.me.ranges.contains(&range) || is_last_holder())
     }
 
-    /// Returns each range that is served, with its servers.
-    pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
-        let nodes = |range| {
-            self.map
-                .holders(range)
-                .map(|holder| self.node(holder, client))
-                .collect::<Vec<_>>()
-        };
-        let all = self
-            .range(0)
+    pub(crate) fn slot_map(&self) -> SlotMap<'_> {
+        SlotMap::new(&self.me, self.map.in_common_order())
+    }
+
+    /// Returns the addresses of the servers in other regions, which the slot map may lack.
+    pub(crate) fn unmapped_addresses(&self) -> Vec<String> {
+        let others = self
+            .map
             .all()
-            .map(|range| (range, nodes(range.number)));
-        all.filter(|(_, nodes)| !nodes.is_empty()).collect()
+            .filter(|holder| holder.region != self.me.region);
+        others.map(Holder::address).collect()
     }
 
     /// Returns a holder with the address under which this client can reach it. A client on the TLS port gets the
     /// holder's TLS port.
-    fn node(&self, holder: &Holder, client: &Client) -> Node {
+    pub(crate) fn node(&self, holder: &Holder, client: &Client) -> Node {
         let local = client.local.parse::<SocketAddr>().ok();
         let has_tls = local.is_some_and(|local| Some(local.port()) == self.tls_port);
         let port = match holder.tls_port {
@@ -107,7 +111,7 @@ impl Ranges {
             host,
             port,
             id: id(holder),
-            is_me: self.me.address() == holder.address(),
+            is_me: holder.is(&self.me),
         }
     }
 

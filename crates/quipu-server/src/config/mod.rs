@@ -464,6 +464,8 @@ pub(crate) struct Tunables {
     pub(crate) master_name: String,
     /// `sentinel-replica-role`: true if `ROLE` reports a replica at a site that names another one as the master.
     pub(crate) has_replica_role: bool,
+    /// `sentinel-no-master-error`: true if a site that names no master replies with an error instead of null.
+    pub(crate) has_no_master_error: bool,
     /// `masteruser`: the user as which `REPLICAOF` logs in.
     pub(crate) source_user: String,
     /// `masterauth`: the password of that user.
@@ -488,6 +490,7 @@ impl Default for Tunables {
             script_timeout: 5000,
             master_name: "mymaster".to_owned(),
             has_replica_role: false,
+            has_no_master_error: false,
             source_user: String::new(),
             source_password: String::new(),
             stored: BTreeMap::new(),

@@ -14,6 +14,8 @@ pub struct ServiceConfig {
     pub ranges: Option<u16>,
     /// The ranges of this machine, ascending. `None` stands for all.
     pub hold: Option<Vec<u16>>,
+    /// The region of this machine, or empty. Each region that holds all ranges has its own slot map.
+    pub region: String,
     /// The file for log messages. `None` stands for stderr.
     pub log_file: Option<PathBuf>,
     /// The format of log messages. `None` takes text, or only the message on a terminal.
@@ -30,6 +32,7 @@ impl Default for ServiceConfig {
             cores: 1,
             ranges: None,
             hold: None,
+            region: String::new(),
             log_file: None,
             log_format: None,
             pid_file: None,

@@ -9,23 +9,22 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use async_nats::jetstream::Context;
-use async_nats::jetstream::message::PublishMessage;
-use async_nats::jetstream::object_store::{self, Object, ObjectStore};
-use async_nats::jetstream::stream::{Config, Stream};
+use async_nats::jetstream::object_store;
+use async_nats::jetstream::stream::Config;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
-use futures_util::StreamExt;
 use quipu_site::SnapshotStep;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
-use super::engine::check_retention;
+use super::api::{ConditionalWrite, JetStream, MAX_LOOKUPS, WriteOutcome};
 use super::error::{FailureKind, NatsError, failed};
-use super::traffic::Traffic;
+use super::object::{ObjectReader, format_digest};
+use super::reader::StreamReader;
+use super::risks::{checked_config, replica_warning};
 use crate::clock::instant;
-use crate::net::framing::{frame, receive_bytes};
+use crate::net::framing::frame;
 use crate::net::resp::hex;
 
 /// The name of the object.
@@ -34,9 +33,6 @@ const OBJECT: &str = "0";
 /// The size of a chunk, in bytes.
 const CHUNK: usize = 128 << 10;
 
-/// Maximum size of a part of a snapshot, in bytes.
-const MAX_PART: usize = 1 << 30;
-
 /// Time without a new chunk after which unfinished snapshots are removed.
 const ABANDON_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -44,22 +40,28 @@ const NO_BUCKET: &str = "NATS has no object store for snapshots";
 const CANNOT_READ: &str = "cannot read the snapshot";
 const CANNOT_WRITE: &str = "cannot write a snapshot";
 
+const TOO_SMALL: &str = "a snapshot does not fit into NATS, so the shared log cannot be trimmed: raise \
+    --shared-log-max-bytes or the storage limit of NATS";
+
 /// The ids of objects, each with its number of chunks.
 type ChunkCounts = Vec<(String, usize)>;
 
 /// The object store that holds the snapshot of one shared log.
-pub(crate) struct Bucket {
+pub(super) struct Bucket {
     name: String,
-    context: Context,
-    traffic: Rc<Traffic>,
-    objects: ObjectStore,
-    stream: Stream<()>,
+    api: Rc<JetStream>,
+    stream: String,
     /// The beginning of the ids of this site's snapshots. `None` if it writes nothing.
     author: Option<String>,
-    loading: Mutex<Option<Object>>,
+    loading: Mutex<Option<ObjectReader>>,
     saving: Mutex<Option<Upload>>,
     /// True if a complete snapshot was found or written on this connection.
     had_snapshot: Cell<bool>,
+    /// The id of the snapshot that the site has last loaded or written. It may replace no other.
+    known: RefCell<Option<String>>,
+    /// True if the latest upload has exceeded a limit.
+    is_too_small: Cell<bool>,
+    replica_warning: RefCell<Option<String>>,
     /// The unfinished snapshots, and the time since which they have not changed.
     unfinished: RefCell<(ChunkCounts, Instant)>,
 }
@@ -72,6 +74,8 @@ struct Upload {
     digest: Sha256,
     size: usize,
     chunks: usize,
+    /// The sequence number of its last chunk, or 0.
+    last: u64,
 }
 
 /// The content of the bucket.
@@ -84,19 +88,27 @@ struct Listing {
     unfinished: ChunkCounts,
 }
 
+impl Listing {
+    /// Returns the id of the complete snapshot.
+    fn id(&self) -> Option<String> {
+        self.meta["nuid"]
+            .as_str()
+            .filter(|_| self.is_complete)
+            .map(str::to_owned)
+    }
+}
+
 impl Bucket {
     /// Opens the bucket, and creates it if necessary. A new one gets the replicas and the size limit of the stream
     /// `log`. `site` is `None` for a read replica, which writes nothing.
-    pub(crate) async fn open(
-        context: &Context,
-        traffic: &Rc<Traffic>,
+    pub(super) async fn open(
+        api: &Rc<JetStream>,
         name: &str,
         log: &Config,
         site: Option<&str>,
     ) -> Result<Self, NatsError> {
-        let objects = if let Ok(objects) = context.get_object_store(name).await {
-            objects
-        } else {
+        let stream = format!("OBJ_{name}");
+        if api.find_stream(&stream, NO_BUCKET).await?.is_none() {
             let bucket = name.to_owned();
             let config = object_store::Config {
                 bucket,
@@ -104,37 +116,49 @@ impl Bucket {
                 max_bytes: log.max_bytes,
                 ..Default::default()
             };
-            context.create_object_store(config).await.map_err(|error| {
-                match failed(NO_BUCKET)(error) {
+            api.context()
+                .create_object_store(config)
+                .await
+                .map_err(|error| match failed(NO_BUCKET)(error) {
                     error if log.max_bytes > 0 => NatsError::new(format!(
                         "{error}; it needs {} bytes, like the log: see --shared-log-max-bytes",
                         log.max_bytes
                     )),
                     error => error,
-                }
-            })?
-        };
+                })?;
+        }
 
         Ok(Self {
             name: name.to_owned(),
-            context: context.clone(),
-            traffic: Rc::clone(traffic),
-            objects,
-            stream: context
-                .get_stream_no_info(format!("OBJ_{name}"))
-                .await
-                .map_err(failed(NO_BUCKET))?,
+            api: Rc::clone(api),
+            stream,
             author: site.map(|site| hex(&Sha256::digest(site)[..4])),
             loading: Mutex::default(),
             saving: Mutex::default(),
             had_snapshot: Cell::new(false),
+            known: RefCell::default(),
+            is_too_small: Cell::new(false),
+            replica_warning: RefCell::default(),
             unfinished: RefCell::new((Vec::new(), instant())),
         })
     }
 
+    pub(super) fn stream(&self) -> &str {
+        &self.stream
+    }
+
+    /// Returns the risks that an operator should know.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
+        let size = self.is_too_small.get().then(|| TOO_SMALL.to_owned());
+        size.into_iter()
+            .chain(self.replica_warning.borrow().clone())
+    }
+
+    /// Returns true if the bucket has a snapshot that the site has neither loaded nor written.
+    ///
     /// Fails if the bucket can lose the snapshot, or has lost it. Except at a read replica, it removes abandoned
     /// uploads, and a snapshot that already lacked chunks when this connection found it.
-    pub(crate) async fn check(&self) -> Result<(), NatsError> {
+    pub(super) async fn check(&self) -> Result<bool, NatsError> {
         // The listing may be older than a snapshot that this site completes meanwhile.
         let had_snapshot = self.had_snapshot.get();
         let listing = self.fetch_listing().await?;
@@ -144,6 +168,9 @@ impl Bucket {
             return Err(NatsError::new("the snapshot was removed from NATS"));
         }
 
+        let is_replaced = listing.id() != *self.known.borrow();
+        self.is_too_small
+            .update(|is_too_small| is_too_small && !is_replaced);
         let is_abandoned = {
             let mut unfinished = self.unfinished.borrow_mut();
             if unfinished.0 != listing.unfinished {
@@ -160,68 +187,117 @@ impl Bucket {
         if self.author.is_some() && (is_abandoned || is_corrupt) {
             self.remove_unfinished(listing).await?;
         }
-        Ok(())
+        Ok(is_replaced)
     }
 
     /// Opens the snapshot, and returns its first part. Returns `None` if there is no snapshot, or it lacks chunks.
-    pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, NatsError> {
-        if !self.fetch_listing().await?.is_complete {
-            return Ok(None);
-        }
+    pub(super) async fn load(&self) -> Result<Option<Vec<u8>>, NatsError> {
+        for _ in 0..MAX_LOOKUPS {
+            let listing = self.fetch_listing().await?;
+            let Some(id) = listing.id() else {
+                self.known.take();
+                return Ok(None);
+            };
 
-        self.had_snapshot.set(true);
-        *self.loading.lock().await = Some(
-            self.traffic
-                .request(self.objects.get(OBJECT), CANNOT_READ)
-                .await?,
-        );
-        self.load_more().await
+            let chunks = StreamReader::new(&self.api, &self.stream, Some(self.subject(&id)), 0);
+            let mut object = ObjectReader::new(chunks, listing.meta);
+            if let Some(part) = object.first_part().await? {
+                self.had_snapshot.set(true);
+                self.known.replace(Some(id));
+                *self.loading.lock().await = Some(object);
+                return Ok(Some(part));
+            }
+        }
+        Err(
+            NatsError::new(format!("{CANNOT_READ}: its first part is missing"))
+                .with_kind(FailureKind::Transient),
+        )
     }
 
-    /// Returns the next part of the snapshot that [`Bucket::load`] has opened, or `None` if none is open.
-    pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
+    /// Returns the next part of the snapshot that [`Bucket::load`] has opened, or `None` at its end.
+    pub(super) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else {
             return Ok(None);
         };
-        receive_bytes(object, MAX_PART)
-            .await
-            .map(Some)
-            .map_err(failed(CANNOT_READ))
+        object.next_part(&self.api.traffic).await
     }
 
     /// Frees the chunks that were read ahead.
-    pub(crate) async fn end_loading(&self) {
+    pub(super) async fn end_loading(&self) {
         *self.loading.lock().await = None;
     }
 
-    /// Performs one step of writing a snapshot.
-    pub(crate) async fn save(&self, step: SnapshotStep) -> Result<(), NatsError> {
+    /// Performs one step of writing a snapshot. Removes the upload and returns false if it does not fit, or if another
+    /// site was faster.
+    pub(super) async fn save(&self, step: SnapshotStep) -> Result<bool, NatsError> {
         let mut saving = self.saving.lock().await;
-        match (step, &mut *saving) {
-            (SnapshotStep::Begin, _) => *saving = Some(self.begin().await?),
-            (SnapshotStep::Part(part), Some(saving)) => {
-                let part = frame(Vec::new(), &part).map_err(failed(CANNOT_WRITE))?;
-                let subject = self.subject(&saving.id);
-                for chunk in part.chunks(CHUNK) {
-                    saving.digest.update(chunk);
-                    saving.size += chunk.len();
-                    saving.chunks += 1;
-                    let message = PublishMessage::build().payload(chunk.to_vec().into());
-                    self.traffic
-                        .store(&self.context, &subject, message, chunk.len(), CANNOT_WRITE)
-                        .await?;
-                }
+        let is_saved = match (step, &mut *saving) {
+            (SnapshotStep::Begin, _) => {
+                *saving = self.begin().await?;
+                saving.is_some()
             }
-            (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
-            (_, None) => return Err(NatsError::new(format!("{CANNOT_WRITE}: it has not begun"))),
+            (SnapshotStep::Part(part), Some(upload)) => {
+                let part = frame(Vec::new(), &part).map_err(failed(CANNOT_WRITE))?;
+                self.add(upload, &part).await?
+            }
+            (SnapshotStep::End(_), Some(upload)) => self.end(upload).await?,
+            (_, None) => false,
+        };
+
+        if !is_saved && let Some(upload) = saving.take() {
+            self.purge(&upload.id, None).await?;
         }
-        Ok(())
+        Ok(is_saved)
     }
 
-    /// Begins an upload. If this site has left an unfinished one, all unfinished snapshots are removed first.
-    async fn begin(&self) -> Result<Upload, NatsError> {
+    /// Adds bytes to an upload. Returns false if NATS refuses them.
+    async fn add(&self, upload: &mut Upload, bytes: &[u8]) -> Result<bool, NatsError> {
+        let subject = self.subject(&upload.id);
+        for chunk in bytes.chunks(CHUNK) {
+            let Some(sequence) = self.store(&subject, upload.last, chunk.to_vec()).await? else {
+                return Ok(false);
+            };
+            upload.last = sequence;
+            upload.digest.update(chunk);
+            upload.size += chunk.len();
+            upload.chunks += 1;
+        }
+        Ok(true)
+    }
+
+    /// Stores a chunk or a meta message after the one with the sequence number `after`, and returns its own.
+    async fn store(
+        &self,
+        subject: &str,
+        after: u64,
+        payload: Vec<u8>,
+    ) -> Result<Option<u64>, NatsError> {
+        let is_rollup = subject == self.meta_subject();
+        let write = ConditionalWrite {
+            stream: &self.stream,
+            subject,
+            after,
+            payload: payload.into(),
+            is_rollup,
+        };
+        match Box::pin(self.api.store(&write, CANNOT_WRITE)).await? {
+            WriteOutcome::Stored(sequence) => return Ok(Some(sequence)),
+            WriteOutcome::Full => self.is_too_small.set(true),
+            WriteOutcome::Conflict(_) => {}
+        }
+        Ok(None)
+    }
+
+    /// Begins an upload, unless the site does not know the current snapshot. If this site has left an unfinished one, all
+    /// unfinished snapshots are removed first.
+    async fn begin(&self) -> Result<Option<Upload>, NatsError> {
+        let known = self.known.borrow().clone();
         let listing = self.fetch_listing().await?;
+        if listing.id() != known {
+            return Ok(None);
+        }
+
         let author = self.author.as_deref().unwrap_or_default();
 
         // Otherwise a site that is interrupted again and again would fill the bucket.
@@ -230,32 +306,31 @@ impl Bucket {
             .iter()
             .any(|(id, _)| id.starts_with(author));
         let replaces = if has_own {
-            self.remove_unfinished(listing)
-                .await?
-                .ok_or_else(superseded_error)?
+            self.remove_unfinished(listing).await?
         } else {
-            listing.sequence
+            Some(listing.sequence)
         };
 
         let id = format!("{author}{:016x}", fastrand::u64(..));
-        Ok(Upload {
+        Ok(replaces.map(|replaces| Upload {
             id,
             replaces,
             digest: Sha256::new(),
             size: 0,
             chunks: 0,
-        })
+            last: 0,
+        }))
     }
 
-    /// Makes an upload the current snapshot. If another site was faster, it removes the upload and fails.
-    async fn end(&self, saving: &Upload) -> Result<(), NatsError> {
+    /// Makes an upload the current snapshot. Returns false if another site was faster.
+    async fn end(&self, saving: &Upload) -> Result<bool, NatsError> {
         let meta = json!({
             "name": OBJECT,
             "bucket": self.name,
             "nuid": saving.id,
             "size": saving.size,
             "chunks": saving.chunks,
-            "digest": format!("SHA-256={}", URL_SAFE.encode(saving.digest.clone().finalize())),
+            "digest": format_digest(&saving.digest),
             "options": { "max_chunk_size": CHUNK },
         });
 
@@ -263,13 +338,19 @@ impl Bucket {
             .fetch_chunk_counts()
             .await?
             .contains(&(saving.id.clone(), saving.chunks));
-        if has_all && self.commit(&meta, saving.replaces).await?.is_some() {
-            self.had_snapshot.set(true);
-            return Ok(());
+        if !has_all {
+            return Ok(false);
         }
 
-        self.purge(&saving.id, None).await?;
-        Err(superseded_error())
+        // The reply can be lost, and another site can have stored the meta message again since.
+        let is_current = self.commit(&meta, saving.replaces).await?.is_some()
+            || self.fetch_meta().await?.1 == meta;
+        if is_current {
+            self.had_snapshot.set(true);
+            self.is_too_small.set(false);
+            self.known.replace(Some(saving.id.clone()));
+        }
+        Ok(is_current)
     }
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
@@ -285,21 +366,9 @@ impl Bucket {
     /// Stores a meta message if the current one has the sequence number `replaces`, and removes the older chunks of all
     /// other snapshots. Returns the new sequence number, or `None` if another site has replaced the message first.
     async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, NatsError> {
-        let message = PublishMessage::build()
-            .payload(meta.to_string().into())
-            .header("Nats-Rollup", "sub")
-            .expected_last_subject_sequence(replaces);
         let sequence = self
-            .traffic
-            .store(
-                &self.context,
-                &self.meta_subject(),
-                message,
-                0,
-                CANNOT_WRITE,
-            )
+            .store(&self.meta_subject(), replaces, meta.to_string().into())
             .await?;
-
         if sequence.is_some() {
             for (id, _) in self.fetch_chunk_counts().await? {
                 if meta["nuid"] != *id {
@@ -312,13 +381,13 @@ impl Bucket {
 
     /// Removes the chunks of an object, or those before a sequence number.
     async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), NatsError> {
-        let purge = self
-            .stream
-            .purge()
-            .filter(self.subject(id))
-            .sequence(before.unwrap_or(0));
-        self.traffic
-            .request(purge, "cannot remove an old snapshot")
+        let request = json!({ "filter": self.subject(id), "seq": before.unwrap_or(0) });
+        self.api
+            .call(
+                &format!("STREAM.PURGE.{}", self.stream),
+                request,
+                "cannot remove an old snapshot",
+            )
             .await
             .map(drop)
     }
@@ -353,7 +422,7 @@ impl Bucket {
     /// Returns the sequence number and the content of the meta message, or 0 and null if there is none.
     async fn fetch_meta(&self) -> Result<(u64, Value), NatsError> {
         let message = self
-            .traffic
+            .api
             .last_message(&self.stream, &self.meta_subject(), CANNOT_READ)
             .await?;
         // A meta message that cannot be read names no snapshot.
@@ -365,32 +434,24 @@ impl Bucket {
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
     async fn fetch_chunk_counts(&self) -> Result<ChunkCounts, NatsError> {
-        let list = async {
-            let prefix = self.subject("");
-            let subjects = self
-                .stream
-                .info_with_subjects(">")
-                .await
-                .map_err(failed(NO_BUCKET))?;
-            check_retention(&subjects.info.config)?;
+        let request = json!({ "subjects_filter": ">" });
+        let info = self
+            .api
+            .call(&format!("STREAM.INFO.{}", self.stream), request, NO_BUCKET)
+            .await?;
+        checked_config(&info)?;
+        self.replica_warning.replace(replica_warning(&info));
 
-            // Without a limit, the list would ask for a further page.
-            let count = usize::try_from(subjects.info.state.subjects_count).unwrap_or(usize::MAX);
-            let mut subjects = subjects.take(count);
-            let mut chunks = Vec::new();
-            while let Some(subject) = subjects.next().await {
-                let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
-                chunks.extend(
-                    subject
-                        .strip_prefix(&prefix)
-                        .map(|id| (id.to_owned(), count)),
-                );
-            }
-
-            chunks.sort();
-            Ok(chunks)
-        };
-        self.traffic.wait(list).await
+        let prefix = self.subject("");
+        let subjects = info["state"]["subjects"].as_object().into_iter().flatten();
+        let mut chunks: ChunkCounts = subjects
+            .filter_map(|(subject, count)| {
+                let id = subject.strip_prefix(&prefix)?;
+                Some((id.to_owned(), count.as_u64()?.try_into().ok()?))
+            })
+            .collect();
+        chunks.sort();
+        Ok(chunks)
     }
 
     fn subject(&self, id: &str) -> String {
@@ -400,11 +461,4 @@ impl Bucket {
     fn meta_subject(&self) -> String {
         format!("$O.{}.M.{}", self.name, URL_SAFE.encode(OBJECT))
     }
-}
-
-fn superseded_error() -> NatsError {
-    NatsError::new(format!(
-        "{CANNOT_WRITE}: another site has replaced or removed it"
-    ))
-    .with_kind(FailureKind::Transient)
 }

@@ -1,20 +1,18 @@
-//! Reading the shared log, with a limit on the bytes in flight.
+//! A consumer of a stream, with a limit on the bytes in flight.
 //!
 //! The ordered consumer of `async-nats` limits only the message count, and notices silence after 30 s.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
-use async_nats::jetstream::stream::Stream;
 use async_nats::jetstream::{self, Context};
-use async_nats::{Client, Message, StatusCode, Subscriber};
+use async_nats::{Message, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
-use quipu_crdt::NodeName;
-use quipu_site::StoredMessage;
+use serde_json::json;
 
-use super::engine::decode;
+use super::api::{JetStream, StreamMessage};
 use super::error::{FailureKind, NatsError, failed};
-use super::traffic::Traffic;
 
 /// The limits of one pull request.
 const MAX_BYTES: usize = 2 << 20;
@@ -27,22 +25,23 @@ const MAX_BATCH: usize = 256;
 const EXPIRES: Duration = Duration::from_secs(20);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
+/// That interval for a replicated stream, which another node can serve.
+const FAST_HEARTBEAT: Duration = Duration::from_millis(400);
+
 /// The descriptions of the status of a pull request that has reached a limit.
 const LIMIT_REACHED: [&str; 2] = ["Message Size Exceeds MaxBytes", "Batch Completed"];
 
-const CANNOT_READ: &str = "cannot read";
+pub(super) const CANNOT_READ: &str = "cannot read";
 const LOST: &str = "a delivery was lost";
 
 /// An ephemeral consumer with at most one pull request.
-pub(crate) struct Consumer {
-    client: Client,
+pub(super) struct Consumer {
+    api: Rc<JetStream>,
     context: Context,
     /// The subjects of pull requests, and of their replies.
     subject: String,
     inbox: String,
     messages: Subscriber,
-    /// The position of the last message: its sequence number in JetStream's stream.
-    position: u64,
     /// The number of messages that this consumer has received.
     delivered: u64,
     /// The messages and bytes that the current pull request can still deliver.
@@ -51,11 +50,11 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    /// Begins to read after `position`. `api` is the prefix of JetStream's subjects.
-    pub(crate) async fn new(
-        context: &Context,
-        api: &str,
-        stream: &Stream<()>,
+    /// Begins to read after the sequence number `position`. An empty `filter` matches all subjects.
+    pub(super) async fn new(
+        api: Rc<JetStream>,
+        stream: String,
+        filter: String,
         position: u64,
     ) -> Result<Self, NatsError> {
         let config = pull::Config {
@@ -65,6 +64,7 @@ impl Consumer {
                     start_sequence: position + 1,
                 },
             },
+            filter_subject: filter,
             ack_policy: AckPolicy::None,
             inactive_threshold: Duration::from_secs(30),
             num_replicas: 1,
@@ -72,15 +72,15 @@ impl Consumer {
             ..pull::Config::default()
         };
 
-        let consumer = stream
-            .create_consumer(config)
-            .await
-            .map_err(failed(CANNOT_READ))?;
-        let info = consumer.cached_info();
-        let subject = format!("{api}.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
+        // NATS chooses a name and a node for each copy of this request, so one of them avoids a failed node.
+        let request = json!({ "stream_name": stream, "config": config });
+        let info = api
+            .call(&format!("CONSUMER.CREATE.{stream}"), request, CANNOT_READ)
+            .await?;
+        let name = info["name"].as_str().unwrap_or_default();
+        let subject = api.subject(&format!("CONSUMER.MSG.NEXT.{stream}.{name}"));
 
-        let context = context.clone();
-        let client = context.client();
+        let client = api.client();
         let inbox = client.new_inbox();
         let messages = client
             .subscribe(inbox.clone())
@@ -88,30 +88,27 @@ impl Consumer {
             .map_err(failed(CANNOT_READ))?;
 
         Ok(Self {
-            client,
-            context,
+            context: api.context(),
+            api,
             subject,
             inbox,
             messages,
-            position,
             delivered: 0,
             pending_messages: 0,
             pending_bytes: 0,
         })
     }
 
-    pub(crate) const fn position(&self) -> u64 {
-        self.position
-    }
-
-    /// Waits for the next messages, and returns at least one.
-    pub(crate) async fn read(
-        &mut self,
-        traffic: &Traffic,
-    ) -> Result<Vec<StoredMessage>, NatsError> {
+    /// Waits for the next messages, and returns at least one. Fails if the heartbeats stop.
+    pub(super) async fn read(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
+        let api = Rc::clone(&self.api);
         let mut batch = Vec::new();
         while batch.is_empty() {
-            let mut next = traffic.wait(self.next()).await?;
+            let mut next = tokio::select! {
+                biased;
+                next = api.traffic.wait(self.next()) => next?,
+                _ = api.overdue(FAST_HEARTBEAT), if api.is_replicated.get() => return Err(interrupted(LOST)),
+            };
             while let Some(message) = next {
                 batch.extend(self.process(message)?);
                 // Messages that have arrived already are passed on together.
@@ -128,11 +125,16 @@ impl Consumer {
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending_messages == 0 || self.pending_bytes == 0 {
             let expires = EXPIRES.as_nanos();
-            let heartbeat = HEARTBEAT.as_nanos();
+            let heartbeat = if self.api.is_replicated.get() {
+                FAST_HEARTBEAT
+            } else {
+                HEARTBEAT
+            };
+            let heartbeat = heartbeat.as_nanos();
             let request = format!(
                 r#"{{"batch":{MAX_MESSAGES},"max_bytes":{MAX_BYTES},"expires":{expires},"idle_heartbeat":{heartbeat}}}"#
             );
-            let sent = self.client.publish_with_reply(
+            let sent = self.api.client().publish_with_reply(
                 self.subject.clone(),
                 self.inbox.clone(),
                 request.into(),
@@ -149,9 +151,9 @@ impl Consumer {
             .ok_or_else(|| interrupted("the connection was lost"))
     }
 
-    /// Accounts for a message from the subscription. Returns the message of the shared log in it, or `None` for a
+    /// Accounts for a message from the subscription. Returns the message of the stream in it, or `None` for a
     /// status message. Fails if a delivery was lost, or the status is an error.
-    fn process(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
+    fn process(&mut self, message: Message) -> Result<Option<StreamMessage>, NatsError> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {
             StatusCode::OK => {}
@@ -197,19 +199,15 @@ impl Consumer {
             return Err(interrupted(LOST));
         }
 
-        self.position = info.stream_sequence;
-        let site = NodeName::new(&decode(
-            message.subject.rsplit('.').next().unwrap_or_default(),
-        ));
-        Ok(Some(StoredMessage {
-            position: self.position,
-            site,
-            message: message.payload.to_vec(),
+        Ok(Some(StreamMessage {
+            sequence: info.stream_sequence,
+            subject: message.subject.clone(),
+            payload: message.payload.clone(),
         }))
     }
 }
 
 /// Returns a transient error of reading.
-fn interrupted(reason: &str) -> NatsError {
+pub(super) fn interrupted(reason: &str) -> NatsError {
     NatsError::new(format!("{CANNOT_READ}: {reason}")).with_kind(FailureKind::Transient)
 }

@@ -1,55 +1,42 @@
-//! The connection to NATS JetStream, which executes a site's requests to the shared log.
+//! The execution of a site's requests to the shared log, on NATS JetStream.
 //!
 //! The log is one stream with a subject for each site. A *position* is a sequence number in that stream.
 //!
-//! A *session* is one connection to NATS. After an error, a new session replaces it.
+//! A *session* is one [`NatsConnection`] to NATS. After an error, a new session replaces it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Duration;
 
-use async_nats::jetstream::stream::{
-    Config, DiscardPolicy, Info, RetentionPolicy, StorageType, Stream,
-};
-use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
-use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
+use async_nats::jetstream::Context;
+use async_nats::jetstream::stream::{Config, State};
+use async_nats::{Client, ServerInfo};
 use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
 use quipu_site::{EngineReply, EngineRequest, StoredMessage};
+use serde::Deserialize;
+use serde_json::json;
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 
+use super::api::{ConditionalWrite, JetStream, WriteOutcome};
 use super::backlog::Backlog;
 use super::bucket::Bucket;
-use super::consumer::Consumer;
+use super::connection::NatsConnection;
 use super::error::{FailureKind, NatsError, failed};
-use super::login::{add_credentials, log_in};
 use super::provision;
-use super::thread;
-use super::traffic::{MAX_WAIT, Traffic};
+use super::reader::StreamReader;
+use super::risks::{
+    REPLICAS, can_replicate, check_replicas, check_retention, checked_config, replica_warning,
+    version_warning,
+};
+use super::traffic::Traffic;
 use crate::clock::monotonic;
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
 
 /// The name of the shared log if its address has none.
 const DEFAULT_NAME: &str = "quipu";
-
-/// The timeout of requests while a session begins.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Interval of the client's pings. The client closes its socket if they stay unanswered. Otherwise a silent socket
-/// with unsent bytes would stay open after its session has ended.
-const PING_INTERVAL: Duration = Duration::from_secs(20);
-
-/// Maximum number of messages that wait to be written to the socket. Their senders also limit the bytes.
-const MAX_UNSENT: usize = 256;
-
-/// Maximum size of a message with its headers, in bytes.
-const MAX_MESSAGE: usize = 800_000;
-
-/// The number of servers that keep a new shared log, if NATS has several.
-const REPLICAS: usize = 3;
 
 /// Characters with a meaning in the subjects of NATS.
 const SPECIAL: &AsciiSet = &CONTROLS
@@ -69,6 +56,8 @@ pub(crate) enum NatsReply {
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
+    Full,
+    SnapshotRefused,
     /// Old messages were removed. The site awaits no reply, so it receives this as `Writable`.
     Trimmed,
 }
@@ -80,31 +69,28 @@ impl NatsReply {
             Self::Read(messages) => EngineReply::Read(messages),
             Self::Part(part) => EngineReply::Part(part.as_deref()),
             Self::Saved => EngineReply::Saved,
+            Self::Full => EngineReply::Full,
+            Self::SnapshotRefused => EngineReply::SnapshotRefused,
             Self::Trimmed => EngineReply::Writable,
         }
     }
 }
 
-const NO_THREAD: &str = "cannot run the client of NATS";
-
-/// A connection to NATS.
+/// The shared log of one range, or of all keys, on a connection to NATS.
 pub(crate) struct Engine {
-    client: Client,
-    runtime: &'static Handle,
+    api: Rc<JetStream>,
     backlog: Cell<Backlog>,
     name: String,
     discovery_subject: Option<String>,
-    /// The prefix of JetStream's subjects, which depends on the domain.
-    api: String,
-    context: Context,
-    stream: Stream<()>,
+    stream: String,
     bucket: Bucket,
-    traffic: Rc<Traffic>,
     /// The subject to which this site appends.
     subject: String,
-    /// Becomes true when the connection is lost.
-    is_lost: watch::Receiver<bool>,
-    current_consumer: Mutex<Option<Consumer>>,
+    only_reads: bool,
+    reader: Mutex<Option<StreamReader>>,
+    replica_warning: RefCell<Option<String>>,
+    /// The reason why the streams do not have the configured size limit.
+    limit_warning: Option<String>,
     /// The number of messages that are missing after the first one, and the position of the last of them.
     deleted: Cell<(u64, u64)>,
 }
@@ -135,74 +121,6 @@ pub(crate) fn token(site: &str) -> String {
 /// Decodes a percent-encoded text, such as the [`token`] of a site.
 pub(super) fn decode(token: &str) -> String {
     percent_decode_str(token).decode_utf8_lossy().into_owned()
-}
-
-/// Returns true for NATS 2.10 and later. In earlier releases, a replicated stream can accept two conditional appends
-/// with the same expected sequence number.
-fn can_replicate(version: &str) -> bool {
-    let mut numbers = version
-        .split('.')
-        .map(|number| number.parse().unwrap_or(0_u32));
-    (numbers.next(), numbers.next()) >= (Some(2), Some(10))
-}
-
-/// Refuses a stream that may not keep the messages of a site in order.
-fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
-    if replicas <= 1 || can_replicate(version) {
-        return Ok(());
-    }
-    Err(NatsError::new(format!(
-        "a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}"
-    )))
-}
-
-/// Refuses a stream that can remove, change or reject messages by itself. A stream that rejects new messages when it
-/// is full loses nothing, and is allowed.
-pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
-    let discards = config.discard == DiscardPolicy::Old;
-    let is_small =
-        usize::try_from(config.max_message_size).is_ok_and(|size| (1..MAX_MESSAGE).contains(&size));
-    let settings = [
-        (!config.max_age.is_zero(), "max_age"),
-        (
-            config.max_messages > 0 && discards,
-            "max_msgs with discard old",
-        ),
-        (
-            config.max_bytes > 0 && discards,
-            "max_bytes with discard old",
-        ),
-        (
-            config.max_messages_per_subject > 0 && !config.discard_new_per_subject,
-            "max_msgs_per_subject",
-        ),
-        (
-            config.retention != RetentionPolicy::Limits,
-            "a retention other than limits",
-        ),
-        (config.storage != StorageType::File, "memory storage"),
-        (is_small, "a max_msg_size below 1MB"),
-        (config.no_ack, "no_ack"),
-        (
-            config.mirror.is_some() || config.sources.iter().flatten().next().is_some(),
-            "a mirror or sources",
-        ),
-    ];
-
-    let found: Vec<&str> = settings
-        .into_iter()
-        .filter_map(|(is_set, name)| is_set.then_some(name))
-        .collect();
-    if found.is_empty() {
-        return Ok(());
-    }
-
-    let found = found.join(" and ");
-    let hint = "so NATS could lose changes: remove that setting";
-    Err(NatsError::new(format!(
-        "the stream {} has {found}, {hint}",
-        config.name
-    )))
 }
 
 /// Returns the settings of the stream of a new shared log.
@@ -258,51 +176,6 @@ async fn check_ranges(
     Ok(())
 }
 
-/// Opens a connection. `is_lost` is set when it ends, or when the client drops messages of a slow subscription. Fails
-/// if the `max_payload` of NATS is below `MAX_MESSAGE`.
-async fn open(
-    settings: &SharedLog,
-    tls: &Tls,
-    servers: &[String],
-    site: NodeName,
-    runtime: &Handle,
-    is_lost: watch::Sender<bool>,
-) -> Result<Client, NatsError> {
-    let options = ConnectOptions::new()
-        .name(format!("quipu {site}"))
-        .connection_timeout(TIMEOUT)
-        .request_timeout(Some(TIMEOUT))
-        .ping_interval(PING_INTERVAL)
-        // The next session has a connection of its own.
-        .max_reconnects(1)
-        .client_capacity(MAX_UNSENT)
-        .event_callback(move |event| {
-            // The client drops the messages of a slow subscription.
-            if let Event::Disconnected | Event::Closed | Event::SlowConsumer(_) = event {
-                is_lost.send_replace(true);
-            }
-            std::future::ready(())
-        });
-
-    let servers: Vec<ServerAddr> = servers
-        .to_server_addrs()
-        .map_err(failed("the address of the shared log"))?
-        .collect();
-    let options = add_credentials(options, settings, tls, &servers)?;
-    let client = runtime
-        .spawn(log_in(options, servers))
-        .await
-        .map_err(failed(NO_THREAD))??;
-
-    let max = client.max_payload();
-    if max < MAX_MESSAGE {
-        return Err(NatsError::new(format!(
-            "NATS accepts only messages of {max} bytes: set max_payload to 1MB in its configuration"
-        )));
-    }
-    Ok(client)
-}
-
 impl Engine {
     /// Connects to the shared log of a range, or to that of all keys. Creates its stream and its snapshot bucket if
     /// they are missing. Fails if their settings could lose data.
@@ -319,78 +192,75 @@ impl Engine {
             name = format!("{name}-{count}-{number}");
         }
 
-        let (sender, is_lost) = watch::channel(false);
-        let runtime = thread::runtime().map_err(failed(NO_THREAD))?;
-        let client = open(settings, tls, &servers, site, runtime, sender).await?;
-
-        let api = settings.domain.as_ref().map_or_else(
-            || "$JS.API".to_owned(),
-            |domain| format!("$JS.{domain}.API"),
-        );
-        let context = |timeout| {
-            ContextBuilder::new()
-                .api_prefix(&api)
-                .timeout(timeout)
-                .ack_timeout(timeout)
-                .build(client.clone())
-        };
-        let setup = context(TIMEOUT);
-        let context = context(MAX_WAIT);
-        let traffic = Rc::new(Traffic::new(client.statistics()));
+        let connection = NatsConnection::open(settings, tls, &servers, site).await?;
+        let api = Rc::new(JetStream::new(connection, settings.domain.as_deref()));
+        let server_info = api.client().server_info();
 
         let stream = format!("{name}-0");
-        check_ranges(&setup, &base_name, &stream, range).await?;
-        let server_info = client.server_info();
-        // Each range has a stream and a bucket.
-        let streams = 2 * i64::from(range.map_or(1, |range| range.count));
-        let found = Box::pin(provision::get_or_create(
-            &setup,
-            new_stream(&name, settings, &server_info),
-            streams,
-        ))
-        .await?;
+        // The creation explains an error better.
+        let found = if let Ok(Some(info)) = api.find_stream(&stream, "NATS").await {
+            checked_config(&info)?
+        } else {
+            let context = api.context();
+            check_ranges(&context, &base_name, &stream, range).await?;
+            // Each range has a stream and a bucket.
+            let streams = 2 * i64::from(range.map_or(1, |range| range.count));
+            let config = new_stream(&name, settings, &server_info);
+            Box::pin(provision::get_or_create(&context, config, streams)).await?
+        };
         check_retention(&found)?;
         check_replicas(&server_info.version, found.num_replicas)?;
+        api.is_replicated.set(found.num_replicas > 1);
 
-        let stream = context
-            .get_stream_no_info(stream)
-            .await
-            .map_err(failed("NATS"))?;
         let author = (!settings.only_reads).then_some(site.as_str());
-        let bucket = traffic
-            .wait(Bucket::open(&context, &traffic, &name, &found, author))
-            .await?;
+        let bucket = Box::pin(Bucket::open(&api, &name, &found, author)).await?;
+        let raised = provision::raise_limits(&api, [bucket.stream(), &stream], settings).await;
         bucket.check().await?;
 
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
-            client,
-            runtime,
+            api,
             backlog: Cell::new(Backlog::new(monotonic())),
             name,
             discovery_subject,
-            api,
-            context,
             stream,
             bucket,
-            traffic,
-            is_lost,
-            current_consumer: Mutex::default(),
+            only_reads: settings.only_reads,
+            reader: Mutex::default(),
+            replica_warning: RefCell::default(),
+            limit_warning: raised.err().map(|error| error.to_string()),
             deleted: Cell::default(),
         })
     }
 
     /// Returns the runtime of the client. Its tasks keep running while the main thread is busy.
-    pub(crate) const fn runtime(&self) -> &Handle {
-        self.runtime
+    pub(crate) fn runtime(&self) -> &Handle {
+        self.api.connection.runtime()
     }
 
-    pub(crate) const fn client(&self) -> &Client {
-        &self.client
+    pub(crate) fn connection(&self) -> &NatsConnection {
+        &self.api.connection
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        self.api.client()
     }
 
     pub(crate) fn traffic(&self) -> &Traffic {
-        &self.traffic
+        &self.api.traffic
+    }
+
+    /// Returns the risks that an operator should know, each with its remedy.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let own = [
+            version_warning(&self.client().server_info().version),
+            self.replica_warning.borrow().clone(),
+            self.limit_warning.clone(),
+        ];
+        own.into_iter()
+            .flatten()
+            .chain(self.bucket.warnings())
+            .collect()
     }
 
     /// Returns the name of the shared log, with which all its subjects begin.
@@ -405,132 +275,164 @@ impl Engine {
 
     /// Waits until the connection is lost.
     pub(crate) async fn wait_until_lost(&self) -> NatsError {
-        // A sender that is gone also means that the connection has ended.
-        let _ = self.is_lost.clone().wait_for(|is_lost| *is_lost).await;
-        NatsError::new("the connection was lost").with_kind(FailureKind::Transient)
+        // A single server can have lost messages when it returns, and a read replica must report lost publications.
+        let may_move = self.api.is_replicated.get() && !self.only_reads;
+        self.api.connection.wait_until_lost(may_move).await
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
     pub(crate) async fn positions(&self) -> Result<(u64, u64, u64), NatsError> {
-        let info = self.info(false).await?;
-        let own = self.own_last_position().await?;
+        let (_, state) = self.info(false).await?;
+        let own = self
+            .api
+            .last_message(&self.stream, &self.subject, "NATS")
+            .await?;
+        let own = own.map_or(0, |message| message.sequence);
         Ok((
-            info.state.first_sequence.max(1),
-            info.state.last_sequence.max(own),
+            state.first_sequence.max(1),
+            state.last_sequence.max(own),
             own,
         ))
     }
 
-    /// Fails if NATS is silent, or could lose messages. Removes abandoned snapshots, and returns the highest removed
-    /// position.
-    pub(crate) async fn check(&self) -> Result<u64, NatsError> {
-        self.bucket.check().await?;
-        self.highest_removed().await
+    /// Like [`Engine::check_log`], but also checks the snapshot, and removes abandoned ones.
+    pub(crate) async fn check(&self) -> Result<Vec<EngineReply<'static>>, NatsError> {
+        let (last, mut news) = self.check_log().await?;
+        // The new snapshot may cover the removed messages, so it is fetched last and reported first.
+        if self.bucket.check().await? {
+            news.insert(0, EngineReply::SnapshotReplaced(last));
+        }
+        Ok(news)
     }
 
-    /// Returns the highest position that the stream no longer has, and records the stream's end for
-    /// [`Engine::is_behind`]. Fails if the stream could lose messages.
-    pub(crate) async fn highest_removed(&self) -> Result<u64, NatsError> {
+    /// Returns the last position, and what the site must know about the log's size and removed messages. Fails if NATS is
+    /// silent, or the stream could lose messages.
+    pub(crate) async fn check_log(&self) -> Result<(u64, Vec<EngineReply<'static>>), NatsError> {
         let requested_at = monotonic();
-        let state = self.info(false).await?.state;
+        let (config, state) = self.info(false).await?;
         self.update_backlog(|backlog| backlog.record_end(state.last_sequence, requested_at));
 
         let first = state.first_sequence.max(1);
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
         if missing != self.deleted.get().0 {
-            let deleted = self.info(true).await?.state.deleted;
+            let deleted = self.info(true).await?.1.deleted;
             self.deleted
                 .set((missing, deleted.into_iter().flatten().max().unwrap_or(0)));
         }
-        Ok(self.deleted.get().1.max(first - 1))
+
+        let mut news = vec![EngineReply::Removed(self.deleted.get().1.max(first - 1))];
+        if let Ok(limit @ 1..) = u64::try_from(config.max_bytes) {
+            news.push(EngineReply::Usage {
+                used: state.bytes,
+                limit,
+            });
+        }
+        Ok((state.last_sequence, news))
     }
 
-    /// Fetches the state of the stream. Fails if its settings could lose or reorder messages.
-    async fn info(&self, with_deleted: bool) -> Result<Info, NatsError> {
+    /// Fetches the settings and the state of the stream. Fails if it could lose or reorder messages.
+    async fn info(&self, with_deleted: bool) -> Result<(Config, State), NatsError> {
+        let request = json!({ "deleted_details": with_deleted });
         let info = self
-            .stream
-            .info_builder()
-            .with_deleted(with_deleted)
-            .fetch();
-        let info = self.traffic.request(info, "NATS").await?.info;
-        check_retention(&info.config)?;
-        check_replicas(&self.client.server_info().version, info.config.num_replicas)?;
-        Ok(info)
-    }
-
-    /// Returns the position of this site's last message, or 0.
-    async fn own_last_position(&self) -> Result<u64, NatsError> {
-        let message = self
-            .traffic
-            .last_message(&self.stream, &self.subject, "NATS")
+            .api
+            .call(&format!("STREAM.INFO.{}", self.stream), request, "NATS")
             .await?;
-        Ok(message.map_or(0, |message| message.sequence))
+        let config = checked_config(&info)?;
+        check_replicas(&self.client().server_info().version, config.num_replicas)?;
+
+        self.api.is_replicated.set(config.num_replicas > 1);
+        self.replica_warning.replace(replica_warning(&info));
+        let state = State::deserialize(&info["state"]).map_err(failed("NATS"))?;
+        Ok((config, state))
     }
 
     /// Executes one request of the site.
     pub(crate) async fn execute(&self, request: EngineRequest) -> Result<NatsReply, NatsError> {
         match request {
-            EngineRequest::Append(after, message) => {
-                self.append(after, message).await.map(NatsReply::Appended)
-            }
+            EngineRequest::Append(after, message) => self.append(after, message).await,
             EngineRequest::Read(after) => self.read(after).await.map(NatsReply::Read),
             EngineRequest::Begin | EngineRequest::Load => {
                 self.bucket.load().await.map(NatsReply::Part)
             }
             EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsReply::Part),
-            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsReply::Saved),
-            EngineRequest::Trim(before) => {
-                let purge = self.stream.purge().sequence(before);
-                self.traffic
-                    .request(purge, "cannot remove old messages")
-                    .await
-                    .map(|_| NatsReply::Trimmed)
+            EngineRequest::Save(step) => {
+                let is_saved = Box::pin(self.bucket.save(step)).await?;
+                Ok(if is_saved {
+                    NatsReply::Saved
+                } else {
+                    NatsReply::SnapshotRefused
+                })
             }
+            EngineRequest::Trim(before) => self.trim(before).await.map(|()| NatsReply::Trimmed),
         }
     }
 
-    /// Appends a message if this site's previous one is at `after`. Returns its position.
-    async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, NatsError> {
-        let size = message.len();
-        let message = PublishMessage::build()
-            .payload(message.into())
-            .expected_last_subject_sequence(after);
-        match self
-            .traffic
-            .store(&self.context, &self.subject, message, size, "cannot append")
-            .await?
-        {
-            Some(position) => Ok(position),
-            None if self.own_last_position().await? != 0 => {
-                Err(NatsError::new(DUPLICATE_SITE).with_kind(FailureKind::DuplicateSite))
-            }
-            // Usually another site has removed it, because a snapshot covers it.
-            None => Err(
-                NatsError::new("cannot append: the previous message was removed")
-                    .with_kind(FailureKind::Transient),
-            ),
+    async fn trim(&self, before: u64) -> Result<(), NatsError> {
+        // NATS takes a lower number as a request to remove everything.
+        if before > 1 {
+            let operation = format!("STREAM.PURGE.{}", self.stream);
+            self.api
+                .call(
+                    &operation,
+                    json!({ "seq": before }),
+                    "cannot remove old messages",
+                )
+                .await?;
         }
+        Ok(())
     }
 
-    /// Waits for the messages after a position. The previous consumer is reused if it has stopped at that position.
-    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
-        let mut current_consumer = self.current_consumer.lock().await;
-        let consumer = if let Some(consumer) = current_consumer
-            .take()
-            .filter(|reader| reader.position() == after)
-        {
-            consumer
-        } else {
-            self.bucket.end_loading().await;
-            self.traffic
-                .wait(Consumer::new(&self.context, &self.api, &self.stream, after))
-                .await?
+    /// Appends a message if this site's previous one is at `after`, or was there before a trim.
+    async fn append(&self, after: u64, message: Vec<u8>) -> Result<NatsReply, NatsError> {
+        let mut write = ConditionalWrite {
+            stream: &self.stream,
+            subject: &self.subject,
+            after,
+            payload: message.into(),
+            is_rollup: false,
         };
 
-        let consumer = current_consumer.insert(consumer);
-        let messages = consumer.read(&self.traffic).await?;
-        self.update_backlog(|backlog| backlog.record_read(consumer.position(), monotonic()));
-        Ok(messages)
+        loop {
+            match self.api.store(&write, "cannot append").await? {
+                WriteOutcome::Stored(position) => return Ok(NatsReply::Appended(position)),
+                WriteOutcome::Full => return Ok(NatsReply::Full),
+                WriteOutcome::Conflict(0) if after < self.info(false).await?.1.first_sequence => {
+                    write.after = 0
+                }
+                WriteOutcome::Conflict(0) => {
+                    let error = NatsError::new("cannot append: the previous message was removed");
+                    return Err(error.with_kind(FailureKind::Transient));
+                }
+                WriteOutcome::Conflict(_) => {
+                    return Err(
+                        NatsError::new(DUPLICATE_SITE).with_kind(FailureKind::DuplicateSite)
+                    );
+                }
+            }
+        }
+    }
+
+    /// Waits for the messages after a position. The previous reader is reused if it has stopped at that position.
+    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
+        let mut current = self.reader.lock().await;
+        let reader = match &mut *current {
+            Some(reader) if reader.position() == after => reader,
+            other => {
+                self.bucket.end_loading().await;
+                other.insert(StreamReader::new(&self.api, &self.stream, None, after))
+            }
+        };
+
+        let messages = reader.read().await?;
+        self.update_backlog(|backlog| backlog.record_read(reader.position(), monotonic()));
+        let messages = messages.into_iter().map(|message| StoredMessage {
+            position: message.sequence,
+            site: NodeName::new(&decode(
+                message.subject.rsplit('.').next().unwrap_or_default(),
+            )),
+            message: message.payload.to_vec(),
+        });
+        Ok(messages.collect())
     }
 
     fn update_backlog(&self, change: impl FnOnce(&mut Backlog)) {
@@ -566,117 +468,10 @@ mod tests {
     }
 
     #[test]
-    fn only_newer_versions_of_nats_may_replicate_the_log() {
-        let versions = ["2.9.10", "2.10.27", "2.12.0-RC.1", "3.0.0"];
-        assert_eq!(
-            versions.map(|version| check_replicas(version, 3).is_ok()),
-            [false, true, true, true]
-        );
-        assert!(check_replicas("2.9.10", 1).is_ok());
-    }
-
-    #[test]
     fn every_name_of_a_site_is_one_part_of_a_subject() {
         for name in ["paris", "eu.west 1", "a*>%", "Zürich"] {
             assert!(!token(name).contains(['.', ' ', '*', '>']));
             assert_eq!(decode(&token(name)), name);
-        }
-    }
-
-    #[test]
-    fn only_limits_that_refuse_new_messages_are_accepted() {
-        let old = || Config {
-            max_bytes: -1,
-            max_messages: -1,
-            max_message_size: -1,
-            ..Config::default()
-        };
-        let new = || Config {
-            discard: DiscardPolicy::New,
-            ..old()
-        };
-        for config in [
-            old(),
-            Config {
-                max_bytes: 1 << 30,
-                max_messages: 1000,
-                ..new()
-            },
-        ] {
-            assert!(check_retention(&config).is_ok());
-        }
-        for (config, setting) in [
-            (
-                Config {
-                    max_age: Duration::from_mins(1),
-                    ..new()
-                },
-                "max_age",
-            ),
-            (
-                Config {
-                    max_messages: 1000,
-                    ..old()
-                },
-                "max_msgs with",
-            ),
-            (
-                Config {
-                    max_bytes: 1 << 30,
-                    ..old()
-                },
-                "max_bytes",
-            ),
-            (
-                Config {
-                    max_messages_per_subject: 1,
-                    ..new()
-                },
-                "max_msgs_per_subject",
-            ),
-            (
-                Config {
-                    retention: RetentionPolicy::Interest,
-                    ..old()
-                },
-                "retention",
-            ),
-            (
-                Config {
-                    retention: RetentionPolicy::WorkQueue,
-                    ..old()
-                },
-                "retention",
-            ),
-            (
-                Config {
-                    storage: StorageType::Memory,
-                    ..old()
-                },
-                "memory",
-            ),
-            (
-                Config {
-                    max_message_size: 1000,
-                    ..old()
-                },
-                "max_msg_size",
-            ),
-            (
-                Config {
-                    no_ack: true,
-                    ..old()
-                },
-                "no_ack",
-            ),
-        ] {
-            assert!(
-                check_retention(&config)
-                    .unwrap_err()
-                    .to_string()
-                    .contains(setting),
-                "{setting}"
-            );
         }
     }
 }

@@ -1,12 +1,27 @@
 //! Authentication at NATS: passwords, tokens, nkeys, JWTs and client certificates.
 
-use async_nats::{Client, ConnectErrorKind, ConnectOptions, ServerAddr};
+use std::time::Duration;
+
+use async_nats::{Client, ConnectError, ConnectErrorKind, ConnectOptions, ServerAddr};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::sleep;
 
 use super::engine::decode;
 use super::error::{NatsError, failed};
 use crate::config::network::{SharedLog, Tls};
 use crate::net::pem::explain_certificate_error;
 use crate::net::tls::nats_config;
+
+/// The head start of a login over that at the next address.
+const STAGGER: Duration = Duration::from_millis(100);
+
+/// A client, with the address and the options that have worked.
+pub(super) struct Login {
+    pub(super) client: Client,
+    pub(super) server: ServerAddr,
+    pub(super) options: ConnectOptions,
+}
 
 /// Adds the configured credentials. The files are read for each connection, so they can be renewed. The first URL with
 /// a user or token provides it for all servers.
@@ -49,40 +64,83 @@ pub(super) fn add_credentials(
     Ok(options)
 }
 
-/// Connects to one of the servers.
+/// Connects to the first server that accepts the login, except the one with the id `excluded`. The attempts overlap, so
+/// a frozen server delays nothing.
 ///
 /// NATS normally greets before TLS begins. With `handshake_first`, or behind a proxy that terminates TLS, it
-/// stays silent instead. If all addresses require TLS, a second attempt therefore begins with TLS.
+/// stays silent instead. Each address that requires TLS therefore gets a later attempt that begins with TLS.
 pub(super) async fn log_in(
-    mut options: ConnectOptions,
+    options: ConnectOptions,
     servers: Vec<ServerAddr>,
-) -> Result<Client, NatsError> {
-    let mut can_retry = servers.iter().all(ServerAddr::tls_required);
-    loop {
-        let error = match options.clone().connect(&servers).await {
-            Ok(client) => return Ok(client),
-            Err(error) => error,
+    excluded: Option<String>,
+) -> Result<Login, NatsError> {
+    let with_tls = servers.iter().filter(|server| server.tls_required());
+    let plans = servers
+        .iter()
+        .map(|server| (server, false))
+        .chain(with_tls.map(|server| (server, true)));
+
+    let mut attempts = FuturesUnordered::new();
+    for (index, (server, is_tls_first)) in (0..).zip(plans) {
+        let server = server.clone();
+        let options = if is_tls_first {
+            options.clone().tls_first()
+        } else {
+            options.clone()
         };
-
-        // `async-nats` has no error kinds for a missing greeting or for TLS alerts.
-        let text = error.to_string();
-        let was_silent =
-            error.kind() == ConnectErrorKind::TimedOut || text.contains("expected INFO");
-        if was_silent && std::mem::take(&mut can_retry) {
-            options = options.tls_first();
-            continue;
-        }
-
-        // The alert for a missing certificate depends on the release of NATS.
-        let is_rejected = text.contains("CertificateRequired") || text.contains("BadCertificate");
-        return Err(match explain_certificate_error(&error) {
-            _ if is_rejected => NatsError::new(
-                "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
-            ),
-            Some(cause) => {
-                NatsError::new(format!("no TLS with NATS: {cause}; see --tls-ca-cert-file"))
+        attempts.push(async move {
+            sleep(STAGGER * index).await;
+            match options.clone().connect(&server).await {
+                Ok(client) => Ok(Login {
+                    client,
+                    server,
+                    options,
+                }),
+                Err(error) => Err((relevance(&error, is_tls_first), error)),
             }
-            None => failed("no connection to NATS")(error),
         });
+    }
+
+    let mut errors = Vec::new();
+    while let Some(result) = attempts.next().await {
+        match result {
+            Ok(login) if excluded != Some(login.client.server_info().server_id) => {
+                return Ok(login);
+            }
+            Ok(_) => {}
+            Err(error) => errors.push(error),
+        }
+    }
+
+    let error = errors.iter().max_by_key(|(relevance, _)| relevance);
+    Err(error.map_or_else(
+        || NatsError::new("NATS has no other server"),
+        |(_, error)| explain(error),
+    ))
+}
+
+/// Ranks the error of an attempt. A rejection says more than a server that is down, or than the wrong kind of handshake.
+fn relevance(error: &ConnectError, is_tls_first: bool) -> (bool, bool) {
+    let is_rejection = matches!(
+        error.kind(),
+        ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation
+    ) || lacks_certificate(error)
+        || explain_certificate_error(error).is_some();
+    (is_rejection, !is_tls_first)
+}
+
+fn lacks_certificate(error: &ConnectError) -> bool {
+    // `async-nats` has no error kinds for TLS alerts, and the alert depends on the release of NATS.
+    let text = error.to_string();
+    text.contains("CertificateRequired") || text.contains("BadCertificate")
+}
+
+fn explain(error: &ConnectError) -> NatsError {
+    match explain_certificate_error(error) {
+        _ if lacks_certificate(error) => NatsError::new(
+            "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
+        ),
+        Some(cause) => NatsError::new(format!("no TLS with NATS: {cause}; see --tls-ca-cert-file")),
+        None => failed("no connection to NATS")(error),
     }
 }

@@ -1,17 +1,24 @@
 //! NATS JetStream as the engine of the shared log.
 //!
-//! - `engine.rs`: the connection. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
-//! - `login.rs` authenticates the connection, and `provision.rs` creates the stream.
+//! - `engine.rs` executes the site's requests. `bucket.rs` holds the snapshot, and `object.rs` reads its parts.
+//! - `api.rs` repeats requests during elections. `reader.rs` reads a stream, usually through `consumer.rs`.
+//! - `connection.rs` moves between the nodes of a cluster, and `login.rs` authenticates.
+//! - `provision.rs` creates the stream, and `risks.rs` checks its settings.
 //! - `thread.rs` runs the client beside the main thread, and `backlog.rs` measures the lag behind the log.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a [`NatsSession`].
 
+mod api;
 mod backlog;
 mod bucket;
+mod connection;
 mod consumer;
 pub(crate) mod engine;
 pub(crate) mod error;
 mod login;
+mod object;
 mod provision;
+mod reader;
+mod risks;
 mod thread;
 pub(crate) mod traffic;
 
@@ -115,13 +122,22 @@ impl NatsSession {
     }
 
     pub(crate) fn remove_tunnel(&self, remote: &Subject) {
-        self.tunnels.borrow_mut().retain(|other| other != remote);
+        // After a failure, the other end may not know that the tunnel has ended.
+        if !self.is_over() {
+            self.tunnels.borrow_mut().retain(|other| other != remote);
+        }
     }
 
     /// Ends all tunnels and the session, so that the other sites notice at once that this one stops.
     pub(crate) async fn leave(&self) {
+        self.close_tunnels_of(self).await;
+        self.finish();
+    }
+
+    /// Ends the tunnels of this session or an earlier one. Until then, the other sites accept no new link.
+    pub(crate) async fn close_tunnels_of(&self, session: &Self) {
         let close_tunnels = async {
-            for remote in self.tunnels.take() {
+            for remote in session.tunnels.take() {
                 self.engine
                     .client()
                     .publish(remote, Vec::new().into())
@@ -133,6 +149,5 @@ impl NatsSession {
 
         // If this fails, the other sites end their links after a timeout.
         let _ = timeout(SHORT_TIMEOUT, close_tunnels).await;
-        self.finish();
     }
 }

@@ -5,7 +5,9 @@ use async_nats::jetstream::stream::{Config, DiscardPolicy};
 use async_nats::jetstream::{Context, ErrorCode};
 use serde_json::Value;
 
+use super::api::JetStream;
 use super::error::{NatsError, failed};
+use crate::config::network::SharedLog;
 
 /// The largest size limit that is chosen for an account that requires one, in bytes.
 const DEFAULT_MAX_BYTES: i64 = 1 << 30;
@@ -60,6 +62,36 @@ pub(super) async fn get_or_create(
             }
         }
     }
+}
+
+/// Raises the size limits of streams to the configured one. It lowers none, because NATS would remove messages.
+pub(super) async fn raise_limits(
+    api: &JetStream,
+    streams: [&str; 2],
+    settings: &SharedLog,
+) -> Result<(), NatsError> {
+    const FAILED: &str = "cannot raise a stream's limit to --shared-log-max-bytes";
+    let Some(wanted) = settings.max_bytes.filter(|_| !settings.only_reads) else {
+        return Ok(());
+    };
+
+    for stream in streams {
+        // As JSON, the settings keep the fields that only a newer NATS knows.
+        if let Some(mut info) = api.find_stream(stream, FAILED).await?
+            && info["config"]["max_bytes"]
+                .as_u64()
+                .is_some_and(|limit| (1..wanted).contains(&limit))
+        {
+            info["config"]["max_bytes"] = wanted.into();
+            api.call(
+                &format!("STREAM.UPDATE.{stream}"),
+                info["config"].take(),
+                FAILED,
+            )
+            .await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns a size limit with which all streams together reserve at most half of the account's storage.

@@ -1,25 +1,19 @@
 //! Timeouts that distinguish a silent connection from a slow one.
 
 use std::cell::Cell;
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_nats::Statistics;
-use async_nats::jetstream::Context;
-use async_nats::jetstream::context::{PublishError, PublishErrorKind};
-use async_nats::jetstream::message::{PublishMessage, StreamMessage};
-use async_nats::jetstream::stream::{LastRawMessageErrorKind, Stream};
-use futures_util::FutureExt;
 use tokio::time::sleep;
 
-use super::error::{FailureKind, NatsError, failed};
+use super::error::NatsError;
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::tasks::Boxed;
 
 /// The maximum wait for a reply on a busy connection.
-pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// The traffic from which a connection counts as busy, in bytes per second. Heartbeats alone stay below it.
 const BUSY: u64 = 16 << 10;
@@ -55,61 +49,6 @@ impl Traffic {
             biased;
             reply = reply => reply,
             error = silence => Err(error),
-        }
-    }
-
-    /// Waits for the reply to a request of `async-nats`. `what` begins the text of its error.
-    pub(crate) async fn request<T, E: Error>(
-        &self,
-        request: impl IntoFuture<Output = Result<T, E>>,
-        what: &'static str,
-    ) -> Result<T, NatsError> {
-        self.wait(async { request.await.map_err(failed(what)) })
-            .await
-    }
-
-    /// Returns the last message of a subject, if it has one.
-    pub(crate) async fn last_message(
-        &self,
-        stream: &Stream<()>,
-        subject: &str,
-        what: &'static str,
-    ) -> Result<Option<StreamMessage>, NatsError> {
-        match self
-            .wait(stream.get_last_raw_message_by_subject(subject).map(Ok))
-            .await?
-        {
-            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(None),
-            result => result.map(Some).map_err(failed(what)),
-        }
-    }
-
-    /// Stores a message in a stream. Returns its sequence number, or `None` if its condition does not hold.
-    /// The condition is an expected last sequence number. `size` bytes count as confirmed traffic once NATS replies.
-    pub(crate) async fn store(
-        &self,
-        context: &Context,
-        subject: &str,
-        message: PublishMessage,
-        size: usize,
-        what: &'static str,
-    ) -> Result<Option<u64>, NatsError> {
-        let stored = async {
-            context
-                .send_publish(subject.to_owned(), message)
-                .await?
-                .await
-        };
-        let stored: Result<_, PublishError> = self.wait(stored.map(Ok)).await?;
-        self.record_confirmed(size);
-
-        match stored {
-            Ok(stored) => Ok(Some(stored.sequence)),
-            Err(error) => match error.kind() {
-                PublishErrorKind::WrongLastSequence => Ok(None),
-                PublishErrorKind::Other => Err(failed(what)(error).with_kind(FailureKind::Refused)),
-                _ => Err(failed(what)(error)),
-            },
         }
     }
 

@@ -164,10 +164,12 @@ impl BatchSender<'_> {
         let engine = &self.session.engine;
         let begin = monotonic();
         let size: usize = messages.iter().map(Vec::len).sum();
-        let has_receiver = engine
-            .traffic()
-            .wait(self.publish_and_confirm(engine.client(), messages))
-            .await?;
+        let confirmed = self.publish_and_confirm(engine.client(), messages);
+        let has_receiver = tokio::select! {
+            result = engine.traffic().wait(confirmed) => result?,
+            // The replicas notice lost batches by their numbers.
+            () = engine.connection().interrupted() => true,
+        };
         engine.traffic().record_confirmed(size);
 
         let time = monotonic() - begin;

@@ -44,14 +44,20 @@ pub(crate) async fn serve(
     spawn(notify_after_commits(shard.clone()));
     while let Some(request) = requests.recv().await {
         if request == EngineRequest::Begin {
-            if let Some(session) = session.take() {
+            if let Some(session) = &session {
                 session.finish();
                 stall_read_replicas(&shard, false)?;
                 if session.backs_off() {
                     sleep(delay(SILENCE_TIMEOUT)).await;
                 }
             }
-            session = Box::pin(begin_session(&shard, &shared_log, was_down)).await?;
+            session = Box::pin(begin_session(
+                &shard,
+                &shared_log,
+                was_down,
+                session.as_deref(),
+            ))
+            .await?;
             was_down = true;
         } else if let Some(session) = &session
             && !session.is_over()
@@ -67,7 +73,7 @@ pub(crate) async fn serve(
 /// Keeps a witness connected to NATS, for its links. It neither reads the shared log nor appends to it.
 async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<(), ShardMoved> {
     loop {
-        if let Some(session) = Box::pin(begin_session(shard, shared_log, false)).await? {
+        if let Some(session) = Box::pin(begin_session(shard, shared_log, false, None)).await? {
             shard.get()?.logger.log_link_state(SHARED_LOG, IN_SYNC);
             session.ended().await;
         }
@@ -96,11 +102,12 @@ async fn notify_after_commits(shard: ShardHandle) -> Result<(), ShardMoved> {
 }
 
 /// Connects to NATS, starts the tasks of the session, and notifies the site. Returns `None` if the connection fails.
-/// `was_down` is true if this is not the first attempt.
+/// `was_down` is true if this is not the first attempt, and `previous` is the session that has just ended.
 async fn begin_session(
     shard: &ShardHandle,
     shared_log: &SharedLog,
     was_down: bool,
+    previous: Option<&NatsSession>,
 ) -> Result<Option<Rc<NatsSession>>, ShardMoved> {
     let site = shard.get()?.host.site.name();
     let range = shard.global().config.range(shard.range());
@@ -108,11 +115,11 @@ async fn begin_session(
     let connect = async {
         let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
         let state = engine.positions().await?;
-        let removed = engine.highest_removed().await?;
-        Ok::<_, NatsError>((engine, state, removed))
+        let (_, news) = engine.check_log().await?;
+        Ok::<_, NatsError>((engine, state, news))
     };
 
-    let (engine, (first, last, own), removed) = match Box::pin(connect).await {
+    let (engine, (first, last, own), news) = match Box::pin(connect).await {
         Ok(connected) => connected,
         Err(error) => {
             shard
@@ -126,6 +133,9 @@ async fn begin_session(
     };
 
     let session = NatsSession::new(engine);
+    if let Some(previous) = previous {
+        session.close_tunnels_of(previous).await;
+    }
     shard.get()?.set_nats(&session);
     spawn_in_session(shard, &session, monitor_session);
     if shared_log.only_reads {
@@ -143,18 +153,28 @@ async fn begin_session(
     }
 
     notify_site(shard, EngineReply::Began { first, last, own }).await?;
-    notify_site(shard, EngineReply::Removed(removed)).await?;
+    for reply in news {
+        notify_site(shard, reply).await?;
+    }
     Ok(Some(session))
 }
 
-/// Checks the streams periodically, and reports removed messages to the site. Fails when the connection is lost or
+/// Checks the streams periodically, logs new warnings, and informs the site. Fails when the connection is lost or
 /// silent, or a stream could lose messages.
 async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let check = async {
+        let mut logged = Vec::new();
         loop {
+            let warnings = session.engine.warnings();
+            for warning in warnings.iter().filter(|warning| !logged.contains(*warning)) {
+                shard.get()?.logger.warn(warning.clone());
+            }
+            logged = warnings;
+
             sleep(delay(CHECK_INTERVAL)).await;
-            let removed = session.engine.check().await?;
-            notify_site(&shard, EngineReply::Removed(removed)).await?;
+            for reply in session.engine.check().await? {
+                notify_site(&shard, reply).await?;
+            }
         }
     };
     tokio::select! {

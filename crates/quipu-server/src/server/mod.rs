@@ -289,6 +289,21 @@ impl Server {
         }
     }
 
+    /// Returns the ranges whose keys this server lists and counts for clients.
+    pub(crate) fn listed_ranges(&self) -> Vec<u16> {
+        let held = self.shards.ranges();
+        match &self.ranges {
+            Some(ranges) => ranges.slot_map().listed(held),
+            None => held,
+        }
+    }
+
+    /// Returns the host and the port of this server's master, if the slot map has it as a replica.
+    pub(crate) fn cluster_master(&self) -> Option<(&str, u16)> {
+        let master = self.ranges.as_ref()?.slot_map().own_master()?;
+        Some((&master.host, master.port))
+    }
+
     /// Fails unless all keys are in one slot of this server. Without sharding, any keys pass.
     pub(crate) fn check_keys<'a>(
         &self,

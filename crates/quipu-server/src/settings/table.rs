@@ -199,6 +199,11 @@ const FAILOVER: &[Setting] = &[
         .help("Report the role `slave` while Sentinel clients are sent to another site")
         .default("no")
         .field(live!(server.tunables.has_replica_role, yes_no)),
+
+    switch("sentinel-no-master-error")
+        .help("Reply with an error instead of null while the site names no master, so that Redisson asks the next site")
+        .default("no")
+        .field(live!(server.tunables.has_no_master_error, yes_no)),
 ];
 
 #[rustfmt::skip]
@@ -223,7 +228,7 @@ const SHARED_LOG: &[Setting] = &[
         .get(|server| shared_log(server).map(|log| &log.domain).show()),
 
     setting("shared-log-max-bytes", "SIZE")
-        .help("Size limit of each stream that the server creates in NATS, such as 10gb")
+        .help("Size limit of each stream that the server creates in NATS, such as 10gb; also raises a lower limit")
         .default("none, unless the account requires one")
         .at_start(|config, text| values::stream_size(text).map(|size| setters::shared_log(config).max_bytes = Some(size)))
         .get(|server| shared_log(server).map(|log| &log.max_bytes).show()),
@@ -257,6 +262,11 @@ const SHARDING: &[Setting] = &[
         .at_start(|config, text| values::range_numbers(text).map(|ranges| config.service.hold = Some(ranges)))
         .get(|server| format_ranges(server.ranges.iter().flat_map(Ranges::wanted)))
         .set(setters::hold),
+
+    setting("region", "NAME")
+        .help("Region of this machine; cluster clients stay in a region whose machines hold all ranges")
+        .see("[Regions](slot-map.md#regions)")
+        .field(fixed!(config.service.region, values::word)),
 ];
 
 #[rustfmt::skip]

@@ -36,11 +36,12 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
 
-    let role = if server.shards.first().host.site.is_read_replica() {
-        "replica"
-    } else {
-        "master"
-    };
+    let role =
+        if server.shards.first().host.site.is_read_replica() || server.cluster_master().is_some() {
+            "replica"
+        } else {
+            "master"
+        };
     for (name, value) in [("mode", mode(server)), ("role", role)] {
         out.bulk(name.as_bytes());
         out.bulk(value.as_bytes());
@@ -557,7 +558,8 @@ fn replication(server: &Server, info: &mut Info) {
     let error = super::shared_log_error(server);
     let following = global.migration.following();
 
-    let is_replica = following.is_some() || site.is_read_replica();
+    let master = server.cluster_master();
+    let is_replica = following.is_some() || site.is_read_replica() || master.is_some();
     info.add("role", if is_replica { "slave" } else { "master" });
     if let Some(Following {
         source, progress, ..
@@ -573,6 +575,11 @@ fn replication(server: &Server, info: &mut Info) {
         info.add("master_port", port);
         info.add("master_link_status", link_status(error.is_none()));
         info.add_flag("slave_read_only", true);
+    } else if let Some((host, port)) = master {
+        info.add("master_host", host);
+        info.add("master_port", port);
+        info.add("master_link_status", link_status(error.is_none()));
+        info.add_flag("slave_read_only", false);
     }
 
     let evicting_peers =
@@ -623,6 +630,10 @@ fn replication(server: &Server, info: &mut Info) {
         info.add(
             "shared_log",
             format!("link={},lag_bytes={lag}", link_status(is_up)),
+        );
+        info.add(
+            "shared_log_warnings",
+            super::shared_log_warnings(server).join("; "),
         );
     }
     if let Some(error) = error {
@@ -789,17 +800,23 @@ fn cpu(_: &Server, info: &mut Info) {
 /// Writes whether the keys are sharded, which is what Redis calls a cluster.
 fn cluster(server: &Server, info: &mut Info) {
     info.add_flag("cluster_enabled", server.ranges.is_some());
-    if server.ranges.is_some() {
+    if let Some(ranges) = &server.ranges {
+        info.add(
+            "servers_of_other_regions",
+            ranges.unmapped_addresses().join(","),
+        );
         info.add("ranges_held", format_ranges(&server.shards.ranges()));
     }
 }
 
 fn keyspace(server: &Server, info: &mut Info) {
+    let listed = server.listed_ranges();
     for database in 0..DATABASES {
         let sum = |count: fn(DatabaseStats) -> usize| {
-            server
-                .shards
-                .sum(|shard| count(shard.host.site.database_stats(database)) as u64)
+            let shards = listed.iter().filter_map(|range| server.shards.get(*range));
+            shards
+                .map(|shard| count(shard.host.site.database_stats(database)))
+                .sum::<usize>()
         };
         let keys = sum(|stats| stats.keys);
         if keys > 0 {

@@ -81,6 +81,17 @@ fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     ))
 }
 
+/// Returns the risks that the shards have found in NATS, each once.
+fn shared_log_warnings(server: &Server) -> Vec<String> {
+    let sessions = server.shards.iter().filter_map(Shard::nats);
+    let mut warnings: Vec<_> = sessions
+        .flat_map(|session| session.engine.warnings())
+        .collect();
+    warnings.sort();
+    warnings.dedup();
+    warnings
+}
+
 /// The error for a shard that cannot reach the shared log, or has missed some of its messages.
 #[derive(Debug, thiserror::Error)]
 #[error("the shared log is down: {link_state}")]

@@ -393,6 +393,11 @@ fn replication(server: &Server, page: &mut Page) {
             "Lost or silent connections to the shared log",
         )
         .value(server.global.counters.shared_log_failures);
+        page.metric(
+            "quipu_shared_log_warnings",
+            "Risks in NATS, such as a stream with one replica in a cluster",
+        )
+        .value(super::shared_log_warnings(server).len() as u64);
     }
 
     page.metric(

@@ -171,7 +171,8 @@ pub enum EngineRequest {
     Load,
     /// Read the next part of the snapshot.
     LoadMore,
-    /// Write a step of a snapshot. A complete snapshot takes the place of the previous one.
+    /// Write a step of a snapshot. A complete snapshot takes the place of the previous one, on condition that this
+    /// session has loaded or written that one.
     Save(SnapshotStep),
     /// Remove the messages before this position.
     Trim(u64),
@@ -193,7 +194,7 @@ pub enum EngineReply<'a> {
     Appended(u64),
     /// The next messages.
     Read(&'a [StoredMessage]),
-    /// A part of the snapshot, or `None` if there is no snapshot.
+    /// A part of the snapshot, or `None` if there is no snapshot or no further part.
     Part(Option<&'a [u8]>),
     /// The step of the snapshot is written.
     Saved,
@@ -203,6 +204,19 @@ pub enum EngineReply<'a> {
     Writable,
     /// The engine no longer has the message at this position. It may lack earlier ones too.
     Removed(u64),
+    /// The message was not appended, because the shared log has no room. The session continues.
+    Full,
+    /// The shared log has a size limit.
+    Usage {
+        /// The size of its messages, in bytes.
+        used: u64,
+        /// The limit, in bytes.
+        limit: u64,
+    },
+    /// The unfinished snapshot was dropped, because it does not fit or another site was faster. The session continues.
+    SnapshotRefused,
+    /// Another site has replaced the snapshot, when the shared log ended at about this position.
+    SnapshotReplaced(u64),
 }
 
 /// A message of the shared log.

@@ -9,7 +9,9 @@
 //!   frames. Then it knows which of its earlier messages have arrived.
 //! - **The engine can lose its latest messages**, for example in a power cut, and then reuses positions. So each
 //!   session compares the last message read. If it differs, the site rereads the log and appends what is missing.
-//! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on.
+//! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on. Only a full
+//!   log is trimmed up to the newest snapshot.
+//! - **A snapshot includes the one that it replaces,** which can have changes that no message has.
 //! - **The shared log belongs to the cluster that its first message names,** even if two sites race.
 //!
 //! A *session* is one connection to the engine, which is replaced after an error. A *payload* is a header followed by
@@ -19,13 +21,15 @@
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits payloads into messages, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
-//! `error.rs` has the errors of loading a snapshot.
+//! `space.rs` keeps the log within its size limit. `download.rs` loads a snapshot, and `error.rs` has its errors.
 
+mod download;
 mod error;
 mod keepalive;
 mod loss;
 mod parts;
 mod save;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -38,18 +42,20 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::protocol::{
-    Effect, EngineReply, EngineRequest, IN_SYNC, Message, MonotonicTime, Now, Reason,
-    StoredMessage, WalOffset,
+    Effect, EngineReply, EngineRequest, IN_SYNC, MonotonicTime, Now, Reason, StoredMessage,
+    WalOffset,
 };
 use crate::replica::{Cx, members};
 use crate::replication::{FrameProgress, JOIN_TIMEOUT, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
+use download::Download;
 use error::LoadError;
 use keepalive::Keepalives;
 use loss::Loss;
-use parts::{Incoming, MissingFirstPart, OutgoingPayload};
+use parts::{Incoming, MissingFirstPart, OutgoingPayload, push_frame, take_frame};
 use save::{Saver, Title};
+use space::{HEAD_START, LogSpace, MESSAGE_OVERHEAD};
 
 pub(crate) use keepalive::KEEPALIVES;
 
@@ -62,6 +68,9 @@ const RETRY: std::ops::Range<u64> = 100..500;
 /// Time after which an engine has its messages on disk, in ms. Until then, sites must be able to resend them.
 const SYNCED_AFTER: u64 = 300_000;
 
+const FULL: &str = "the shared log is full, and no snapshot has made room yet: if this lasts, raise \
+    --shared-log-max-bytes or the storage limit of NATS";
+
 /// The shared log as a site sees it.
 #[derive(Default)]
 pub(crate) struct SharedLog {
@@ -70,8 +79,10 @@ pub(crate) struct SharedLog {
     stage: Stage,
     /// The time at which the next session begins.
     next_session: MonotonicTime,
-    /// The position of the message that began the session.
+    /// The position of the message that began the session. Until that is appended, the position after the log's end.
     fence: u64,
+    /// True while the log has no room for the fence. The site then reads and makes room, but appends no frames.
+    lacks_fence: bool,
     /// The site that sent the very first message. It creates the cluster, unless it has one.
     founder: Option<NodeName>,
     /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
@@ -92,6 +103,8 @@ pub(crate) struct SharedLog {
     outgoing: OutgoingPayload,
     /// The last message that was read.
     read: Mark,
+    /// The last message before the incomplete payloads, if there are any.
+    boundary: Mark,
     /// The changes that were read back from the shared log. Changes that were only appended can be lost when a
     /// session ends.
     seen: Version,
@@ -101,11 +114,15 @@ pub(crate) struct SharedLog {
     loss: Loss,
     keepalives: Keepalives,
     saver: Saver,
+    space: LogSpace,
+    /// The position before which this session has trimmed the log.
+    trimmed: u64,
+    title_check: TitleCheck,
     newest: Option<Newest>,
     /// The checksum of the last message in the snapshot that the session has found.
     checksum: Option<u32>,
     /// The snapshot that is being loaded.
-    loading: Option<Box<Store>>,
+    loading: Option<Download>,
     /// True if the snapshot's position is invalid, because the engine has lost its latest messages but not the
     /// snapshot.
     is_snapshot_ahead: bool,
@@ -133,6 +150,16 @@ enum Stage {
     Reading,
     /// The site appends frames.
     Open,
+}
+
+/// The lookup of a snapshot that another site has saved during the session. A full log takes no announcement.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum TitleCheck {
+    #[default]
+    Idle,
+    /// The title is requested once this position is read. A site that merely lags would otherwise load the snapshot.
+    After(u64),
+    Requested,
 }
 
 /// The position of a message, and its checksum if that is known.
@@ -180,12 +207,14 @@ impl SharedLog {
             EngineReply::Appended(position) => self.on_appended(position, cx),
             EngineReply::Read(messages) => self.receive_messages(messages, snapshots, cx),
             EngineReply::Part(part) => self.load(part, snapshots, peers, cx),
-            EngineReply::Saved => {
-                if let Some((position, version)) = self.saver.resume(self.read, cx) {
-                    self.is_snapshot_ahead = false;
-                    self.record_snapshot(position, version, true, cx.now);
-                }
+            EngineReply::Saved => self.on_saved(cx),
+            EngineReply::Full => self.on_full(peers, cx),
+            EngineReply::Usage { used, limit } => self.space.record_usage(used, limit),
+            EngineReply::SnapshotRefused => {
+                self.saver.on_refused(cx);
+                self.check_title_after(0);
             }
+            EngineReply::SnapshotReplaced(position) => self.check_title_after(position),
             EngineReply::Writable => self.append_frames(cx),
             EngineReply::Removed(position) => self.loss.record_removed(position),
         }
@@ -197,8 +226,10 @@ impl SharedLog {
             self.stage = Stage::Beginning;
             request(EngineRequest::Begin, cx);
         }
-        if self.is_open() {
-            self.incoming.drop_abandoned(cx.now.monotonic);
+        let is_full = self.space.must_make_room(cx.now.monotonic);
+        if self.has_caught_up() {
+            self.incoming.drop_abandoned(cx.now.monotonic, is_full);
+            self.check_title_if_due(cx);
             self.update_gap(cx);
         }
         if !self.joining.is_empty() {
@@ -210,21 +241,15 @@ impl SharedLog {
 
         self.keepalives.tick(self.is_open(), peers, cx.store);
         self.append_frames(cx);
-        if !self.is_open() || self.reload_if_behind(cx) {
+        if !self.has_caught_up() || self.reload_if_behind(cx) {
             return;
         }
 
-        let is_first = peers.is_first_on_shared_log(cx.name());
-        let is_due = if self.has_gap() {
-            self.loss.may_close_gap(is_first, peers, cx)
-        } else {
-            self.saver.is_due(is_first, cx)
-        };
-        let is_complete =
-            !cx.replica.is_loading() && cx.replica.buffer().is_empty() && self.incoming.is_empty();
-        let begin = (is_due && is_complete && !cx.replica.is_read_replica()).then_some(self.read);
-        self.saver
-            .tick(begin, self.covered(), self.progress.confirmed_offset(), cx);
+        if is_full && self.title_check == TitleCheck::Idle {
+            self.trim_to_snapshot(cx);
+        }
+        let begin = self.due_snapshot(peers, cx);
+        self.advance_snapshot(begin, cx);
     }
 
     /// Returns the WAL position from which frames must be kept, because the engine could still lose them. Once in
@@ -250,7 +275,7 @@ impl SharedLog {
         // A read replica has no message of its own to wait for.
         let read =
             self.read.position.max(self.loss.until()) + u64::from(cx.replica.is_read_replica());
-        if self.stage < Stage::Reading || read < self.fence {
+        if self.stage < Stage::Reading || read < self.fence || self.lacks_fence {
             return;
         }
 
@@ -290,9 +315,10 @@ impl SharedLog {
         self.stage == Stage::Open
     }
 
-    /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session.
+    /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session
+    /// or while the log stays full.
     pub(crate) fn confirmed_offset(&self) -> Option<WalOffset> {
-        self.is_open().then_some(self.progress.confirmed_offset())
+        (self.is_open() && !self.space.is_stalled()).then_some(self.progress.confirmed_offset())
     }
 
     /// Returns changes that any joining site is certain to have before it writes. A new site reads the log up to its
@@ -329,6 +355,140 @@ impl SharedLog {
         }
     }
 
+    /// Returns true once the site has read the messages that preceded its session.
+    fn has_caught_up(&self) -> bool {
+        let read = self.read.position.max(self.loss.until());
+        self.is_open() || self.lacks_fence && self.stage == Stage::Reading && read + 1 >= self.fence
+    }
+
+    /// Returns the last message that a new snapshot would cover, if this site should begin one.
+    fn due_snapshot(&self, peers: &Peers, cx: &Cx<'_>) -> Option<Mark> {
+        // A reader cannot begin in the middle of a payload.
+        let mark = if self.incoming.is_empty() {
+            self.read
+        } else if self.boundary.position > self.covered().max(self.loss.until()) {
+            self.boundary
+        } else {
+            return None;
+        };
+
+        let is_first = peers.is_first_on_shared_log(cx.name());
+        let is_due = if self.has_gap() {
+            self.loss.may_close_gap(is_first, peers, cx)
+        } else {
+            self.saver.is_due(is_first, &self.space, cx)
+                || self.space.must_make_room(cx.now.monotonic) && mark.position > self.covered()
+        };
+        let is_newer = self.title_check == TitleCheck::Idle
+            && (mark.position >= self.covered() || self.is_snapshot_ahead)
+            && !self.lacks_snapshot(cx.store);
+        (is_due && is_newer && self.has_applied_all(cx) && !cx.replica.is_read_replica())
+            .then_some(mark)
+    }
+
+    /// Returns true if the store is consistent, and has the frames of all payloads that were read.
+    fn has_applied_all(&self, cx: &Cx<'_>) -> bool {
+        // A new site is loading until it has a fence, and may be the only one that can make room for it.
+        let lacks_only_fence = self.lacks_fence
+            && !self.loss.has_missed()
+            && members::cluster(cx.store) != 0
+            && cx.replica.has_reached_target(cx.store) != Some(false);
+        (!cx.replica.is_loading() || lacks_only_fence) && cx.replica.buffer().is_empty()
+    }
+
+    /// Finishes the unfinished snapshot if possible. Without one, begins one that ends at the message `begin`.
+    fn advance_snapshot(&mut self, begin: Option<Mark>, cx: &mut Cx<'_>) {
+        let is_full = self.space.must_make_room(cx.now.monotonic);
+        self.saver.tick(
+            begin,
+            self.covered(),
+            self.progress.confirmed_offset(),
+            is_full,
+            cx,
+        );
+    }
+
+    fn on_saved(&mut self, cx: &mut Cx<'_>) {
+        let Some((position, version)) = self.saver.resume(cx) else {
+            return self.advance_snapshot(None, cx);
+        };
+
+        if self.space.is_scarce() {
+            self.trim_to_snapshot(cx);
+        }
+        self.is_snapshot_ahead = false;
+        self.record_snapshot(position, version, true, cx.now);
+    }
+
+    /// Removes the messages that the newest known snapshot covers. The last of them stays, for its checksum.
+    fn trim_to_snapshot(&mut self, cx: &mut Cx<'_>) {
+        let position = self.covered();
+        if position > self.trimmed && position <= self.read.position && !self.is_snapshot_ahead {
+            self.trimmed = position;
+            self.space.on_trim();
+            request(EngineRequest::Trim(position), cx);
+        }
+    }
+
+    /// Drops a payload for which the log has no room. Its frames are appended later, unless a snapshot has them by then.
+    fn on_full(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        self.appending = None;
+        self.outgoing.cancel();
+        self.progress.rewind();
+
+        let delay = if peers.is_first_on_shared_log(cx.name()) {
+            0
+        } else {
+            cx.random(HEAD_START)
+        };
+        self.space.on_refused(cx.now.monotonic, delay);
+        if self.space.is_stalled() && !self.has_gap() {
+            show(FULL, cx);
+            // Clients no longer wait for the log.
+            cx.out.push(Effect::Confirmed);
+        }
+
+        if self.stage == Stage::Fencing {
+            self.lacks_fence = true;
+            self.set_fence(self.fence, cx);
+        }
+    }
+
+    /// Records that no append waits for room.
+    fn on_room(&mut self, cx: &mut Cx<'_>) {
+        if self.space.clear() && self.is_open() && !self.has_gap() {
+            show(IN_SYNC, cx);
+        }
+    }
+
+    fn check_title_after(&mut self, position: u64) {
+        if self.title_check == TitleCheck::Idle {
+            self.title_check = TitleCheck::After(position);
+        }
+    }
+
+    fn check_title_if_due(&mut self, cx: &mut Cx<'_>) {
+        if let TitleCheck::After(position) = self.title_check
+            && (self.read.position >= position || self.has_gap())
+        {
+            self.title_check = TitleCheck::Requested;
+            request(EngineRequest::Load, cx);
+        }
+    }
+
+    /// Records the snapshot that a [`TitleCheck`] has found. If it is older than a known one, the engine has lost data,
+    /// which the next session handles.
+    fn on_title_checked(&mut self, title: Option<&[u8]>, cx: &Cx<'_>) -> Result<(), LoadError> {
+        self.title_check = TitleCheck::Idle;
+        let title = title.map(Title::decode).transpose()?;
+        if title.as_ref().map_or(0, |title| title.mark.position) < self.covered() {
+            self.end_session(cx.now.monotonic);
+        } else if let Some(title) = title {
+            self.record_title(&title, cx)?;
+        }
+        Ok(())
+    }
+
     /// Appends the fence, unless the site is a read replica. `first` and `last` are the positions of the log's oldest
     /// and newest message, and `own` that of this site's last one. Starts over if the log lacks the last message read.
     fn begin_session(&mut self, first: u64, last: u64, own: u64, cx: &mut Cx<'_>) {
@@ -346,8 +506,13 @@ impl SharedLog {
         }
 
         self.stage = Stage::Fencing;
+        self.fence = last + 1;
+        self.append_fence(cx);
+    }
+
+    fn append_fence(&mut self, cx: &mut Cx<'_>) {
         // The very first message chooses the number of the cluster.
-        let new_cluster = if last == 0 { cx.random(1..) } else { 0 };
+        let new_cluster = if self.fence == 1 { cx.random(1..) } else { 0 };
         self.append(new_cluster, &[], Version::default(), cx);
     }
 
@@ -364,6 +529,10 @@ impl SharedLog {
         self.next_session = next;
         self.appending = None;
         self.loading = None;
+        self.lacks_fence = false;
+        self.trimmed = 0;
+        self.title_check = TitleCheck::Idle;
+        self.space = LogSpace::default();
         self.saver.cancel();
         self.outgoing.cancel();
     }
@@ -407,17 +576,21 @@ impl SharedLog {
                 Some(self.read.position)
             };
             self.loss.on_gap_closed(read, cx);
-        } else if self.loss.on_gap(cx) {
+        } else if self.title_check == TitleCheck::Idle && self.loss.on_gap(cx) {
             self.start_over(cx.now);
             self.end_session(cx.now.monotonic);
         }
     }
 
     /// Appends the frames that the shared log lacks, or a keepalive or an announcement if one is due. Requires a new
-    /// snapshot if the WAL no longer has those frames.
+    /// snapshot if the WAL no longer has those frames. Repeats a refused fence instead, if there is one.
     fn append_frames(&mut self, cx: &mut Cx<'_>) {
-        if !self.is_open() || self.appending.is_some() || cx.replica.is_read_replica() {
+        let is_idle = self.appending.is_none() && self.space.may_append(cx.now.monotonic);
+        if !is_idle || !self.has_caught_up() || cx.replica.is_read_replica() {
             return;
+        }
+        if self.lacks_fence {
+            return self.append_fence(cx);
         }
 
         cx.commit();
@@ -431,9 +604,7 @@ impl SharedLog {
         let mut frames = Vec::new();
         let mut last = Version::default();
         let mut add = |frame: &Frame| {
-            let bytes = std::mem::take(&mut frames);
-            frames =
-                postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
+            push_frame(&mut frames, frame);
             last.raise(frame.incarnation, frame.last);
         };
         let sent = self.progress.send_due(
@@ -458,6 +629,8 @@ impl SharedLog {
         let idle = cx.now.monotonic.since(self.outgoing.latest());
         if !frames.is_empty() || announces || self.keepalives.is_due(idle) {
             self.append(0, &frames, last, cx);
+        } else {
+            self.on_room(cx);
         }
     }
 
@@ -511,8 +684,13 @@ impl SharedLog {
                 newest.is_unannounced = false;
             }
         }
+        self.on_room(cx);
         if self.stage == Stage::Fencing {
             self.set_fence(position, cx);
+        } else if std::mem::take(&mut self.lacks_fence) {
+            self.fence = position;
+            // The fence can have been read before its position was known.
+            self.open_if_caught_up(cx);
         }
         // Clients may wait for this.
         cx.out.push(Effect::Confirmed);
@@ -570,12 +748,17 @@ impl SharedLog {
             self.incoming = Incoming::default();
         }
 
+        if self.incoming.is_empty() {
+            self.boundary = self.read;
+        }
         self.read = Mark {
             position: stored.position,
             checksum: Some(checksum),
         };
         self.keepalives.on_site_read(stored.site, cx.store.now());
-        self.saver.count_message(stored.message.len());
+        let size = stored.message.len() as u64 + MESSAGE_OVERHEAD;
+        self.saver.count_message(size);
+        self.space.count_message(size);
 
         let added = self.incoming.add(stored, cx.now.monotonic);
         if let Err(MissingFirstPart) = added {
@@ -602,7 +785,12 @@ impl SharedLog {
         let is_new = self.read.position + u64::from(cx.replica.is_read_replica()) > self.fence;
         if is_new && let Some((position, version)) = head.snapshot {
             let version = Version::decode(version).map_err(Reason::corrupt)?;
-            self.record_snapshot(position, version, false, cx.now);
+            if position < self.covered() && !self.is_snapshot_ahead {
+                // A full log can delay an announcement until there is a newer snapshot.
+                self.check_title_after(0);
+            } else {
+                self.record_snapshot(position, version, false, cx.now);
+            }
         }
         let is_own = head.incarnation == cx.store.id();
         if is_own {
@@ -611,10 +799,7 @@ impl SharedLog {
 
         let mut last = Version::default();
         while !rest.is_empty() {
-            let (bytes, more) =
-                postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::corrupt)?;
-            rest = more;
-            let frame = Frame::from_bytes(bytes.to_vec())?;
+            let frame = take_frame(&mut rest)?;
             // A message that comes late can follow others that the engine has lost.
             let seen = self
                 .seen
@@ -649,12 +834,26 @@ impl SharedLog {
 
     fn record_snapshot(&mut self, position: u64, version: Version, is_own: bool, now: Now) {
         self.record_seen(&version, now);
+        let is_known = |newest: &Newest| newest.position == position && newest.version == version;
+        if !is_own && self.newest.as_ref().is_some_and(is_known) {
+            return;
+        }
+
         self.saver.record_snapshot(position, now.monotonic);
         self.newest = Some(Newest {
             position,
             version,
             is_unannounced: is_own,
         });
+    }
+
+    /// Records the snapshot with this title, and returns its version.
+    fn record_title(&mut self, title: &Title<'_>, cx: &Cx<'_>) -> Result<Version, LoadError> {
+        self.record_owner(title.cluster, cx.store)
+            .map_err(LoadError::OtherCluster)?;
+        let version = Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
+        self.record_snapshot(title.mark.position, version.clone(), false, cx.now);
+        Ok(version)
     }
 
     /// Receives a part of the newest snapshot, or learns that there is none.
@@ -668,6 +867,7 @@ impl SharedLog {
         let result = match self.stage {
             Stage::Choosing => self.receive_title(part, cx),
             Stage::Loading => self.load_part(part, snapshots, peers, cx),
+            _ if self.title_check == TitleCheck::Requested => self.on_title_checked(part, cx),
             _ => Ok(()),
         };
         if let Err(error) = result {
@@ -712,10 +912,7 @@ impl SharedLog {
     /// must reload. Otherwise begins to read messages, skipping those that the snapshot covers if the site has their
     /// changes.
     fn receive_title(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
-        let title: Option<Title<'_>> = title
-            .map(postcard::from_bytes)
-            .transpose()
-            .map_err(|_| LoadError::Corrupt)?;
+        let title = title.map(Title::decode).transpose()?;
         let position = title.as_ref().map_or(0, |title| title.mark.position);
 
         if self.covered() > position {
@@ -728,11 +925,7 @@ impl SharedLog {
         }
 
         if let Some(title) = title {
-            self.record_owner(title.cluster, cx.store)
-                .map_err(LoadError::OtherCluster)?;
-            let version: Version =
-                Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
-            self.record_snapshot(position, version.clone(), false, cx.now);
+            let version = self.record_title(&title, cx)?;
             self.checksum = title.mark.checksum;
             if members::cluster(cx.store) == 0 || self.must_load {
                 self.stage = Stage::Loading;
@@ -760,39 +953,37 @@ impl SharedLog {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) -> Result<(), LoadError> {
-        let (incarnation, seed) = cx.new_incarnation();
-        match part.and_then(Message::decode).ok_or(LoadError::Corrupt)? {
-            Message::SnapshotHead(head) => {
-                let store = Store::restore(incarnation, seed, head).map_err(LoadError::Content)?;
-                self.loading = Some(Box::new(store));
-            }
-            Message::SnapshotChunk(chunk) => {
-                self.loading
-                    .as_mut()
-                    .ok_or(LoadError::Corrupt)?
-                    .add_chunk(chunk)
-                    .map_err(LoadError::Content)?;
-            }
-            Message::SnapshotEnd(version) => {
-                let target = Version::decode(version).map_err(|_| LoadError::Corrupt)?;
-                let store = self.loading.take().ok_or(LoadError::Corrupt)?;
-                self.read = match &self.newest {
-                    Some(newest) if !self.is_snapshot_ahead => Mark {
-                        position: newest.position,
-                        checksum: self.checksum,
-                    },
-                    _ => Mark::default(),
-                };
-                self.incoming = Incoming::default();
-                if !snapshots.install(*store, target, peers, cx) {
-                    return Err(LoadError::Diverged);
-                }
-                self.begin_to_read(cx);
-                return Ok(());
-            }
-            _ => return Err(LoadError::Corrupt),
+        let Some(part) = part else {
+            return self.install(snapshots, peers, cx);
+        };
+
+        match &mut self.loading {
+            Some(download) => download.add(part)?,
+            None => self.loading = Some(Download::new(part, cx)?),
         }
         request(EngineRequest::LoadMore, cx);
+        Ok(())
+    }
+
+    /// Replaces the store by the loaded snapshot, and begins to read the messages after it.
+    fn install(
+        &mut self,
+        snapshots: &mut Snapshots,
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), LoadError> {
+        let download = self.loading.take().ok_or(LoadError::Corrupt)?;
+        self.read = match &self.newest {
+            Some(newest) if !self.is_snapshot_ahead => Mark {
+                position: newest.position,
+                checksum: self.checksum,
+            },
+            _ => Mark::default(),
+        };
+        self.incoming = Incoming::default();
+
+        download.install(snapshots, peers, cx)?;
+        self.begin_to_read(cx);
         Ok(())
     }
 

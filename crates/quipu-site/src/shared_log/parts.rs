@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
+use quipu_store::Frame;
+use serde_bytes::Bytes;
 
-use crate::protocol::{MonotonicTime, StoredMessage};
+use crate::protocol::{MonotonicTime, Reason, StoredMessage};
 
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
@@ -27,6 +29,9 @@ const FAST_APPEND: u64 = 750;
 /// Time without a new part after which an incomplete payload is dropped, in milliseconds. Its author's session has
 /// ended.
 const PART_TIMEOUT: u64 = 60_000;
+
+/// The same time in a full log. An author drops its payload when a part is refused.
+const PART_TIMEOUT_IF_FULL: u64 = 3000;
 
 /// The payload that this site is appending.
 ///
@@ -96,8 +101,8 @@ impl OutgoingPayload {
         }
     }
 
-    /// Drops the payload at the end of a session. Shrinks the part size if a large part was in flight, which may have
-    /// timed out.
+    /// Drops the payload after a failed append. Shrinks the part size if a large part was in flight, which may have
+    /// been the cause.
     pub(super) fn cancel(&mut self) {
         let size = std::mem::take(&mut self.in_flight);
         if size > MIN_PART {
@@ -150,7 +155,25 @@ impl Incoming {
     }
 
     /// Drops the payloads whose authors have stopped. They would prevent every further snapshot.
-    pub(super) fn drop_abandoned(&mut self, now: MonotonicTime) {
-        self.0.retain(|_, (time, _)| now < *time + PART_TIMEOUT);
+    pub(super) fn drop_abandoned(&mut self, now: MonotonicTime, is_full: bool) {
+        let timeout = if is_full {
+            PART_TIMEOUT_IF_FULL
+        } else {
+            PART_TIMEOUT
+        };
+        self.0.retain(|_, (time, _)| now < *time + timeout);
     }
+}
+
+/// Appends a frame to the frames of a payload, or of a snapshot's tail.
+pub(super) fn push_frame(frames: &mut Vec<u8>, frame: &Frame) {
+    *frames = postcard::to_extend(Bytes::new(&frame.bytes), std::mem::take(frames))
+        .expect("bytes can be encoded");
+}
+
+/// Removes the first of the frames that [`push_frame`] has encoded.
+pub(super) fn take_frame(frames: &mut &[u8]) -> Result<Frame, Reason> {
+    let (bytes, rest) = postcard::take_from_bytes::<&Bytes>(frames).map_err(Reason::corrupt)?;
+    *frames = rest;
+    Ok(Frame::from_bytes(bytes.to_vec())?)
 }

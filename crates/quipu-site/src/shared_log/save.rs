@@ -2,15 +2,25 @@
 //!
 //! A [`Mark`] is the position and the checksum of a message in the shared log. The *flush count* of the store grows
 //! with each flush of all keys and each merge of a snapshot, both of which move keys to other cells.
+//!
+//! The store changes while its chunks are written, so a snapshot is consistent only with the frames of that time. They
+//! are normally in the shared log. If that is full, they follow the snapshot's end as further parts, its *tail*.
+//! Releases up to 0.1.4 ignore the tail, and wait until the frames are appended.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{Cursor, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
+use super::error::LoadError;
+use super::parts::push_frame;
+use super::space::{HEAD_START, LogSpace};
 use super::{Mark, SYNCED_AFTER, request};
 use crate::protocol::{EngineRequest, Message, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
+
+/// The pause after a refused snapshot, as a multiple of the time that it has taken.
+const PAUSE_FACTOR: u64 = 4;
 
 /// The first part of a snapshot.
 #[derive(Serialize, Deserialize)]
@@ -22,10 +32,20 @@ pub(super) struct Title<'a> {
     pub(super) version: &'a Bytes,
 }
 
+impl<'a> Title<'a> {
+    pub(super) fn decode(part: &'a [u8]) -> Result<Self, LoadError> {
+        postcard::from_bytes(part).map_err(|_| LoadError::Corrupt)
+    }
+}
+
 /// The snapshot that this site saves, and the reasons for the next one.
 #[derive(Default)]
 pub(super) struct Saver {
     saving: Option<Saving>,
+    /// True while the engine has not answered a step. No snapshot begins meanwhile, or it would take that answer.
+    is_waiting: bool,
+    /// The time before which no snapshot begins.
+    paused_until: MonotonicTime,
     /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
     is_required: bool,
     /// The store's flush count when this site's latest complete snapshot began. A new site could not apply the later
@@ -47,6 +67,9 @@ struct Saving {
     /// The incarnation of the store, and its number of flushes. If one changes, the snapshot begins again.
     source: (ReplicaId, u64),
     next: SaveStep,
+    since: MonotonicTime,
+    /// The WAL position of the first frame that neither `version` nor the tail includes.
+    tail: WalOffset,
     size: u64,
 }
 
@@ -57,7 +80,8 @@ enum SaveStep {
     Head,
     Chunk(Cursor),
     End,
-    /// All parts are written. The snapshot is completed once the shared log has the WAL up to this position.
+    /// The end is written. The snapshot is completed once the shared log or the tail has the WAL up to this
+    /// position.
     AwaitFrames(WalOffset),
     /// The engine was asked to complete the snapshot.
     AwaitCompletion,
@@ -69,12 +93,25 @@ impl Saver {
         self.is_required = true;
     }
 
+    /// Drops the unfinished snapshot, and expects no answer for it.
     pub(super) fn cancel(&mut self) {
         self.saving = None;
+        self.is_waiting = false;
     }
 
-    pub(super) const fn count_message(&mut self, size: usize) {
-        self.bytes_since_snapshot += size as u64;
+    /// Drops a snapshot that the engine has refused, and delays the next one.
+    pub(super) fn on_refused(&mut self, cx: &mut Cx<'_>) {
+        let now = cx.now.monotonic;
+        let wasted = self
+            .saving
+            .as_ref()
+            .map_or(0, |saving| now.since(saving.since));
+        self.paused_until = now + (PAUSE_FACTOR * wasted + cx.random(HEAD_START));
+        self.cancel();
+    }
+
+    pub(super) const fn count_message(&mut self, size: u64) {
+        self.bytes_since_snapshot += size;
     }
 
     /// Records a complete snapshot of any site.
@@ -85,50 +122,65 @@ impl Saver {
 
     /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them: the first
     /// by name among the linked sites that use the shared log.
-    pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
-        let has_grown =
-            self.bytes_since_snapshot > cx.replica.settings().snapshot_after.max(self.size);
+    pub(super) fn is_due(&self, is_first: bool, space: &LogSpace, cx: &Cx<'_>) -> bool {
+        let growth = cx.replica.settings().snapshot_after.max(self.size);
+        let has_grown = self.bytes_since_snapshot > growth.min(space.max_growth());
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
     /// Begins a snapshot that ends at the message `begin`, if given, or finishes the unfinished snapshot. Cancels that
     /// one instead if a newer one is complete, unless it is required. `newest` is the position of the newest complete
-    /// snapshot, and the shared log has the WAL up to `known`.
+    /// snapshot, and the shared log has the WAL up to `known`. If the log `is_full`, the tail takes the remaining frames.
     pub(super) fn tick(
         &mut self,
         begin: Option<Mark>,
         newest: u64,
         known: WalOffset,
+        is_full: bool,
         cx: &mut Cx<'_>,
     ) {
-        match (&mut self.saving, begin) {
-            // An older snapshot must not take the place of one that another site has completed meanwhile.
-            (Some(saving), _) if saving.mark.position < newest && !self.is_required => {
-                self.cancel();
+        if self.is_waiting {
+            return;
+        }
+        let Some(saving) = &mut self.saving else {
+            if let Some(mark) = begin.filter(|_| cx.now.monotonic >= self.paused_until) {
+                self.begin(mark, cx);
             }
-            (Some(saving), _) if matches!(saving.next, SaveStep::AwaitFrames(end) if known >= end) =>
-            {
-                saving.next = SaveStep::AwaitCompletion;
-                request(
-                    EngineRequest::Save(SnapshotStep::End(saving.mark.position)),
-                    cx,
-                );
+            return;
+        };
+
+        // An older snapshot must not take the place of one that another site has completed meanwhile.
+        if saving.mark.position < newest && !self.is_required {
+            return self.cancel();
+        }
+        let SaveStep::AwaitFrames(end) = saving.next else {
+            return;
+        };
+
+        let is_sendable = is_full && cx.sendable_offset() >= end;
+        if known >= end || is_sendable && saving.tail >= end {
+            saving.next = SaveStep::AwaitCompletion;
+            let step = SnapshotStep::End(saving.mark.position);
+            self.save(step, cx);
+        } else if is_sendable {
+            match saving.next_of_tail(end, cx) {
+                Some(part) => self.save(SnapshotStep::Part(part.into()), cx),
+                None => self.cancel(),
             }
-            (None, Some(mark)) => self.begin(mark, cx),
-            _ => {}
         }
     }
 
     /// Writes the next part, after the engine has stored the previous one. Returns the snapshot's position and version
-    /// once it is complete. `read` is the last message read, from which the snapshot restarts if the store was replaced
-    /// or flushed. First seals the open frame and appends it to the WAL.
-    pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, Version)> {
+    /// once it is complete. Cancels it if the store was replaced or flushed. First seals the open frame and appends it
+    /// to the WAL.
+    pub(super) fn resume(&mut self, cx: &mut Cx<'_>) -> Option<(u64, Version)> {
         cx.commit();
+        self.is_waiting = false;
         let saving = self.saving.as_mut()?;
         let (part, next) = match saving.next {
             SaveStep::AwaitCompletion => return self.end(cx),
             _ if saving.source != (cx.store.id(), cx.store.flushes()) => {
-                self.begin(read, cx);
+                self.cancel();
                 return None;
             }
             SaveStep::AwaitFrames(_) => return None,
@@ -170,7 +222,7 @@ impl Saver {
 
         saving.next = next;
         saving.size += part.len() as u64;
-        request(EngineRequest::Save(SnapshotStep::Part(part.into())), cx);
+        self.save(SnapshotStep::Part(part.into()), cx);
         None
     }
 
@@ -183,9 +235,16 @@ impl Saver {
             version: cx.store.version(),
             source,
             next: SaveStep::Title,
+            since: cx.now.monotonic,
+            tail: cx.wal.end(),
             size: 0,
         });
-        request(EngineRequest::Save(SnapshotStep::Begin), cx);
+        self.save(SnapshotStep::Begin, cx);
+    }
+
+    fn save(&mut self, step: SnapshotStep, cx: &mut Cx<'_>) {
+        self.is_waiting = true;
+        request(EngineRequest::Save(step), cx);
     }
 
     /// Records that the snapshot is complete, and trims the log up to an earlier snapshot if that is due.
@@ -202,5 +261,22 @@ impl Saver {
             request(EngineRequest::Trim(before + 1), cx);
         }
         Some((saving.mark.position, saving.version))
+    }
+}
+
+impl Saving {
+    /// Returns the next part of the tail, which ends at `end`, or `None` if the WAL cannot be read.
+    fn next_of_tail(&mut self, end: WalOffset, cx: &mut Cx<'_>) -> Option<Vec<u8>> {
+        if self.tail < cx.wal.begin() {
+            return None;
+        }
+
+        let mut part = Vec::new();
+        while self.tail < end && part.len() < cx.replica.settings().chunk {
+            let entry = cx.wal.read(self.tail)?;
+            push_frame(&mut part, entry.frame);
+            self.tail = entry.next;
+        }
+        Some(part)
     }
 }

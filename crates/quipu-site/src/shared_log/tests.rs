@@ -109,6 +109,11 @@ struct World {
     snapshot: Option<Vec<Vec<u8>>>,
     /// Longer messages time out.
     max_message: Option<usize>,
+    /// The size limit of all messages, and the number of appends that it has prevented.
+    limit: Option<usize>,
+    refused: usize,
+    /// True if there is no room for snapshots.
+    refuses_snapshots: bool,
     sites: Vec<TestSite>,
     nodes: Vec<Node>,
 }
@@ -201,6 +206,7 @@ impl World {
             .iter()
             .rfind(|stored| stored.site == site)
             .map_or(0, |stored| stored.position);
+        let used: usize = messages.iter().map(|stored| stored.message.len()).sum();
         let (stored, part): (Vec<StoredMessage>, _);
         let reply = match request {
             EngineRequest::Begin => {
@@ -213,6 +219,12 @@ impl World {
                     own,
                 }
             }
+            EngineRequest::Append(_, message)
+                if self.limit.is_some_and(|limit| used + message.len() > limit) =>
+            {
+                self.refused += 1;
+                EngineReply::Full
+            }
             EngineRequest::Append(after, message)
                 if after == own && self.max_message.is_none_or(|max| message.len() <= max) =>
             {
@@ -224,7 +236,12 @@ impl World {
                 });
                 EngineReply::Appended(self.last)
             }
-            EngineRequest::Append(..) | EngineRequest::Trim(_) => EngineReply::Failed,
+            EngineRequest::Append(..) => EngineReply::Failed,
+            EngineRequest::Trim(before) => {
+                messages.retain(|stored| stored.position >= before);
+                EngineReply::Writable
+            }
+            EngineRequest::Save(_) if self.refuses_snapshots => EngineReply::SnapshotRefused,
             EngineRequest::Read(after) => {
                 stored = next(after).into_iter().collect();
                 EngineReply::Read(&stored)
@@ -390,10 +407,14 @@ fn a_session_can_end_between_the_parts_of_a_payload() {
 fn an_unfinished_payload_does_not_prevent_snapshots_forever() {
     let mut world = after_first_part();
     world.stop(0);
-    world.write_snapshot(1);
-    assert!(world.snapshot.is_none());
+    let part = world.last;
+    let covered = |world: &World| world.sites[1].shared_log.as_ref().unwrap().covered();
+    for _ in 0..2 {
+        world.write_snapshot(1);
+        assert_eq!(covered(&world), part - 1);
+    }
     world.run(60);
-    assert!(world.snapshot.is_some());
+    assert!(covered(&world) >= part);
 }
 
 #[test]
@@ -428,6 +449,94 @@ fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
             world.sites[0].store.keys.expiring() > 0,
             is_kept,
             "{down:?}"
+        );
+    }
+}
+
+#[test]
+fn a_bounded_log_is_trimmed_before_it_is_full() {
+    let mut world = World::with(&["paris", "tokyo"]);
+    world.limit = Some(100_000);
+    world.step(
+        0,
+        Input::SharedLog(EngineReply::Usage {
+            used: 0,
+            limit: 100_000,
+        }),
+    );
+    for round in 0..100 {
+        world.sites[1].call(&format!("SET k{round} {}", "x".repeat(5000)));
+        world.run(1);
+    }
+
+    let oslo = world.add("oslo");
+    world.run(2);
+    assert_eq!(world.refused, 0);
+    assert!(world.has(oslo, "k0") && world.has(oslo, "k99"));
+}
+
+/// Returns a cluster whose log has the key `old`, and no room for another byte.
+fn with_full_log(names: &[&str]) -> World {
+    let mut world = World::with(names);
+    world.sites[0].call(&format!("SET old {}", "x".repeat(5000)));
+    world.run(1);
+    world.sites[0].call("INCR n");
+    world.run(1);
+    world.limit = Some(
+        world
+            .messages
+            .iter()
+            .map(|stored| stored.message.len())
+            .sum(),
+    );
+    world
+}
+
+#[test]
+fn a_backlog_that_is_larger_than_the_log_arrives_through_a_snapshot() {
+    let mut world = with_full_log(&["paris", "tokyo"]);
+    world.sites[0].call(&format!("SET new {}", "x".repeat(50_000)));
+    world.run(10);
+    assert!(world.has(1, "old") && world.has(1, "new"));
+}
+
+#[test]
+fn a_new_site_makes_room_for_its_own_fence() {
+    let mut world = with_full_log(&["paris"]);
+    world.stop(0);
+    let tokyo = world.add("tokyo");
+    world.run(3);
+    assert!(world.refused > 0 && world.has(tokyo, "old"));
+}
+
+#[test]
+fn the_snapshot_of_a_full_log_is_usable_without_its_author() {
+    let mut world = with_full_log(&["paris"]);
+    for _ in 0..100 {
+        if world.snapshot.is_none() {
+            world.sites[0].call("INCR during");
+            world.tick();
+            world.answer(0);
+        }
+    }
+    world.stop(0);
+
+    let tokyo = world.add("tokyo");
+    world.run(3);
+    assert!(world.has(tokyo, "old") && world.has(tokyo, "during"));
+}
+
+#[test]
+fn a_log_that_stays_full_is_reported_until_a_snapshot_fits() {
+    let mut world = with_full_log(&["paris"]);
+    world.sites[0].call("INCR n");
+    for (refuses, state) in [(true, super::FULL), (false, crate::IN_SYNC)] {
+        world.refuses_snapshots = refuses;
+        world.run(12);
+        assert_eq!(world.nodes[0].state, state);
+        assert_eq!(
+            world.sites[0].shared_log_confirmed_offset().is_none(),
+            refuses
         );
     }
 }

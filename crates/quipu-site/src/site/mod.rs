@@ -32,7 +32,7 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, WalRetention, expiry};
-use crate::protocol::{Effect, Input, Now, Reading, WalOffset, WallTime};
+use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
@@ -215,6 +215,10 @@ impl Site {
                 self.poll(io);
             }
             Input::SharedLog(reply) => {
+                // The links have ended with the previous session.
+                if matches!(reply, EngineReply::Began { .. }) {
+                    self.membership.dial_soon();
+                }
                 if let Some(shared_log) = &mut self.shared_log {
                     shared_log.sends_group_frames = self.election.sends_committed_to(None);
                     shared_log.receive(reply, &mut self.snapshots, &mut self.peers, cx);

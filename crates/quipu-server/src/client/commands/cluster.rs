@@ -1,7 +1,6 @@
 //! `CLUSTER`: describes the ranges and their holders in the terms of Redis Cluster.
 //!
-//! The *preferred holder* of a range is the one to which this server sends clients. It is reported as the range's
-//! master. A *standby* is a server that is the preferred holder of no range, and is reported as a replica.
+//! The roles come from the [slot map](crate::cluster::slot_map). A *standby* is a server that it has as a replica.
 
 use super::{OK, Response, Result, array, integer, map, text};
 use crate::client::session::Session;
@@ -26,69 +25,58 @@ pub(super) fn refuse(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resul
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
-/// Returns the ranges that have a holder, each with its holders, the preferred one first.
-fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
-    Ok(server
-        .ranges
-        .as_ref()
-        .ok_or(NO_CLUSTER)?
-        .nodes(session.client()))
-}
-
 /// Returns the first and the last slot of a range.
 fn bounds(range: Range) -> [u16; 2] {
     [*range.slots().start(), *range.slots().end()]
 }
 
-/// `CLUSTER SLOTS`: lists the ranges that have a holder, each with its holders. Clients use the first one.
+/// `CLUSTER SLOTS`: lists the ranges that are served, each with its master and those of its replicas that hold it.
 pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::array(nodes(server, session)?.into_iter().map(
-        |(range, nodes)| {
-            let nodes = nodes
-                .into_iter()
-                .map(|node| array![node.host, node.port, node.id, array![]]);
-            Response::array(bounds(range).map(Response::from).into_iter().chain(nodes))
-        },
-    )))
+    let ranges = server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    let map = ranges.slot_map();
+
+    let entries = ranges.range(0).all().filter_map(|range| {
+        let group = map.group_of(range.number)?;
+        let nodes = std::iter::once(&group.master)
+            .chain(&group.replicas)
+            .filter(|holder| holder.ranges.contains(&range.number))
+            .map(|holder| ranges.node(holder, session.client()))
+            .map(|node| array![node.host, node.port, node.id, array![]]);
+        Some(Response::array(
+            bounds(range).map(Response::from).into_iter().chain(nodes),
+        ))
+    });
+    Ok(Response::array(entries))
 }
 
-/// A server, with the ranges of which it is the preferred holder.
+/// A server, with the ranges of which it is the master.
 struct NodeEntry {
     node: Node,
     ranges: Vec<Range>,
-    /// The id of the preferred holder of the server's first range. A standby is reported as its replica.
+    /// The id of its master, or its own.
     primary: String,
 }
 
-/// Regroups the holders of each range into one entry per server.
-fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
-    let mut entries: Vec<NodeEntry> = Vec::new();
-    for (range, nodes) in ranges {
-        let first = nodes
-            .first()
-            .map(|node| node.id.clone())
-            .unwrap_or_default();
-        for node in nodes {
-            let known = entries.iter().position(|entry| entry.node.id == node.id);
-            let at = known.unwrap_or(entries.len());
-            if known.is_none() {
-                entries.push(NodeEntry {
-                    node,
-                    ranges: Vec::new(),
-                    primary: first.clone(),
-                });
-            }
-            if entries[at].node.id == first {
-                entries[at].ranges.push(range);
-            }
-        }
+/// Returns an entry for each server of the slot map.
+fn nodes(server: &Server, session: &Session) -> Result<Vec<NodeEntry>> {
+    let ranges = server.ranges.as_ref().ok_or(NO_CLUSTER)?;
+    let mut entries = Vec::new();
+    for group in ranges.slot_map().groups() {
+        let primary = ranges.node(group.master, session.client()).id;
+        let entry = |holder, numbers: &[u16]| NodeEntry {
+            node: ranges.node(holder, session.client()),
+            ranges: numbers.iter().map(|number| ranges.range(*number)).collect(),
+            primary: primary.clone(),
+        };
+        entries.push(entry(group.master, &group.ranges));
+        entries.extend(group.replicas.iter().map(|replica| entry(replica, &[])));
     }
-    entries
+    Ok(entries)
 }
 
 /// Lists each server that clients use, with its slots and its standbys.
 pub(super) fn shards(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let entries = by_server(nodes(server, session)?);
+    let entries = nodes(server, session)?;
     let (used, standbys): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| !entry.ranges.is_empty());
 
@@ -148,7 +136,7 @@ impl NodeEntry {
 /// `CLUSTER NODES`: a line for each server.
 pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     Ok(Response::Text(
-        by_server(nodes(server, session)?)
+        nodes(server, session)?
             .iter()
             .map(|entry| entry.line() + "\n")
             .collect(),
@@ -157,7 +145,7 @@ pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
 
 /// `CLUSTER REPLICAS`: the lines of a server's standbys.
 pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let entries = by_server(nodes(server, session)?);
+    let entries = nodes(server, session)?;
     let master = entry_of(&entries, args[0])?;
     if master.ranges.is_empty() {
         return Err("ERR The specified node is not a master".into());
@@ -175,7 +163,7 @@ pub(super) fn failure_reports(
     session: &mut Session,
     args: &[&[u8]],
 ) -> Result {
-    entry_of(&by_server(nodes(server, session)?), args[0])?;
+    entry_of(&nodes(server, session)?, args[0])?;
     Ok(0_i64.into())
 }
 
@@ -190,15 +178,15 @@ fn entry_of<'a>(entries: &'a [NodeEntry], id: &[u8]) -> Result<&'a NodeEntry> {
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let ranges = nodes(server, session)?;
-    let covered: usize = ranges.iter().map(|(range, _)| range.slots().len()).sum();
+    let servers = nodes(server, session)?;
+    let ranges = servers.iter().flat_map(|entry| &entry.ranges);
+    let covered: usize = ranges.map(|range| range.slots().len()).sum();
     let state = if covered == usize::from(SLOTS) {
         "ok"
     } else {
         "fail"
     };
 
-    let servers = by_server(ranges);
     let size = servers
         .iter()
         .filter(|entry| !entry.ranges.is_empty())
@@ -218,7 +206,7 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
 
 /// `CLUSTER MYSHARDID`: a shard has the id of the server that clients use, also at that server's standbys.
 pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let me = by_server(nodes(server, session)?)
+    let me = nodes(server, session)?
         .into_iter()
         .find(|entry| entry.node.is_me);
     match me.filter(|me| me.ranges.is_empty()) {

@@ -233,6 +233,7 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source> {
 /// - A read-only site is a replica of one of the members.
 /// - A site that follows a Redis is a replica of that Redis.
 /// - With `sentinel-replica-role`, a site is a replica of the master that it names to Sentinel clients.
+/// - A sharded server has its role in the slot map.
 /// - Any other site is a primary without replicas.
 pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
@@ -271,6 +272,9 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
             "connected",
             wal_end
         ]);
+    }
+    if let Some((host, port)) = server.cluster_master() {
+        return Ok(array!["slave", host, port, "connected", wal_end]);
     }
     Ok(array!["master", wal_end, array![]])
 }

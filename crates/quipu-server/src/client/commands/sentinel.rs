@@ -24,6 +24,10 @@ pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]
         return Ok(array![master.host, master.port.to_string()]);
     }
 
+    // At its start, Redisson asks the next Sentinel after an error, but gives up after null.
+    if is_known && server.tunables.has_no_master_error {
+        return Err(NO_MASTER.into());
+    }
     session.out().null_array();
     Ok(Response::Written)
 }

@@ -1,0 +1,139 @@
+//! Reading a stream in order, while nodes of NATS fail.
+//!
+//! A consumer lives on one node. Its replacement needs the leader of the whole cluster, which has an election of its
+//! own, and can land on the failed node again. Meanwhile, single messages are fetched from the leader of the stream.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::api::{JetStream, MAX_LOOKUPS, PATIENCE, StreamMessage};
+use super::consumer::{CANNOT_READ, Consumer, interrupted};
+use super::error::NatsError;
+use crate::tasks::Boxed;
+
+/// The interval at which the end of a stream is polled while there is no consumer.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The source of a reader's messages.
+enum Delivery {
+    Starting(Boxed<'static, Result<Consumer, NatsError>>),
+    Running(Box<Consumer>),
+}
+
+/// A reader of a stream, or of one of its subjects.
+pub(super) struct StreamReader {
+    api: Rc<JetStream>,
+    stream: String,
+    subject: Option<String>,
+    /// The sequence number after which it continues.
+    position: u64,
+    last: Option<StreamMessage>,
+    delivery: Option<Delivery>,
+}
+
+impl StreamReader {
+    pub(super) fn new(
+        api: &Rc<JetStream>,
+        stream: &str,
+        subject: Option<String>,
+        position: u64,
+    ) -> Self {
+        Self {
+            api: Rc::clone(api),
+            stream: stream.to_owned(),
+            subject,
+            position,
+            last: None,
+            delivery: None,
+        }
+    }
+
+    pub(super) const fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// Waits for the next messages, and returns at least one.
+    pub(super) async fn read(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
+        loop {
+            let mut messages = self.receive().await?;
+            // A new consumer repeats the messages that were fetched while it started.
+            messages.retain(|message| message.sequence > self.position);
+            if let Some(last) = messages.last() {
+                self.advance(last);
+                return Ok(messages);
+            }
+        }
+    }
+
+    /// Fetches the next message if there is one, without reading ahead.
+    pub(super) async fn read_one(&mut self) -> Result<Option<StreamMessage>, NatsError> {
+        let message = self.fetch_after(self.position).await?;
+        Ok(message.inspect(|message| self.advance(message)))
+    }
+
+    fn advance(&mut self, last: &StreamMessage) {
+        self.position = last.sequence;
+        self.last = Some(last.clone());
+    }
+
+    /// Waits for messages. Returns none if the consumer has started or failed instead.
+    async fn receive(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
+        let is_replicated = self.api.is_replicated.get();
+        let mut start = match self.delivery.take() {
+            Some(Delivery::Running(mut consumer)) => {
+                let result = consumer.read().await;
+                if result.is_err() && is_replicated {
+                    return self.verify_last().await.map(|()| Vec::new());
+                }
+                self.delivery = Some(Delivery::Running(consumer));
+                return result;
+            }
+            Some(Delivery::Starting(start)) => start,
+            None => {
+                let filter = self.subject.clone().unwrap_or_default();
+                Box::pin(Consumer::new(
+                    Rc::clone(&self.api),
+                    self.stream.clone(),
+                    filter,
+                    self.position,
+                ))
+            }
+        };
+
+        let (delivery, messages) = tokio::select! {
+            consumer = &mut start => (Delivery::Running(Box::new(consumer?)), Vec::new()),
+            message = self.poll(), if is_replicated => (Delivery::Starting(start), vec![message?]),
+        };
+        self.delivery = Some(delivery);
+        Ok(messages)
+    }
+
+    async fn poll(&self) -> Result<StreamMessage, NatsError> {
+        loop {
+            match self.fetch_after(self.position).await? {
+                Some(message) => return Ok(message),
+                None => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Fails unless the stream still has the last message that was read. NATS reuses the numbers of lost messages.
+    async fn verify_last(&self) -> Result<(), NatsError> {
+        for _ in 0..MAX_LOOKUPS {
+            if self.last.is_none() || self.fetch_after(self.position - 1).await? == self.last {
+                return Ok(());
+            }
+            sleep(PATIENCE).await;
+        }
+        Err(interrupted("NATS no longer has the last message"))
+    }
+
+    async fn fetch_after(&self, position: u64) -> Result<Option<StreamMessage>, NatsError> {
+        let filter = self.subject.as_deref().unwrap_or(">");
+        self.api
+            .next_message(&self.stream, filter, position, CANNOT_READ)
+            .await
+    }
+}

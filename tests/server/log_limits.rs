@@ -1,0 +1,69 @@
+//! A shared log with a size limit. The limits are set in NATS, because the flag accepts no small ones.
+
+use quipu_testkit::Site;
+
+use crate::nats::Nats;
+use crate::shared_log::until_all;
+
+/// Overwrites one key with about this many megabytes, and counts the writes in `n`.
+fn write_megabytes(site: &Site, megabytes: usize) {
+    let mut client = site.client();
+    for letter in ["x", "y"].iter().cycle().take(20 * megabytes) {
+        assert_eq!(
+            client.call(&format!("SET page {}", letter.repeat(50_000))),
+            "+OK"
+        );
+        assert!(client.call("INCR n").starts_with(':'));
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn writes_that_wait_for_the_log_exceed_its_limit_several_times_without_an_error() {
+    let nats = Nats::start();
+    let sites =
+        ["paris", "tokyo"].map(|name| Site::start(name, &format!("{} --fsync log", nats.option())));
+    until_all(&sites.each_ref(), "EXISTS n", ":0");
+    nats.limit("shop-0", 4 << 20);
+
+    write_megabytes(&sites[1], 12);
+    until_all(&sites.each_ref(), "GET n", "\"240\"");
+    // Its previous message is trimmed.
+    sites[0].client().expect(&[("INCR n", ":241")]);
+
+    drop(sites);
+    until_all(&[&Site::start("oslo", &nats.option())], "GET n", "\"241\"");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_site_without_a_disk_starts_from_a_full_log() {
+    let nats = Nats::start();
+    let options = format!("{} --fsync log", nats.option());
+    let paris = Site::start("paris", &options);
+    until_all(&[&paris], "EXISTS n", ":0");
+    write_megabytes(&paris, 1);
+    drop(paris);
+
+    let info = nats.request("$JS.API.STREAM.INFO.shop-0", "");
+    nats.limit("shop-0", info["state"]["bytes"].as_i64().unwrap() + 1);
+    until_all(&[&Site::start("paris", &options)], "INCR n", ":21");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_snapshot_that_does_not_fit_is_reported_and_a_higher_flag_raises_the_limits() {
+    let nats = Nats::start();
+    let mut paris = Site::start("paris", &nats.option());
+    until_all(&[&paris], "EXISTS n", ":0");
+    nats.limit("shop-0", 1 << 20);
+    nats.limit("OBJ_shop", 10_000);
+    write_megabytes(&paris, 2);
+    paris.until_reported("a snapshot does not fit");
+    assert_eq!(paris.metric("quipu_shared_log_warnings"), 1);
+
+    paris.options += " --shared-log-max-bytes 128mb";
+    paris.kill();
+    paris.restart();
+    until_all(&[&Site::start("tokyo", &nats.option())], "GET n", "\"40\"");
+}
