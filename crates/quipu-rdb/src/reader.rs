@@ -9,6 +9,7 @@ use std::io::Read;
 use crate::input::{Corruption, Error, Input};
 use crate::packs::listpack;
 use crate::template::{NAMES_AS_LISTPACK, NAMES_AS_STRINGS, Template, id_of_values};
+use crate::omission::{self, Omission};
 use crate::text::put_number;
 use crate::value::{VALKEY, type_byte};
 
@@ -48,6 +49,8 @@ pub enum Item {
         /// A description for messages, such as `array`.
         kind: String,
     },
+    /// State that Quipu had when it exported the file, and that the file lacks.
+    Omitted(Omission),
 }
 
 /// A value, or a piece of a large collection.
@@ -95,6 +98,8 @@ pub struct Reader<R> {
     version: u32,
     precedes_commands: bool,
     stream_database: u64,
+    /// The number of auxiliary fields so far, and how many of them an export of 0.1.4 has too.
+    aux_fields: (usize, usize),
     /// The database, key and expiry of the value that is being read or comes next.
     next: Piece,
     partial: Option<PartialCollection>,
@@ -120,6 +125,7 @@ impl<R: Read> Reader<R> {
             version,
             precedes_commands: false,
             stream_database: 0,
+            aux_fields: (0, 0),
             next: Piece::default(),
             partial: None,
             templates: BTreeMap::new(),
@@ -140,6 +146,12 @@ impl<R: Read> Reader<R> {
     /// Returns the database in which the replication stream after the file begins.
     pub const fn stream_database(&self) -> u64 {
         self.stream_database
+    }
+
+    /// Returns an omission if the file is an export of a release that did not note them. This is valid at the end of the
+    /// file.
+    pub fn unlisted_omission(&self) -> Option<Omission> {
+        (self.aux_fields == (2, 2)).then(Omission::unknown)
     }
 
     /// Returns the input, from which the rest can be read.
@@ -176,6 +188,17 @@ impl<R: Read> Reader<R> {
                 [opcode::AUX] => {
                     let name = self.input.text()?;
                     let value = self.input.text()?;
+                    if name == omission::FIELD {
+                        return Ok(Some(Item::Omitted(Omission::parse(&value))));
+                    }
+
+                    let is_as_in_export = matches!(
+                        (&name[..], &value[..]),
+                        (b"redis-ver", b"7.0.15" | b"7.4.0") | (b"redis-bits", b"64")
+                    );
+                    self.aux_fields.0 += 1;
+                    self.aux_fields.1 += usize::from(is_as_in_export);
+
                     self.precedes_commands |=
                         (name == b"aof-preamble" || name == b"aof-base") && value == b"1";
                     if name == b"repl-stream-db" {

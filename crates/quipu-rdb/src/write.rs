@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use crate::checksum::Checksum;
+use crate::omission::HAS_NOTES;
 use crate::packs::backlen_size;
 use crate::reader::opcode;
 use crate::stream::{Group, Id, Stream};
@@ -52,7 +53,11 @@ impl<W: Write> Writer<W> {
         } else {
             "7.4.0"
         };
-        for (name, value) in [("redis-ver", release), ("redis-bits", "64")] {
+        for (name, value) in [
+            ("redis-ver", release),
+            ("redis-bits", "64"),
+            (HAS_NOTES, "1"),
+        ] {
             head.push(opcode::AUX);
             put_text(&mut head, name.as_bytes());
             put_text(&mut head, value.as_bytes());

@@ -114,6 +114,7 @@ pub use protocol::{
 pub use replica::{CausalBuffer, DISK_FULL, Rejection};
 pub use replication::{Absences, Audience, Backlog, Peer};
 pub use settings::{ON_SHARED_LOG, Settings};
+pub use shared_log::reader::LogReader;
 pub use site::{
     CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ForgetError, HomeUnreachable,
     KeyspaceStats, LfuSettings, MetadataVersion, Opened, ScriptHost, ScriptStats, Site,

@@ -122,6 +122,7 @@ pub use protocol::{
     ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of,
     glob_matches, play, split_replies,
 };
+pub use quipu_rdb::Omission;
 pub use replay::state::Replay;
 pub use replay::{
     PRODUCER_IDS, ReplayCall, ReplayError, Translation, replay, split_by_key, translate,
@@ -131,10 +132,12 @@ pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
 pub use store::elections::AwaitedElection;
+pub use store::omissions::USER_PREFIX;
 pub use store::races::{
     Race, RaceKind, RaceTally, Races, UnknownRaceKind, announce_watched, can_race,
 };
 pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, has_first_voters};
+pub use store::split::SplitKey;
 pub use store::{
     Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced,
     HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
@@ -147,6 +150,7 @@ pub use types::counter::source::OUTBOX_PREFIX;
 pub use types::list::commands::return_elements;
 pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 pub use types::state::writes::settle_disputes;
+pub use types::stock::SOLD_SUFFIX;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, SaleError, Stock};
 pub use types::stream::id::stream_ids_collide;

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_site::{Guard, MetadataVersion, Site};
-use quipu_store::{CommandSpec, ErrorReply, Gauges, flag};
+use quipu_store::{CommandSpec, ErrorReply, Gauges, USER_PREFIX, flag};
 
 use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
@@ -32,9 +32,6 @@ pub(crate) use renames::{Renames, Renaming};
 use selector::Attempt;
 pub(crate) use selector::Denial;
 pub(crate) use user::User;
-
-/// The prefix of the fields of the reserved key that store users. The user's name follows it.
-const USER_PREFIX: &[u8] = b"\0user ";
 
 /// The user of clients that have not named one.
 pub(crate) const DEFAULT: &str = "default";

@@ -199,10 +199,13 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         shard.with(Shard::commit)?;
 
         let chunk = shard.get()?.host.site.export_chunk(size);
-        let (bytes, is_last) = chunk.ok_or_else(|| {
+        let (mut bytes, is_last) = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
 
+        if is_last {
+            shard.with(|shard, _| note_omissions(shard, &mut bytes))?;
+        }
         if !sender.send(bytes, is_last).await {
             // The thread has failed, and returns the reason.
             shard.get()?.host.site.cancel_export();
@@ -212,6 +215,22 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
             return file.await?;
         }
         size = yield_between_chunks().await;
+    }
+}
+
+/// Names the state that an export has left out: at the end of its last chunk, and in the log.
+fn note_omissions(shard: &mut Shard, chunk: &mut Vec<u8>) {
+    let omissions = shard.host.site.take_export_omissions();
+    for omission in &omissions {
+        omission.put(chunk);
+    }
+
+    if !omissions.is_empty() {
+        let list: Vec<_> = omissions.iter().map(ToString::to_string).collect();
+        shard.logger.warn(format!(
+            "the RDB file lacks {}: `quipu backup` and `quipu split` keep everything",
+            list.join(", ")
+        ));
     }
 }
 

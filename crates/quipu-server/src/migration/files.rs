@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use quipu_rdb::{Error, Input, Reader};
+use quipu_rdb::{Error, Input, Item, Reader};
 
 use super::error::ImportError;
 use super::import::{Batch, Import};
@@ -270,6 +270,10 @@ impl Dataset<'_, '_> {
             }
             self.target().add(item, reader.version())?;
             self.report_progress(reader.offset())?;
+        }
+        if let Some(omission) = reader.unlisted_omission() {
+            self.target()
+                .add(Item::Omitted(omission), reader.version())?;
         }
         Ok(reader.into_input())
     }

@@ -375,6 +375,13 @@ impl Import {
             Item::Library(code) => {
                 self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Awaited::Library)
             }
+            Item::Omitted(omission) => {
+                // Each server of a sharded cluster gets the whole file, and one of them reports this.
+                if self.owns_key(b"") {
+                    self.summary.add_omission(&omission);
+                }
+                Ok(())
+            }
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
                 if self.owns_key(&name) {

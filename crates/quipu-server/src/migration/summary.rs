@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quipu_rdb::Omission;
+
 /// Maximum number of keys that a summary names for each reason.
 const MAX_NAMES: usize = 10;
 
@@ -72,6 +74,16 @@ impl Summary {
     /// Returns the number of keys and commands that are left out.
     pub(super) fn total_left_out(&self) -> u64 {
         self.left_out.values().map(|left_out| left_out.count).sum()
+    }
+
+    /// Counts state that the exporting server has left out. Each of its ranges repeats the notes on users and modes.
+    pub(super) fn add_omission(&mut self, omission: &Omission) {
+        let reason = format!("the export lacks {}", omission.what);
+        let example = omission.example.escape_ascii().to_string();
+        let known = self.left_out.get(&reason);
+        if !known.is_some_and(|known| known.names.contains(&example)) {
+            self.leave_out(&reason, &omission.example, omission.count);
+        }
     }
 
     /// Counts keys or commands that are left out. `name` can be empty.

@@ -126,6 +126,11 @@ impl RaftLog {
         records
     }
 
+    /// Returns the frames of the entries that were not applied at the latest record.
+    pub(crate) fn unapplied_frames(&self) -> impl Iterator<Item = &Rope> {
+        self.unapplied.iter().map(|entry| &entry.frame)
+    }
+
     /// Returns the Raft group of the latest record.
     pub fn raft_group(&self) -> Option<ReplicaId> {
         self.owner.map(|owner| owner.group)

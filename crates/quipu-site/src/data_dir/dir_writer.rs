@@ -114,11 +114,21 @@ impl<F: Files> DataDirWriter<F> {
 
     /// Saves a whole store as the snapshot that covers the WAL before `position`. Its frames must have been taken.
     pub(super) fn save_store(&mut self, store: &Store, position: u64) -> io::Result<()> {
+        self.save_cells(store, position, &|_| true)
+    }
+
+    /// Like [`Self::save_store`], with only the keys whose cells pass a test.
+    pub(super) fn save_cells(
+        &mut self,
+        store: &Store,
+        position: u64,
+        includes: &dyn Fn(u32) -> bool,
+    ) -> io::Result<()> {
         self.begin_snapshot();
         self.add_part(&store.snapshot_head().into());
         let mut from = Some(Cursor::default());
         while let Some(cursor) = from {
-            let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
+            let (chunk, next) = store.snapshot_chunk_of(cursor, CHUNK, includes);
             self.add_part(&chunk);
             from = next;
         }

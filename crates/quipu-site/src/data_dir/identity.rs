@@ -96,6 +96,21 @@ pub fn is_original(files: &impl Files) -> io::Result<bool> {
     }
 }
 
+/// Gives the ids and the mark `behind` of a directory to one that takes over some of its keys. The heir of a copy is a
+/// copy too.
+pub(super) fn inherit<F: Files>(from: &F, to: &F) -> io::Result<()> {
+    mark_behind(to, is_behind(from)?)?;
+    let file = match from.open(NAME) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        file => file?,
+    };
+
+    match read(&file)? {
+        (identity, true) => write(to, &identity),
+        (_, false) => replace_with(to, NAME, |_| for_backup(&file)),
+    }
+}
+
 /// Drops all ids, so that [`identify`] gives the directory a new one.
 pub(super) fn discard(files: &impl Files) -> io::Result<()> {
     write(files, &Identity::default())

@@ -19,7 +19,7 @@
 //! (`manifest.rs`). `record.rs` encodes records, and `snapshot_end.rs` detects a truncated snapshot. `identity.rs`
 //! recognizes a restored directory. `verify.rs` checks one, `backup.rs` copies one, and `restore.rs` prepares a copy
 //! for its start. `repair.rs` salvages a corrupt one: `damage.rs` reads past the damage, and
-//! `intact_keys.rs` finds the keys that a damaged snapshot still has in full.
+//! `intact_keys.rs` finds the keys that a damaged snapshot still has in full. `split.rs` divides one among ranges.
 
 mod absences;
 mod backup;
@@ -33,6 +33,7 @@ mod record;
 mod repair;
 mod restore;
 mod snapshot_end;
+mod split;
 mod verify;
 mod writer;
 
@@ -51,6 +52,7 @@ pub use open::{
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
 pub use restore::{Restore, RestorePlan, RestoredSite};
+pub use split::{SplitChild, SplitParent};
 pub use verify::{Verified, verify};
 pub use writer::{PendingSync, Synced, Tail, WalWriter};
 

@@ -22,12 +22,14 @@
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits payloads into messages, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
 //! `space.rs` keeps the log within its size limit. `download.rs` loads a snapshot, and `error.rs` has its errors.
+//! `reader.rs` reads the log for a split.
 
 mod download;
 mod error;
 mod keepalive;
 mod loss;
 mod parts;
+pub(crate) mod reader;
 mod save;
 mod space;
 #[cfg(test)]

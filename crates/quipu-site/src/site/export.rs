@@ -1,5 +1,7 @@
 //! The export of the data set as an RDB file, for `SAVE` and `SYNC`. The runtime adds the file's header and footer.
 
+use quipu_store::Omission;
+
 use super::Site;
 
 impl Site {
@@ -18,6 +20,11 @@ impl Site {
     /// empty. Returns `None` if no export is running, as after a snapshot from another site has replaced the content.
     pub fn export_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         self.store.save_chunk(limit)
+    }
+
+    /// Takes the state that the export has left out, after its last chunk.
+    pub fn take_export_omissions(&mut self) -> Vec<Omission> {
+        self.store.take_omissions()
     }
 
     /// Ends the running export before its last chunk.

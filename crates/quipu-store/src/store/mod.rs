@@ -11,6 +11,7 @@
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
+//! - `split.rs`: the keys as a split divides them among ranges.
 //!
 //! The components:
 //!
@@ -23,7 +24,7 @@
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must remove too.
 //! - `batch_errors.rs`: the errors of a batch of commands from an HTTP client.
-//! - `save.rs`: an RDB file in progress.
+//! - `save.rs`: an RDB file in progress. `omissions.rs`: the state that it lacks.
 //!
 //! Three more components are in the directories of their features: `draft/state/`, `script/state/` and
 //! `replay/state.rs`.
@@ -42,6 +43,7 @@ mod homes;
 pub(crate) mod locks;
 pub(crate) mod missing;
 mod modes;
+pub(crate) mod omissions;
 mod peers;
 mod pending_frames;
 pub(crate) mod races;
@@ -51,6 +53,7 @@ mod replication;
 mod save;
 mod site_names;
 mod snapshot;
+pub(crate) mod split;
 mod sums;
 mod tracking;
 pub(crate) mod updates;
@@ -176,6 +179,8 @@ pub struct Store {
     field_sweeps: FieldSweeps,
     updates: Updates,
     save: Option<Box<Save>>,
+    /// The state that the latest complete save has left out.
+    omissions: Vec<quipu_rdb::Omission>,
     lookups: Lookups,
     me: Incarnation,
     /// The store's clock: the host's clock minus `lag`. It only goes back if it was wrong.
@@ -257,6 +262,7 @@ impl Store {
             missing: MissingValues::default(),
             updates: Updates::default(),
             save: None,
+            omissions: Vec::new(),
             lookups: Lookups::default(),
             me: 0,
             now: 0,

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use quipu_rdb::{REDIS_7_0, REDIS_7_4, put_database, put_expiry, put_library};
 
+use super::omissions::Omissions;
 use crate::causal::{History, real_expiry};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::keyspace::{Content, Keyspace, NEVER};
@@ -36,11 +37,17 @@ pub(super) struct Save {
     version: u16,
     /// The keys, if a `FLUSHALL` has removed them.
     removed: Option<Keyspace>,
+    pub(super) omissions: Omissions,
 }
 
 impl Save {
     /// Begins a file with the code of the function libraries.
-    pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
+    pub(super) fn new(
+        keys: &Keyspace,
+        databases: Databases,
+        libraries: &Libraries,
+        omissions: Omissions,
+    ) -> Self {
         let mut bytes = Vec::new();
         for code in libraries.codes() {
             put_library(&mut bytes, code);
@@ -56,6 +63,7 @@ impl Save {
             bytes,
             databases,
             version,
+            omissions,
             ..Self::default()
         }
     }
@@ -118,7 +126,9 @@ impl Save {
     /// Appends a key to the file, unless clients do not see it.
     fn put_key(&mut self, name: &[u8], content: Content<'_>, history: &History, now: u64) {
         let expiry = content.expiry();
-        if name == RESERVED || !content.is_alive() || expiry <= now {
+        let is_visible = name != RESERVED && content.is_alive() && expiry > now;
+        self.omissions.add_key(name, content, is_visible, history);
+        if !is_visible {
             return;
         }
 

@@ -24,6 +24,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::flush::RecentFrames;
 use super::homes::HomeMap;
+use super::omissions::Omissions;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
 use crate::buffer::Rope;
@@ -176,6 +177,16 @@ impl Store {
     /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the position
     /// at which the next chunk begins, or `None` after the last chunk.
     pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Rope, Option<Cursor>) {
+        self.snapshot_chunk_of(from, limit, &|_| true)
+    }
+
+    /// Like [`Self::snapshot_chunk`], with only the keys whose cells pass a test.
+    pub fn snapshot_chunk_of(
+        &self,
+        from: Cursor,
+        limit: usize,
+        includes: &dyn Fn(u32) -> bool,
+    ) -> (Rope, Option<Cursor>) {
         let end = self.keys.end();
         let is_moved = from.part > 0 && self.keys.moves().has_since(from.cell, from.moves);
         let mut cell = from.cell;
@@ -186,7 +197,9 @@ impl Store {
         let mut size = 0;
         let mut contents = Vec::new();
         while cell < end && size < limit {
-            if let Some((name, content)) = self.keys.at(cell) {
+            if includes(cell)
+                && let Some((name, content)) = self.keys.at(cell)
+            {
                 let room = if is_moved && cell == from.cell {
                     usize::MAX
                 } else {
@@ -471,6 +484,7 @@ impl Store {
             &self.keys,
             self.databases,
             self.libraries(),
+            Omissions::of_metadata(self),
         )));
     }
 
@@ -487,8 +501,10 @@ impl Store {
     /// which ends the save. Returns `None` if no save runs. A chunk has about `limit` bytes. Skipped keys count too,
     /// so it can be shorter or empty.
     pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
-        let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.history, limit);
+        let save = self.save.as_mut()?;
+        let (bytes, is_last) = save.chunk(&self.keys, &self.history, limit);
         if is_last {
+            self.omissions = save.omissions.take();
             self.end_save();
         }
         Some((bytes, is_last))

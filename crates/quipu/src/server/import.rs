@@ -17,6 +17,9 @@ use crate::terminal::{ProgressLine, eprint_line, now, print_line};
 ///
 /// All types, databases, expiry times and functions are imported. The exit code is 0 if everything was imported, 1 if
 /// something was skipped, and 255 if a file is corrupt.
+///
+/// A file that Quipu has exported lacks IDs, stocks, fencing tokens, users and modes. If the server had any, they are
+/// listed, and the exit code is 1. `quipu backup` and `quipu split` keep them.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ImportCommand {

@@ -1,5 +1,6 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
+use super::SOLD_SUFFIX;
 use super::writes::{add_stock, give_stock, linked_directory, record_sale, stock_at, take_stock};
 use crate::protocol::{
     Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
@@ -91,7 +92,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 /// Runs `TAKE`. Returns the number of units sold, which is 0 if the sale's id is already known, or `None` if this
 /// site has too few. A sale with an id is also counted in the key `<key>:sold`, which remembers the id.
 fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<Option<i64>> {
-    let sold = [key, b":sold"].concat();
+    let sold = [key, SOLD_SUFFIX].concat();
     let id = match options {
         [] => None,
         [arg, id] if is(arg, "id") => match once::check_id(store, &sold, count, id)? {

@@ -29,6 +29,9 @@ use std::fmt;
 use super::hash::Fields;
 use crate::causal::Dot;
 
+/// The suffix of the key that counts the sales of a stock, and remembers their ids.
+pub const SOLD_SUFFIX: &[u8] = b":sold";
+
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
 

@@ -1,0 +1,241 @@
+//! Divides the directory of a stopped site, the *parent*, among smaller ranges, its *children*.
+//!
+//! A child has the whole history and metadata of its parent, and a part of its keys. No frame removes the other keys,
+//! so all members must split at the same version: a frame of the parent could bring foreign keys into a child.
+
+use std::io;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{Cursor, Frame, RESERVED, Rope, Store, Version, keys_of};
+
+use super::open::read_records;
+use super::verify::site_name;
+use super::{
+    DataDirWriter, Files, OpenError, Tail, WalWriter, append_record, file_name, identity, open,
+    records, write_name,
+};
+use crate::replica::members;
+use crate::site::Opened;
+
+/// A directory that is loaded for a split.
+pub struct SplitParent<F: Files> {
+    name: String,
+    content: Opened,
+    writer: WalWriter<F>,
+    is_torn: bool,
+    /// The records of the changes that the store has made by itself, such as the removal of leftovers. The children
+    /// replicate them.
+    own_records: Rope,
+}
+
+/// The description of one child.
+pub struct SplitChild<'a> {
+    /// The child that gets the key in each cell. The reserved key has `None`, and goes to all.
+    pub owners: &'a [Option<u16>],
+    /// The number of this child in `owners`.
+    pub number: u16,
+    /// The number of its cluster, which must be the same at all members.
+    pub cluster: u64,
+    /// Further fields for the reserved key.
+    pub metadata: &'a [(&'a [u8], Vec<u8>)],
+    /// A random number.
+    pub seed: u64,
+}
+
+impl<F: Files> SplitParent<F> {
+    /// Loads a directory. `seed` is a random number other than 0.
+    pub fn load(files: F, seed: u64) -> Result<Self, OpenError> {
+        let name = site_name(&files)?;
+        let found = open(&files, ReplicaId::new(NodeName::new(&name), seed), seed)?;
+        Ok(Self {
+            name,
+            content: found.content,
+            writer: WalWriter::new(files, found.tail),
+            is_torn: found.is_torn,
+            own_records: Rope::default(),
+        })
+    }
+
+    /// Applies a frame of another member, unless it is known. [`Self::sync`] makes it durable.
+    pub fn receive(&mut self, frame: Rope) -> io::Result<()> {
+        let Opened { store, waiting, .. } = &mut self.content;
+        let mut received = Rope::default();
+        for frame in waiting.receive(store, frame).map_err(io::Error::other)? {
+            let is_own = frame.incarnation == store.id();
+            let records = if is_own {
+                &mut self.own_records
+            } else {
+                &mut received
+            };
+            append_record(records, &frame.bytes);
+        }
+
+        self.writer.add(&received);
+        Ok(())
+    }
+
+    /// Makes the WAL durable, so that the directory has the same [version](Self::version) after any crash.
+    pub fn sync(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.is_torn) {
+            identity::mark_behind(self.writer.files(), true)?;
+        }
+        self.writer.write()?;
+        self.writer.sync()
+    }
+
+    /// Ends all changes of the store, so that its keys keep their cells.
+    pub fn seal(&mut self) {
+        let store = &mut self.content.store;
+        for frame in store.take_frames() {
+            append_record(&mut self.own_records, &frame.bytes);
+        }
+        // Every later flush has seen these frames, which have the keys of all children.
+        store.recent.forget(|_, _| true, false);
+    }
+
+    /// Writes a child into an empty directory. Call [`Self::seal`] first.
+    pub fn write_child(&self, files: &F, child: &SplitChild<'_>) -> io::Result<()> {
+        let mut records = self.own_records.clone();
+        for record in self.content.log.checkpoint() {
+            append_record(&mut records, &record);
+        }
+        for frame in self.first_frames(child)? {
+            append_record(&mut records, &frame.bytes);
+        }
+
+        let mut writer = WalWriter::new(files.clone(), Tail::default());
+        writer.add(&records);
+        writer.write()?;
+        writer.sync()?;
+
+        let includes = |cell| {
+            child
+                .owner_of(cell)
+                .is_none_or(|owner| owner == child.number)
+        };
+        let mut dir_writer = DataDirWriter::new(files.clone(), None);
+        dir_writer.save_cells(self.store(), 0, &includes)?;
+        dir_writer.write_manifest(writer.segments(), writer.synced())?;
+
+        write_name(files, &self.name)?;
+        identity::inherit(self.writer.files(), files)
+    }
+
+    /// Returns the name of the site.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the loaded data.
+    pub const fn store(&self) -> &Store {
+        &self.content.store
+    }
+
+    /// Returns the number of the cluster, or 0 if the site has not joined one.
+    pub fn cluster(&self) -> u64 {
+        members::cluster(self.store())
+    }
+
+    /// Returns the names of the other members.
+    pub fn others(&self) -> Vec<NodeName> {
+        members::others(self.store())
+    }
+
+    /// Returns true if the site has last run with a shared log.
+    pub fn uses_shared_log(&self) -> bool {
+        members::on_shared_log(self.store()).contains(&self.store().id().node)
+    }
+
+    /// Returns the position after the last record of the WAL.
+    pub fn wal_end(&self) -> u64 {
+        self.writer.end()
+    }
+
+    /// Returns the changes that the directory has.
+    pub fn version(&self) -> Version {
+        let me = self.store().id();
+        self.store()
+            .version()
+            .iter()
+            .filter(|(author, _)| *author != me)
+            .collect()
+    }
+
+    /// Returns true if the site has writes that only a running cluster can apply: frames that wait for others, or
+    /// entries of an elected home that may be committed.
+    pub fn has_unapplied_writes(&self) -> bool {
+        let entries = self.content.log.unapplied_frames();
+        let mut entries = entries.filter_map(|bytes| Frame::from_bytes(bytes.clone()).ok());
+        let is_open = |frame: Frame| {
+            let (keys, has_flush) = keys_of(&frame.bytes);
+            !self.store().knows_change((frame.incarnation, frame.last))
+                && (has_flush || keys.iter().any(|key| key != RESERVED))
+        };
+        !self.content.waiting.is_empty() || entries.any(is_open)
+    }
+
+    /// Returns the frames of the synced WAL that a version lacks, or `None` if they have more than `limit` bytes.
+    pub fn frames_beyond(&self, version: &Version, limit: usize) -> io::Result<Option<Vec<Frame>>> {
+        let mut frames = Vec::new();
+        let mut size = 0;
+        self.scan_wal(&mut |frame| {
+            // The end of a segment can have records that recovery has ignored.
+            let is_applied = self.store().knows_change((frame.incarnation, frame.last));
+            if is_applied && version.of(frame.incarnation) < frame.last && size <= limit {
+                size += frame.bytes.len();
+                frames.push(frame);
+            }
+        })?;
+        Ok((size <= limit).then_some(frames))
+    }
+
+    fn scan_wal(&self, visit: &mut dyn FnMut(Frame)) -> io::Result<()> {
+        for base in self.writer.segments() {
+            let file = self.writer.files().open(&file_name("log", *base))?;
+            let mut at = 0;
+            loop {
+                let bytes = read_records(&file, at)?;
+                let (found, length @ 1..) = records(&bytes) else {
+                    break;
+                };
+                at += length as u64;
+
+                let frames = found
+                    .into_iter()
+                    .filter(|record| Frame::local_record(record).is_none());
+                frames
+                    .filter_map(|bytes| Frame::from_bytes(bytes).ok())
+                    .for_each(&mut *visit);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the frames that make a child a cluster of its own. A store with only the reserved key writes them.
+    fn first_frames(&self, child: &SplitChild<'_>) -> io::Result<Vec<Frame>> {
+        let parent = self.store();
+        let is_shared = |cell| child.owner_of(cell).is_none();
+        let (reserved, _) = parent.snapshot_chunk_of(Cursor::default(), usize::MAX, &is_shared);
+
+        let me = ReplicaId::new(parent.id().node, child.seed);
+        let mut store =
+            Store::restore(me, child.seed, &parent.snapshot_head()).map_err(io::Error::other)?;
+        store
+            .add_chunk(&reserved.into_vec())
+            .map_err(io::Error::other)?;
+        // Only a running site can verify its clock, so the change gets the time of the latest one.
+        store.set_time(parent.now().max(parent.latest_write()));
+
+        store.write_reserved(b"", child.cluster.to_string().as_bytes());
+        for (field, value) in child.metadata {
+            store.write_reserved(field, value);
+        }
+        Ok(store.take_frames().collect())
+    }
+}
+
+impl SplitChild<'_> {
+    fn owner_of(&self, cell: u32) -> Option<u16> {
+        self.owners.get(cell as usize).copied().flatten()
+    }
+}
