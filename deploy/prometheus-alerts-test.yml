@@ -272,3 +272,15 @@ tests:
             exp_annotations:
               summary: tokyo lacks more than half of the log that paris keeps for it
               description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_slots_unserved{instance="paris"}', values: "0 4096 0 4096x5" }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: QuipuSlotsUnserved }
+      - eval_time: 5m
+        alertname: QuipuSlotsUnserved
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: paris }
+            exp_annotations:
+              summary: paris knows no server for 4096 hash slots
+              description: Their keys fail with CLUSTERDOWN. quipu doctor names the ranges, and the machine to start or replace.

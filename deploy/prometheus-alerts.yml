@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "The shared log of {{ $labels.instance }} is at risk"
           description: NATS has too few replicas, too little space, or a release that loses streams. Run quipu doctor.
+      - alert: QuipuSlotsUnserved
+        expr: quipu_slots_unserved > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no server for {{ $value }} hash slots"
+          description: Their keys fail with CLUSTERDOWN. quipu doctor names the ranges, and the machine to start or replace.
       - alert: QuipuSiteUnlinked
         expr: quipu_peer_up == 0
         for: 5m

@@ -29,6 +29,7 @@ mod exactly_once;
 mod failover;
 mod following;
 mod formats;
+mod growth;
 mod homes;
 mod hostile;
 mod http;

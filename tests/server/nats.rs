@@ -167,6 +167,12 @@ impl NatsCluster {
         self.nodes[node].process.until_logged(text);
     }
 
+    /// Starts a node again after it was killed.
+    pub(crate) fn restart(&mut self, node: usize) {
+        self.nodes[node].restart();
+        self.is_healthy[node] = true;
+    }
+
     /// Waits until a healthy node leads a stream, and returns that node.
     pub(crate) fn leader(&self, stream: &str) -> usize {
         wait_for("a leader", || {

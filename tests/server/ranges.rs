@@ -13,17 +13,17 @@ use crate::nats::Nats;
 use crate::run_then_stop;
 
 /// One key from each of three ranges, in the order of the ranges.
-const KEYS: [&str; 3] = ["bar", "c", "foo"];
+pub(crate) const KEYS: [&str; 3] = ["bar", "c", "foo"];
 
 /// The largest value of `--cores` in any test.
 const MAX_PROCESSES: u16 = 3;
 
 /// A `quipu serve` on fixed ports. With `--cores N`, it supervises N processes on consecutive ports.
 pub(crate) struct Machine {
-    process: Process,
+    pub(crate) process: Process,
     /// The port of the first process.
     pub(crate) port: u16,
-    dir: TempDir,
+    pub(crate) dir: TempDir,
     options: String,
 }
 
@@ -62,11 +62,17 @@ impl Machine {
     }
 
     /// Sends SIGTERM, and checks that the machine exits with 0.
-    fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         assert_eq!(self.process.stop(), Some(0));
     }
 
-    fn restart(&mut self) {
+    /// Starts the stopped machine with other options.
+    pub(crate) fn restart_with(&mut self, options: &str) {
+        options.clone_into(&mut self.options);
+        self.restart();
+    }
+
+    pub(crate) fn restart(&mut self) {
         self.process = launch(&self.dir, self.port, &self.options);
     }
 }
@@ -137,7 +143,7 @@ fn launch(dir: &TempDir, port: u16, options: &str) -> Process {
 
 /// Sends a command as a Redis Cluster client does: to the given port, and then wherever `MOVED` redirects it. Retries
 /// from the first port while a server is unreachable or loading.
-fn cluster_call(mut port: u16, command: &str) -> String {
+pub(crate) fn cluster_call(mut port: u16, command: &str) -> String {
     let seed_port = port;
     wait_for(command, || {
         let reply = Client::try_connect(port).and_then(|mut client| client.try_call(command));

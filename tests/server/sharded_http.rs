@@ -759,3 +759,40 @@ fn a_new_range_reports_changes_to_earlier_streams() {
         until_event(&mut events, &json!({ "value": count.to_string() }));
     }
 }
+
+#[test]
+fn an_outbox_counts_once_across_splits() {
+    let mut machine = start(1, "");
+    let page = Page::at(&machine, 0);
+    let mut commands = vec![
+        json!(["INCR", "foo"]),
+        json!(["INCR", "bar"]),
+        json!(["SADD", "bar", "x"]),
+    ];
+    let error = page.send_batch(1, &commands).remove(2);
+
+    for (ranges, count) in [(2, 2), (4, 3)] {
+        machine.stop();
+        let (code, output) = crate::run_quipu(
+            &machine.dir,
+            &format!("split --data data --ranges {ranges}"),
+        );
+        assert_eq!(code, Some(0), "{output}");
+        machine.restart_with(&format!(
+            "--cores 2 --ranges {ranges} --http {} --token-secret {SECRET}",
+            page.port
+        ));
+
+        // The client has lost the response, and has queued another command.
+        let mut expected = vec![json!({ "repeated": true }); commands.len()];
+        expected[2] = error.clone();
+        expected.push(json!({ "result": count }));
+        commands.push(json!(["INCR", "foo"]));
+        assert_eq!(page.send_batch(1, &commands), expected);
+
+        until_event(
+            &mut page.events(&format!("key=bar&source={SOURCE}")),
+            &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 3 } }),
+        );
+    }
+}

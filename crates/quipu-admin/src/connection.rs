@@ -118,6 +118,11 @@ impl Access {
         self.remote()?.open()?.call(args)
     }
 
+    /// Returns true if the server accepts no connection. This sends no command, not even a login.
+    pub(crate) fn is_closed(&self) -> bool {
+        Remote::new(self.server.location.clone()).open().is_err()
+    }
+
     /// Adds the server's address to the error of a call.
     pub(crate) fn failed(&self, source: io::Error) -> AdminError {
         AdminError::Call {

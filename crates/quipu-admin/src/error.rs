@@ -51,9 +51,23 @@ pub enum AdminError {
         held: String,
     },
     #[error(
-        "this is the last range of its server: start another server with --hold, and stop this one"
+        "{0} is a witness or runs an older Quipu, and cannot give up its last range: upgrade it, or stop and forget it"
     )]
-    LastRange,
+    CannotDrain(String),
+    #[error(
+        "no other machine in this region can take the ranges: start one, or name one with --to"
+    )]
+    NoTarget,
+    #[error("{0} is still loading its ranges: wait for it, or name other machines with --to")]
+    StillJoining(String),
+    #[error(
+        "the process with the ranges {0} of this machine does not answer: see the server's log"
+    )]
+    ProcessMissing(String),
+    #[error(
+        "{0} has stopped, but is still a member: start it and repeat this command, or run `quipu forget` if it was drained"
+    )]
+    StillMember(String),
     #[error("{address} cannot take range {range}: see its log")]
     RangeRefused { address: String, range: u16 },
     #[error("{address} has not released range {range}")]
@@ -74,6 +88,8 @@ impl AdminError {
             self,
             Self::ElectionTimedOut { .. }
                 | Self::RangeNotReleased { .. }
+                | Self::StillMember(_)
+                | Self::ProcessMissing(_)
                 | Self::MissingSlots { .. }
         )
     }

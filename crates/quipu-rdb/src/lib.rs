@@ -19,7 +19,7 @@
 //! # Code map
 //! - `dump.rs`: the payloads of `DUMP` and `FUNCTION DUMP`. `checksum.rs`: CRC-64.
 //! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact encodings of small collections.
-//! - `write.rs`: writing files and streams.
+//! - `write.rs`: writing files and streams. `omission.rs`: notes on what an export lacks.
 //! - `template.rs`: hashes that share their field names.
 //! - `text.rs`: the encodings of lengths and strings.
 //! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: merging RDB files.

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use crate::input::{Corruption, Error, Input};
+use crate::omission::{self, Omission};
 use crate::packs::listpack;
 use crate::template::{NAMES_AS_LISTPACK, NAMES_AS_STRINGS, Template, id_of_values};
-use crate::omission::{self, Omission};
 use crate::text::put_number;
 use crate::value::{VALKEY, type_byte};
 

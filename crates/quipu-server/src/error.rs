@@ -24,6 +24,14 @@ pub enum StartError {
     LacksSnapshot(PathBuf),
     /// A backup, a restore or a repair has not finished writing the directory.
     Unfinished(PathBuf),
+    /// A split of the directory into this number of ranges was interrupted.
+    UnfinishedSplit(PathBuf, u16),
+    /// The directory has this other number of ranges, or 0 without sharding.
+    OtherRanges(PathBuf, u16),
+    /// The server does not fit the layout of its cluster.
+    Layout(Box<dyn Error + Send + Sync>),
+    /// The server of this directory has given all its ranges away.
+    Drained(PathBuf),
     /// `--alone` may be left over from an earlier start of the directory.
     Alone(PathBuf),
     /// The server cannot listen on an address.
@@ -80,6 +88,26 @@ impl fmt::Display for StartError {
                  that command, or use another backup",
                 path.display()
             ),
+            Self::UnfinishedSplit(path, count) => write!(
+                f,
+                "the split of `{}` was interrupted: run `quipu split --ranges {count}` again",
+                path.display()
+            ),
+            Self::OtherRanges(path, 0) => write!(
+                f,
+                "`{}` was created without ranges: omit --cores and --ranges, or divide it with `quipu split`",
+                path.display()
+            ),
+            Self::OtherRanges(path, count) => write!(
+                f,
+                "`{}` has {count} ranges: start with --ranges {count}, or divide them with `quipu split`",
+                path.display()
+            ),
+            Self::Drained(path) => write!(
+                f,
+                "this server was drained, and has no range: to add it to the cluster again, delete `{}`",
+                path.display()
+            ),
             Self::Alone(path) => write!(
                 f,
                 "--alone may be left over from an earlier start, and would split the cluster: remove it; to leave \
@@ -90,7 +118,7 @@ impl fmt::Display for StartError {
             Self::Open => f.write_str(
                 "other machines can reach this address: set --requirepass (or --aclfile) and --secret",
             ),
-            Self::Tls(error) | Self::Users(error) => write!(f, "{error}"),
+            Self::Tls(error) | Self::Layout(error) | Self::Users(error) => write!(f, "{error}"),
             Self::OpenHttp => f.write_str(
                 "other machines can reach the address of --http: set --requirepass (or --aclfile)",
             ),

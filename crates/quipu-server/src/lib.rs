@@ -33,10 +33,11 @@
 //! | `shard`, `acl` | one range of keys: commits, effects, eviction; users and permissions |
 //! | `link`, `cluster` | the state of links; the servers that hold each range |
 //! | `pubsub` | channels, keyspace events, tracking, `MONITOR` |
+//! | `split` | the division of stopped servers into more ranges |
 //! | `registry` | connected clients, their buffers and their replies |
 //! | `nats`, `migration`, `offline` | the client of JetStream; import from Redis; backup, restore and repair |
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
-//! | `config`, and the other files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
+//! | `config`, `layout`, and the other files beside `lib.rs` | the configuration, the assignment of ranges, clocks, logging, errors, tasks, hash slots |
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
@@ -51,6 +52,7 @@ mod config;
 pub mod decoders;
 mod error;
 mod http;
+mod layout;
 mod lifecycle;
 mod link;
 mod loading;
@@ -67,6 +69,7 @@ mod server;
 pub mod settings;
 mod shard;
 mod slots;
+pub mod split;
 mod status;
 mod storage;
 mod tasks;
@@ -81,7 +84,7 @@ use tokio::task::LocalSet;
 use crate::acl::Renames;
 use crate::client::commands::catalog;
 use crate::client::listen;
-use crate::lifecycle::{background, start, stop};
+use crate::lifecycle::{background, range_moves, start, stop};
 use crate::net::limits;
 use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
@@ -101,6 +104,8 @@ pub use config::{
 };
 pub use error::StartError;
 pub use http::{Claims, serve_router};
+pub use layout::LayoutError;
+pub use lifecycle::assignment::{check_layout, plan_ranges};
 use logging::Logger;
 pub use logging::{Level, ParseLevelError};
 pub use net::error::{PemError, TlsError};
@@ -115,7 +120,7 @@ pub use quipu_store::{
     presets,
 };
 use server::Server;
-pub use slots::{Range, numbers, slot};
+pub use slots::{Range, format_ranges, numbers, slot};
 use tasks::{essential, spawn};
 
 /// Information about a server that has started listening.
@@ -216,7 +221,7 @@ fn run(
         has_only_tls: config.has_only_tls(),
         max_clients: config.max_clients,
     };
-    let ranges = start::initial_ranges(&config)?;
+    let ranges = start::initial_ranges(&config);
     let sizes = ranges
         .iter()
         .map(|range| bytes_to_load(&config.directory(*range)));
@@ -302,5 +307,9 @@ fn run(
     }
 
     background::spawn_all(&server, opened);
-    local_tasks.block_on(&runtime, stop::wait(&server, signal))
+    local_tasks.block_on(&runtime, stop::wait(&server, signal))?;
+
+    let mut server = server.borrow_mut();
+    range_moves::remove_last_range(&server);
+    server.failure.take().map_or(Ok(()), Err)
 }

@@ -66,6 +66,15 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
     (!numbers.is_empty()).then_some(numbers)
 }
 
+/// Formats range numbers as the comma-separated list that `--hold` takes.
+pub fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
+    ranges
+        .into_iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
 /// Returns the slot of a key. If the key has a part in braces, as in `{user:7}:cart`, only that part counts.
 pub fn slot(key: &[u8]) -> u16 {
     checksum(hash_tag(key).unwrap_or(key)) % SLOTS

@@ -15,6 +15,7 @@ mod repair;
 mod restore;
 mod serve;
 mod sites;
+mod split;
 mod testing;
 mod token;
 
@@ -27,7 +28,8 @@ pub(crate) use quipu_harness::world::servers::Address;
 pub(crate) use repair::RepairCommand;
 pub(crate) use restore::RestoreCommand;
 pub(crate) use serve::{ServeCommand, respell};
-pub(crate) use sites::{ForgetCommand, MembersCommand, MoveCommand};
+pub(crate) use sites::{DrainCommand, ForgetCommand, MembersCommand, MoveCommand};
+pub(crate) use split::SplitCommand;
 pub(crate) use testing::{check_workload, run_test};
 pub(crate) use token::TokenCommand;
 

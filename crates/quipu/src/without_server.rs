@@ -43,6 +43,8 @@ stand_ins! {
     ForgetCommand: "forget", "Remove a site from the cluster";
     HomeCommand: "home", "Show, move or elect the home";
     MoveCommand: "move", "Move a range to another server";
+    DrainCommand: "drain", "Remove a machine from a sharded cluster";
+    SplitCommand: "split", "Divide the data into more ranges";
 }
 
 /// The value of `--redis`, unparsed.

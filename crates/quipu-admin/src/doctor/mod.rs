@@ -1,11 +1,12 @@
 //! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
 //!
 //! - `survey.rs` collects the answers of the sites.
-//! - `races.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
+//! - `races.rs`, `ranges.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
 //! - `report.rs` has the findings, and formats them.
 
 mod health;
 mod races;
+mod ranges;
 mod report;
 mod settings;
 mod survey;
@@ -18,6 +19,7 @@ pub use survey::Survey;
 /// Derives all findings from a survey, except the races on keys with an `ignored` prefix.
 pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
     let findings = [
+        ranges::check(survey),
         health::check(survey),
         races::check(survey, ignored),
         settings::check(survey),

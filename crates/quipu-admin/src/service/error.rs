@@ -32,18 +32,12 @@ pub enum ServiceError {
     ShardedReadReplica,
     #[error("--cores and --ranges need --shared-log instead of --peer")]
     ShardedWithPeers,
-    #[error("--cores: {ranges} ranges can use at most as many processes")]
-    TooManyCores { ranges: usize },
+    #[error("--cores: {ranges} ranges can use at most as many processes; `quipu split` makes more")]
+    TooManyCores { ranges: u16 },
     #[error("several processes cannot share a Unix socket: omit --cores or --unixsocket")]
     SharedSocket,
     #[error("the processes use consecutive ports: give the first one with --port")]
     NoFirstPort,
-    #[error(
-        "`{}` {}. To change the number of ranges, choose another directory with --data, and move the data with `quipu import`",
-        data.display(),
-        describe_ranges(*count)
-    )]
-    OtherRanges { data: PathBuf, count: u16 },
 }
 
 impl ServiceError {
@@ -53,13 +47,5 @@ impl ServiceError {
             self,
             Self::Spawn(_) | Self::Server(StartError::Unsaved { .. })
         )
-    }
-}
-
-/// Describes the number of ranges of a data directory, and the flags that fit it.
-fn describe_ranges(count: u16) -> String {
-    match count {
-        0 => "was created without ranges: omit --cores and --ranges".to_owned(),
-        _ => format!("has {count} ranges: start with --ranges {count}"),
     }
 }

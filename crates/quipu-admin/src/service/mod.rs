@@ -1,6 +1,6 @@
 //! The server as a service of the operating system: its processes, its log, and its service manager.
 //!
-//! - `plan.rs` assigns ranges to processes, and `processes.rs` supervises them.
+//! - `plan.rs` configures the processes, and `processes.rs` supervises them.
 //! - `messages.rs` writes the log. `introduction.rs` has its first message.
 //! - `manager.rs` writes the pid file, and notifies systemd.
 
@@ -14,13 +14,12 @@ mod processes;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use quipu_server::{Config, Level, Ready, serve};
+use quipu_server::{Config, Level, Ready, check_layout, plan_ranges, serve};
 
 pub use error::ServiceError;
 use introduction::Introduction;
 use manager::Manager;
 use messages::Messages;
-use plan::{Plan, check_directory};
 
 const STOPPED: &str = "stopped; all changes are on disk";
 
@@ -37,23 +36,35 @@ pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError
     }
 
     let manager = Rc::new(Manager::new(&config.service));
-    let plan = Plan::new(&config)?;
-    check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
+    let mut notes = Vec::new();
+    let plan = match (plan::range_count(&config)?, plan::inherited()) {
+        (None, _) => None,
+        (Some(_), Some(plan)) => Some(plan),
+        (Some(count), None) => Some(plan_ranges(&config, count, &mut notes)?),
+    };
+    if config.level <= Level::Notice {
+        messages.write(Level::Notice, &notes.join("\n"));
+    }
     // With several processes, the parent returns in the `match` below, so only workers get past it.
     let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
     let config = match plan {
         None => config,
-        Some(plan) => {
-            let Some(index) = plan.process_index()? else {
-                return processes::run(&config, &plan, &messages, &manager);
+        Some(mut plan) => {
+            let Some(index) = plan::process_index(&plan)? else {
+                return processes::run(&config, plan, &messages, &manager);
             };
             if is_worker {
                 processes::end_with_parent();
+                plan.on_change = Some(processes::report_ranges);
                 messages.set_prefix(&format!("process {index}: "));
             }
-            plan.process_config(config, index)
+            plan.index = index;
+            plan::process_config(plan, config)
         }
     };
+    if is_worker || config.ranges.is_none() {
+        check_layout(&config)?;
+    }
 
     let messages = Rc::new(messages);
     let startup_log = Rc::clone(&messages);

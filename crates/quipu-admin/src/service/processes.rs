@@ -1,14 +1,16 @@
 //! The supervisor for `--cores`: starts one worker process for each share of the ranges, and restarts those that exit.
 //!
 //! A worker is this program with the same arguments, and with its index in [`PROCESS_VARIABLE`].
+//! It reports its ranges on stdout, so that it restarts with them even if NATS is unreachable.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, ExitCode, ExitStatus, Stdio};
-use std::thread::sleep;
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 
-use quipu_server::{Config, Level};
+use quipu_server::{Config, Holding, Level, format_ranges, numbers};
 use rustix::process::{Pid, Signal, getpid, kill_process};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -17,7 +19,7 @@ use super::STOPPED;
 use super::error::ServiceError;
 use super::manager::Manager;
 use super::messages::Messages;
-use super::plan::{PROCESS_VARIABLE, Plan};
+use super::plan::{PLAN_VARIABLE, PROCESS_VARIABLE};
 
 /// Time before a process that has ended is started again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -25,39 +27,53 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The line that a process writes to stdout when it is ready.
 const READY: &str = "ready";
 
+/// The beginning of the line that a process writes when its ranges change.
+const HOLDS: &str = "holds ";
+
 /// A worker process.
 struct Process {
     index: usize,
     child: Child,
-    /// Kept open, because the process writes to it.
-    output: Option<BufReader<ChildStdout>>,
+    ready: Receiver<()>,
+    /// The thread that reads its output. It returns the latest ranges that the process has reported.
+    reader: JoinHandle<Option<Vec<u16>>>,
 }
 
 impl Process {
-    fn start(program: &Path, index: usize) -> io::Result<Self> {
+    fn start(program: &Path, plan: &Holding, index: usize) -> io::Result<Self> {
         let mut command = Command::new(program);
         command
             .args(std::env::args_os().skip(1))
+            .env(PLAN_VARIABLE, serde_json::to_string(plan)?)
             .env(PROCESS_VARIABLE, index.to_string());
         let mut child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()?;
         let output = child.stdout.take().map(BufReader::new);
+        let (is_ready, ready) = sync_channel(1);
+        let reader = thread::Builder::new().spawn(move || {
+            let mut ranges = None;
+            for line in output?.lines().map_while(Result::ok) {
+                if let Some(list) = line.strip_prefix(HOLDS) {
+                    ranges = Some(numbers(list).unwrap_or_default());
+                } else if line == READY {
+                    _ = is_ready.try_send(());
+                }
+            }
+            ranges
+        })?;
         Ok(Self {
             index,
             child,
-            output,
+            ready,
+            reader,
         })
     }
 
     /// Waits until the process serves. Returns false if it has ended instead.
-    fn wait_until_ready(&mut self) -> bool {
-        let mut line = String::new();
-        let Some(output) = &mut self.output else {
-            return false;
-        };
-        output.read_line(&mut line).is_ok() && line.trim() == READY
+    fn wait_until_ready(&self) -> bool {
+        self.ready.recv().is_ok()
     }
 
     /// Sends SIGTERM, without waiting for the process.
@@ -73,6 +89,12 @@ pub(super) fn report_ready() {
         // A process may always signal itself.
         let _ = kill_process(getpid(), Signal::TERM);
     }
+}
+
+/// Tells the parent which ranges this worker holds now.
+pub(super) fn report_ranges(ranges: &[u16]) {
+    // A parent that has exited restarts nothing.
+    let _ = writeln!(io::stdout(), "{HOLDS}{}", format_ranges(ranges));
 }
 
 /// Arranges that this process gets SIGTERM when its parent exits.
@@ -103,11 +125,11 @@ pub(super) fn end_with_parent() {
 /// Starts the workers, and restarts each one that exits. On SIGINT or SIGTERM, stops them and returns their exit code.
 ///
 /// If a worker exits before all are ready, the others are stopped too. Fails if a worker cannot be spawned, even for a
-/// restart. Ignores SIGHUP.
+/// restart. Ignores SIGHUP. A worker that has given up all its ranges is not restarted.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn run(
     config: &Config,
-    plan: &Plan,
+    mut plan: Holding,
     messages: &Messages,
     manager: &Manager,
 ) -> Result<ExitCode, ServiceError> {
@@ -117,7 +139,7 @@ pub(super) fn run(
         Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(ServiceError::Spawn)?;
     let mut processes = Vec::new();
     for index in 0..plan.processes.len() {
-        match Process::start(&program, index) {
+        match Process::start(&program, &plan, index) {
             Ok(process) => processes.push(process),
             Err(error) => {
                 stop_all(processes);
@@ -126,13 +148,13 @@ pub(super) fn run(
         }
     }
 
-    if !processes.iter_mut().all(Process::wait_until_ready) {
+    if !processes.iter().all(Process::wait_until_ready) {
         // The process has logged the reason.
         return Ok(stop_all(processes));
     }
     manager.report_ready(messages);
     if config.level <= Level::Notice {
-        messages.write(Level::Notice, &introduction(config, plan));
+        messages.write(Level::Notice, &introduction(config, &plan));
     }
 
     let mut is_stopping = false;
@@ -151,10 +173,18 @@ pub(super) fn run(
                 }
                 Ok(Some(status)) => {
                     let index = process.index;
+                    if let Ok(Some(ranges)) = process.reader.join() {
+                        plan.processes[index] = ranges;
+                    }
+                    if plan.processes[index].is_empty() {
+                        continue;
+                    }
+
                     let message = format!("process {index} exited ({status}); restarting it");
                     messages.write(Level::Warning, &message);
                     sleep(RESTART_DELAY);
-                    processes.push(Process::start(&program, index).map_err(ServiceError::Spawn)?);
+                    processes
+                        .push(Process::start(&program, &plan, index).map_err(ServiceError::Spawn)?);
                 }
                 _ => processes.push(process),
             }
@@ -194,7 +224,7 @@ fn code_of(status: ExitStatus) -> ExitCode {
 }
 
 /// Returns the supervisor's first message: the ports of the workers, and a command to try.
-fn introduction(config: &Config, plan: &Plan) -> String {
+fn introduction(config: &Config, plan: &Holding) -> String {
     let host = config
         .bind
         .first()

@@ -1,6 +1,6 @@
 //! The sites of a running cluster.
 //!
-//! - `members.rs` lists and removes sites. `ranges.rs` moves a range to another server.
+//! - `members.rs` lists and removes sites. `ranges.rs` moves ranges to other servers.
 //! - `home.rs` changes homes and consistency modes, and `prefixes.rs` lists them.
 //! - `election.rs` reads the state of an elected home.
 
@@ -16,7 +16,7 @@ pub use election::Election;
 pub use home::HomeChange;
 pub use members::{Member, Membership, forget};
 pub use prefixes::{Prefix, Prefixes};
-pub use ranges::{RangeMoved, move_range};
+pub use ranges::{RangeMoved, drain, move_range};
 
 /// The polling interval while a command waits for a link or a range.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

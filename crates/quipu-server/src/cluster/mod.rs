@@ -5,7 +5,9 @@
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
 //! the connections to them for HTTP clients, which are not redirected. `slot_map.rs` has the roles that clients see.
+//! `assignment.rs` has this server's part of the stored layout.
 
+pub(crate) mod assignment;
 mod holders;
 pub(crate) mod proxies;
 pub(crate) mod route;
@@ -18,6 +20,7 @@ use crate::config::Config;
 use crate::config::holding::Holding;
 use crate::pubsub::broker::Broker;
 use crate::slots::Range;
+use assignment::{Assignment, DrainStage};
 use holders::{Holder, Holders};
 
 /// The time after which a silent server counts as gone, in milliseconds.
@@ -34,6 +37,7 @@ pub(crate) enum HoldError {
     NoSuchRange,
     NoSharedLog,
     LastHolder,
+    Drained,
 }
 
 impl HoldError {
@@ -42,6 +46,7 @@ impl HoldError {
         match self {
             Self::NoSuchRange => "there is no such range",
             Self::NoSharedLog => "the ranges can only move between servers with --shared-log",
+            Self::Drained => "this server has given up all its ranges, and stops",
             Self::LastHolder => {
                 "no other server holds one of these ranges: let another one take it first"
             }
@@ -59,6 +64,7 @@ pub(crate) struct Ranges {
     echo: u64,
     /// The ranges that this server should hold.
     wanted: BTreeSet<u16>,
+    pub(crate) assignment: Assignment,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
     /// The range that this server is giving up. It accepts no writes even if its other holder fails, because its files
@@ -74,7 +80,7 @@ impl Ranges {
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
-        let own = holding.initial_ranges(&config.data, holding.index);
+        let own = holding.initial_ranges(holding.index);
         let me = Holder {
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or_default(),
@@ -100,7 +106,7 @@ impl Ranges {
             let neighbour = Holder {
                 port: port_of(me.port, process),
                 tls_port: me.tls_port.map(|port| port_of(port, process)),
-                ranges: holding.initial_ranges(&config.data, process),
+                ranges: holding.initial_ranges(process),
                 ..me.clone()
             };
             let is_other = process != holding.index;
@@ -118,6 +124,7 @@ impl Ranges {
             map,
             echo: monotonic(),
             wanted: own.into_iter().collect(),
+            assignment: Assignment::default(),
             leaving: BTreeSet::new(),
             releasing: None,
             tls_port: config.tls.port,
@@ -145,6 +152,10 @@ impl Ranges {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;
         self.me.held = held;
+        if self.is_drained() {
+            self.me.ranges.clear();
+            self.me.held.clear();
+        }
 
         self.map.update(self.me.clone(), true, None);
         self.map
@@ -223,6 +234,9 @@ impl Ranges {
         held: &[u16],
         can_move: bool,
     ) -> Result<(), HoldError> {
+        if self.is_drained() {
+            return Err(HoldError::Drained);
+        }
         if wanted.iter().any(|range| *range >= self.me.count) {
             return Err(HoldError::NoSuchRange);
         }
@@ -236,6 +250,11 @@ impl Ranges {
             return Err(HoldError::LastHolder);
         }
 
+        self.assignment.drain = if wanted.is_empty() {
+            DrainStage::Requested
+        } else {
+            DrainStage::None
+        };
         self.wanted = wanted.into_iter().collect();
         Ok(())
     }

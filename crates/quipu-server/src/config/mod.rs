@@ -290,6 +290,11 @@ impl Config {
         Ok(has_changed)
     }
 
+    /// Returns the number of ranges, or 0 if the keys are not sharded.
+    pub(crate) fn range_count(&self) -> u16 {
+        self.ranges.as_ref().map_or(0, |holding| holding.count)
+    }
+
     /// Returns a range by its number, if the keys are sharded.
     pub(crate) fn range(&self, number: u16) -> Option<Range> {
         self.ranges.as_ref().map(|holding| Range {
@@ -400,7 +405,7 @@ impl Config {
     /// Returns the directory of a range, or that of all keys.
     pub(crate) fn directory(&self, range: u16) -> PathBuf {
         match &self.ranges {
-            Some(Holding { count, .. }) => self.data.join(format!("range-{range}-of-{count}")),
+            Some(Holding { count, .. }) => self.data.join(holding::directory_name(range, *count)),
             None => self.data.clone(),
         }
     }

@@ -18,8 +18,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::caller::expect_replies;
-use super::json::{Reply, Text};
+use super::caller::{HttpClient, expect_replies};
+use super::json::{Reply, Text, read_replies};
 use super::problem::Problem;
 use super::rejections::Rejections;
 use crate::net::resp::{encode, error_code};
@@ -70,6 +70,44 @@ pub(super) fn position_in(value: Reply) -> u64 {
         .text()
         .and_then(|text| str::from_utf8(&text.0).ok()?.parse().ok())
         .unwrap_or(0)
+}
+
+/// A position, and the outcomes of some commands up to it.
+type PastOutcomes = (u64, BTreeMap<u64, CommandOutcome>);
+
+/// Reads the position that a source had before its server was split, and the outcomes of the commands up to it.
+pub(super) async fn recall_inherited(
+    caller: &mut HttpClient,
+    source: &[u8],
+    numbers: std::ops::Range<u64>,
+) -> Result<PastOutcomes, Problem> {
+    let request = [
+        get(source),
+        get(&Rejections::key_of(source)),
+        get(&BatchErrors::key_of(source)),
+    ];
+    past_outcomes(read_replies(&caller.run(request.concat()).await), numbers)
+}
+
+/// Reads the replies with a source's position, its rejections and its errors.
+fn past_outcomes(
+    replies: Vec<Reply>,
+    numbers: impl Iterator<Item = u64>,
+) -> Result<PastOutcomes, Problem> {
+    let [position, rejections, errors] = expect_replies(replies)?;
+    let position = position_in(position);
+    let mut rejections = Rejections::decode(rejections);
+    let errors = errors.text();
+
+    let outcomes = numbers.filter(|number| *number <= position).map(|number| {
+        let failure = || Some(BatchErrors::find(&errors.as_ref()?.0, number)?.to_owned());
+        let error = rejections.take(number).or_else(failure);
+        (
+            number,
+            error.map_or(CommandOutcome::Repeated(true), CommandOutcome::Error),
+        )
+    });
+    Ok((position, outcomes.collect()))
 }
 
 impl<'a> SourcePart<'a> {
@@ -143,19 +181,9 @@ impl<'a> SourcePart<'a> {
 
     /// Marks the commands up to the position as repeated, or gives them their stored errors.
     pub(super) fn on_recall(&mut self, replies: Vec<Reply>) -> Result<(), Problem> {
-        let [position, rejections, errors] = expect_replies(replies)?;
-        let mut rejections = Rejections::decode(rejections);
-        let errors = errors.text();
-        self.position = position_in(position);
-
-        for (&number, _) in self.commands.range(..=self.position) {
-            let failure = || Some(BatchErrors::find(&errors.as_ref()?.0, number)?.to_owned());
-            let error = rejections.take(number).or_else(failure);
-            self.outcomes.insert(
-                number,
-                error.map_or(CommandOutcome::Repeated(true), CommandOutcome::Error),
-            );
-        }
+        let (position, outcomes) = past_outcomes(replies, self.commands.keys().copied())?;
+        self.position = position;
+        self.outcomes.extend(outcomes);
 
         self.stage = if self.position >= self.last() {
             PartStage::Done

@@ -6,6 +6,9 @@
 //!
 //! A transaction cannot span hash slots. On a sharded server, a source therefore has a position in each slot, and
 //! a batch has a transaction for each.
+//!
+//! A split of an unsharded server leaves the source's single position where it is. That *inherited* position never
+//! changes again, and is the minimum for all slots until it expires.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +23,11 @@ use super::error::AccessError;
 use super::json::{Reply, Text, read_replies};
 use super::permits::{Effect, Permits, charge_requests, effect_of};
 use super::problem::{CONNECTION_CLOSED, Problem};
-use super::source_part::{CommandOutcome, SourcePart};
+use super::source_part::{CommandOutcome, SourcePart, recall_inherited};
 use super::token::Grant;
 use crate::server::Server;
 use crate::slots::{slot, tag_for};
+use crate::split::has_inherited_outboxes;
 
 const MAX_COMMANDS: usize = 100;
 
@@ -69,6 +73,15 @@ pub(super) fn slot_suffix(server: &Server, key: &[u8]) -> String {
     } else {
         String::new()
     }
+}
+
+/// Returns true if sources may have inherited positions. A server that is still loading cannot rule that out.
+pub(super) fn inherits_positions(server: &Server) -> bool {
+    let mut sites = server.shards.iter().map(|shard| &shard.host.site);
+    server.ranges.is_some()
+        && sites
+            .find(|site| !site.is_loading())
+            .is_none_or(has_inherited_outboxes)
 }
 
 /// Consecutive commands of a source.
@@ -156,7 +169,19 @@ impl SourceBatch {
         outcomes: Vec<Option<CommandOutcome>>,
     ) -> Result<BatchResults, Problem> {
         caller.must_finish.set(true);
-        let mut parts = self.divide(&caller.server.borrow(), source, outcomes);
+        let inherits = inherits_positions(&caller.server.borrow());
+        let (mut position, mut known) = if inherits {
+            recall_inherited(
+                caller,
+                source,
+                self.first..self.first + self.commands.len() as u64,
+            )
+            .await?
+        } else {
+            (0, BTreeMap::new())
+        };
+
+        let mut parts = self.divide(&caller.server.borrow(), source, position, outcomes);
 
         if caller.server.borrow().ranges.is_some() {
             // The previous command of a slot can have any number.
@@ -198,26 +223,30 @@ impl SourceBatch {
             }
         }
 
-        let mut position = 0;
-        let mut outcomes = BTreeMap::new();
         for part in parts {
-            position = position.max(part.finish(&mut outcomes)?);
+            position = position.max(part.finish(&mut known)?);
         }
         Ok(BatchResults {
             position,
-            results: outcomes.into_values().collect(),
+            results: known.into_values().collect(),
         })
     }
 
-    /// Divides the commands by the keys that hold their positions. The parts of one range are neighbours.
+    /// Divides the commands after the `inherited` position by the keys that hold their positions. The parts of one range
+    /// are neighbours.
     fn divide(
         &self,
         server: &Server,
         source: &[u8],
+        inherited: u64,
         outcomes: Vec<Option<CommandOutcome>>,
     ) -> Vec<SourcePart<'_>> {
         let mut parts = BTreeMap::new();
         for ((number, args), outcome) in (self.first..).zip(&self.commands).zip(outcomes) {
+            if number <= inherited {
+                continue;
+            }
+
             // A command without a key is rejected, and any slot can store that rejection.
             let key = args.get(1).map_or(&[][..], Text::as_ref);
             let part = parts

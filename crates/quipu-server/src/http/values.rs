@@ -11,7 +11,7 @@ use super::caller::HttpClient;
 use super::data_types::entries;
 use super::json::{Object, Reply, Text, read_replies};
 use super::source_part::position_in;
-use super::sources::{key_of, slot_suffix};
+use super::sources::{inherits_positions, key_of, slot_suffix};
 use super::states::value_of;
 use crate::net::resp::encode;
 
@@ -90,8 +90,12 @@ pub(super) async fn read_key(
     commands: impl FnOnce(&[u8]) -> Vec<Vec<u8>>,
 ) -> Result<Reading, KeyUnavailable> {
     let suffix = slot_suffix(&caller.server.borrow(), key);
-    let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
-    let positions: Vec<u8> = sources.iter().flat_map(get).collect();
+    let inherits = inherits_positions(&caller.server.borrow());
+    let suffixes: &[&str] = if inherits { &["", &suffix] } else { &[&suffix] };
+    let keys = sources
+        .iter()
+        .flat_map(|source| suffixes.iter().map(|suffix| key_of(source) + suffix));
+    let positions: Vec<u8> = keys.flat_map(|key| encode(&["GET", &key])).collect();
 
     let input = [&positions[..], &encode(&[b"TYPE", key])].concat();
     let mut before = read_replies(&caller.run(input).await);
@@ -116,10 +120,15 @@ pub(super) async fn read_key(
     let names = sources
         .iter()
         .map(|source| Text(source.clone().into_bytes()));
+    let latest = |replies: &[Reply]| replies.iter().cloned().map(position_in).fold(0, u64::max);
     let read = KeyReplies {
         r#type,
         replies,
-        positions: Object(names.zip(before.into_iter().map(position_in)).collect()),
+        positions: Object(
+            names
+                .zip(before.chunks(suffixes.len()).map(latest))
+                .collect(),
+        ),
     };
     if has_moved && !read.has_error() {
         return Ok(Reading::Torn);

@@ -1,6 +1,7 @@
 //! Acquiring and releasing ranges of keys while the server runs.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,8 +11,9 @@ use tokio::time::sleep;
 
 use super::background::spawn_movable;
 use super::start::{self, OpenedShard};
-use super::stop;
+use super::{assignment, stop};
 use crate::cluster::Ranges;
+use crate::cluster::assignment::DrainStage;
 use crate::config::Config;
 use crate::config::network::SharedLog;
 use crate::error::StartError;
@@ -19,7 +21,8 @@ use crate::replication::{discovery, shared_log};
 use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::{Global, Shard};
-use crate::tasks::spawn;
+use crate::storage::ranges::remove_range;
+use crate::tasks::{poll_until, spawn};
 
 /// The interval at which the server checks for moves, and for their progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -27,14 +30,17 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The time in which another site must confirm all changes of a released range.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The longest time that a drained process waits until the layout shows that.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The next change of the held ranges.
 enum RangeMove {
     Acquire(u16),
     Release(u16),
 }
 
-/// Acquires and releases ranges according to the setting `hold`, and never returns. Also removes the members that have
-/// given up a range, and spawns [`merge_all`]. `tasks` has the background task of each shard, by range.
+/// Acquires and releases ranges according to the setting `hold`, until the server is drained. Also removes the members
+/// that have given up a range, and spawns [`merge_all`]. `tasks` has the background task of each shard.
 pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {
@@ -62,6 +68,14 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, Join
                 change_ranges(&server, |ranges| ranges.begin_release(range));
                 // Only this task removes shards, so the shard is there until it does.
                 _ = release(&ShardHandle::new(&server, range), &mut tasks).await;
+                if server
+                    .borrow()
+                    .ranges
+                    .as_ref()
+                    .is_some_and(Ranges::is_drained)
+                {
+                    return;
+                }
                 change_ranges(&server, |ranges| ranges.end_release(range));
             }
             None => {}
@@ -102,19 +116,36 @@ fn remove_departed_members(server: &mut Server) {
     }
 }
 
-/// Returns the next move towards the wanted ranges, acquisitions first. A range is released only if another server
-/// holds it, and the server's last range never is.
-fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
+/// Returns the next move towards the wanted ranges, acquisitions first, once the layout has them. A range is released
+/// only if another server holds it and will keep it. Only a drain releases the server's last range.
+fn next_move(
+    Server {
+        ranges,
+        shards,
+        global,
+        ..
+    }: &Server,
+) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
-    if let Some(range) = ranges.wanted().iter().find(|range| !shards.holds(**range)) {
-        return Some(RangeMove::Acquire(*range));
-    }
-    if !shards.has_several() {
+    let start = global.config.ranges.as_ref()?.start.id;
+    if !ranges.is_recorded(&shards.ranges()) && !global.config.is_witness() {
         return None;
     }
 
-    let can_release =
-        |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
+    if let Some(range) = ranges.wanted().iter().find(|range| !shards.holds(**range)) {
+        return Some(RangeMove::Acquire(*range));
+    }
+    if !shards.has_several() && ranges.assignment.drain != DrainStage::Requested {
+        return None;
+    }
+
+    let can_release = |range: &u16| {
+        !ranges.wanted().contains(range)
+            && ranges.other_holder(*range).is_some()
+            && ranges
+                .layout()
+                .is_none_or(|layout| layout.allows_release(start, *range))
+    };
     shards
         .ranges()
         .into_iter()
@@ -122,14 +153,11 @@ fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
         .map(RangeMove::Release)
 }
 
-/// Saves the ranges that the next start opens.
-fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
-    let Some(holding) = &config.ranges else {
-        return Ok(());
-    };
-    holding
-        .save(&config.data, held)
-        .map_err(|error| StartError::Data(config.data.clone(), error))
+/// Passes the ranges of this process to its supervisor, which restarts it with them after a crash.
+fn report_held(config: &Config, held: &[u16]) {
+    if let Some(on_change) = config.ranges.as_ref().and_then(|holding| holding.on_change) {
+        on_change(held);
+    }
 }
 
 /// Opens the shard of a range, and adds it to the server.
@@ -148,13 +176,14 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
         .host
         .site
         .set_eviction_settings(server.shards.first().host.site.eviction_settings());
-    save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
+    report_held(config, &[server.shards.ranges(), vec![range]].concat());
 
     for (kind, name, _) in server.global.broker.subscribers() {
         shard.host.site.audience_mut().record(kind, name, true);
     }
     server.global.tracking.configure(&mut shard.host.site);
     server.shards.add(shard);
+    assignment::mark_assigned(server);
 
     // The new shard needs the rules for scripts.
     server.reload_users();
@@ -212,10 +241,61 @@ async fn release(
             .peers()
             .any(|(_, peer)| peer.is_linked() && peer.confirmed_offset() >= end)
     };
-    if shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
-        close(shard, tasks).await?;
+    if !shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
+        return Ok(());
     }
+
+    if shard.server().borrow().shards.has_several() {
+        return close(shard, tasks).await;
+    }
+    end_drain(shard.server()).await;
     Ok(())
+}
+
+/// Stops a process whose last range another server has taken, unless the drain was cancelled meanwhile. Its
+/// announcement without ranges makes the others remove it from the members.
+async fn end_drain(server: &ServerHandle) {
+    match &mut server.borrow_mut().ranges {
+        Some(ranges) if ranges.assignment.drain == DrainStage::Requested => {
+            ranges.assignment.drain = DrainStage::Done;
+        }
+        _ => return,
+    }
+
+    let mut is_recorded = || {
+        server
+            .borrow()
+            .ranges
+            .as_ref()
+            .is_none_or(|ranges| ranges.is_recorded(&[]))
+    };
+    poll_until(RECORD_TIMEOUT, &mut is_recorded).await;
+
+    let server = server.borrow();
+    server
+        .global
+        .logger
+        .notice("other servers have taken all ranges, so this one stops");
+    server.stop.notify_one();
+}
+
+/// Deletes the data of a stopped process, if it was drained.
+pub(crate) fn remove_last_range(server: &Server) {
+    if server.ranges.as_ref().is_some_and(Ranges::is_drained) {
+        remove_directory(server, server.shards.first().directory(), &[]);
+    }
+}
+
+/// Deletes the directory of a released range. `held` has the remaining ranges.
+fn remove_directory(server: &Server, directory: &Path, held: &[u16]) {
+    let Global { config, logger, .. } = &server.global;
+    assignment::mark_assigned(server);
+    report_held(config, held);
+
+    if let Err(error) = remove_range(directory) {
+        // The next start opens the range, and releases it again.
+        logger.warn(format!("cannot remove `{}`: {error}", directory.display()));
+    }
 }
 
 /// Closes a shard whose changes have all reached another site, and deletes its directory.
@@ -236,13 +316,6 @@ async fn close(
     }
     let mut server = shard.server().borrow_mut();
     server.remove_shard(range);
-
-    let Global { config, logger, .. } = &server.global;
-    if let Err(error) = save_held(config, &server.shards.ranges()) {
-        logger.warn(format!("the next start holds range {range} again: {error}"));
-    } else if let Err(error) = std::fs::remove_dir_all(&directory) {
-        // If this server acquires the range again, it gets the data from the other sites.
-        logger.warn(format!("cannot remove `{}`: {error}", directory.display()));
-    }
+    remove_directory(&server, &directory, &server.shards.ranges());
     Ok(())
 }

@@ -42,12 +42,11 @@ pub(crate) struct OpenedShard {
 }
 
 /// Returns the ranges with which this process starts. 0 stands for all keys if these are not sharded.
-pub(crate) fn initial_ranges(config: &Config) -> Result<Vec<u16>, StartError> {
-    let Some(holding) = &config.ranges else {
-        return Ok(vec![0]);
-    };
-    holding.remove_stale(&config.data)?;
-    Ok(holding.initial_ranges(&config.data, holding.index))
+pub(crate) fn initial_ranges(config: &Config) -> Vec<u16> {
+    config
+        .ranges
+        .as_ref()
+        .map_or_else(|| vec![0], |holding| holding.initial_ranges(holding.index))
 }
 
 /// Opens the shards of some ranges, and adds operator messages to `notes`. Returns `None` if there is no range.

@@ -24,6 +24,7 @@ use super::backlog::Backlog;
 use super::bucket::Bucket;
 use super::connection::NatsConnection;
 use super::error::{FailureKind, NatsError, failed};
+use super::layout::LayoutStore;
 use super::provision;
 use super::reader::StreamReader;
 use super::risks::{
@@ -96,7 +97,7 @@ pub(crate) struct Engine {
 }
 
 /// Returns the name of a shared log and the addresses of its servers.
-fn parse_address(address: &str) -> (String, Vec<String>) {
+pub(super) fn parse_address(address: &str) -> (String, Vec<String>) {
     let mut name = DEFAULT_NAME.to_owned();
     let servers = address.split(',').map(|server| {
         let (scheme, rest) = server
@@ -124,7 +125,7 @@ pub(super) fn decode(token: &str) -> String {
 }
 
 /// Returns the settings of the stream of a new shared log.
-fn new_stream(name: &str, settings: &SharedLog, server_info: &ServerInfo) -> Config {
+pub(super) fn new_stream(name: &str, settings: &SharedLog, server_info: &ServerInfo) -> Config {
     Config {
         name: format!("{name}-0"),
         subjects: vec![format!("{name}.0.*")],
@@ -202,7 +203,9 @@ impl Engine {
             checked_config(&info)?
         } else {
             let context = api.context();
-            check_ranges(&context, &base_name, &stream, range).await?;
+            if !Box::pin(LayoutStore::new(&api, settings).admits(range)).await? {
+                check_ranges(&context, &base_name, &stream, range).await?;
+            }
             // Each range has a stream and a bucket.
             let streams = 2 * i64::from(range.map_or(1, |range| range.count));
             let config = new_stream(&name, settings, &server_info);
@@ -240,6 +243,11 @@ impl Engine {
 
     pub(crate) fn connection(&self) -> &NatsConnection {
         &self.api.connection
+    }
+
+    /// Returns the access to the layout over this connection.
+    pub(crate) fn layout_store(&self, settings: &SharedLog) -> LayoutStore {
+        LayoutStore::new(&self.api, settings)
     }
 
     pub(crate) fn client(&self) -> &Client {

@@ -6,6 +6,7 @@
 //! - `provision.rs` creates the stream, and `risks.rs` checks its settings.
 //! - `thread.rs` runs the client beside the main thread, and `backlog.rs` measures the lag behind the log.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a [`NatsSession`].
+//! - `layout.rs` stores the layout of a sharded cluster.
 
 mod api;
 mod backlog;
@@ -14,6 +15,7 @@ mod connection;
 mod consumer;
 pub(crate) mod engine;
 pub(crate) mod error;
+pub(crate) mod layout;
 mod login;
 mod object;
 mod provision;

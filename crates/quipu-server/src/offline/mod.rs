@@ -17,5 +17,7 @@ pub use backup::{Backup, backup, verify};
 pub use error::OfflineError;
 pub use quipu_site::data_dir::{CopyStep, Lost, Repaired, RestorePlan, RestoredSite};
 pub use repair::repair;
+pub(crate) use restore::MOVED_FILES;
 pub use restore::{Restored, restore};
-pub(crate) use target::check_finished;
+pub(crate) use source::copy_if_present;
+pub(crate) use target::{check_finished, is_written};

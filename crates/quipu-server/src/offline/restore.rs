@@ -16,7 +16,7 @@ use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock};
 use crate::storage::start_flags;
 
 /// The files that a backup omits, and that a moved directory keeps.
-pub(super) const MOVED_FILES: [&str; 4] =
+pub(crate) const MOVED_FILES: [&str; 4] =
     [ORPHANS, "unreported-messages", "replicaof", "open-metrics"];
 
 /// The result of a restore.

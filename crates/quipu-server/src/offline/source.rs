@@ -9,8 +9,10 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::error::{OfflineError, unusable};
 use super::target::check_finished;
+use crate::config::holding::parse_directory_name;
 use crate::error::StartError;
 use crate::storage::files::Directory;
+use crate::storage::ranges::ASSIGNED;
 use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
 
@@ -110,7 +112,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<String>, OfflineError> {
 }
 
 /// Copies a small file durably. The copy is writable even if the original is not.
-pub(super) fn copy_if_present(from: &Path, to: &Path, name: &str) -> Result<(), OfflineError> {
+pub(crate) fn copy_if_present(from: &Path, to: &Path, name: &str) -> Result<(), OfflineError> {
     let path = from.join(name);
     let content = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -132,14 +134,12 @@ pub(super) fn is_data_file(name: &str) -> bool {
 
 /// Returns true for a name such as `range-2-of-16`.
 pub(super) fn is_range(name: &str) -> bool {
-    let numbers = name
-        .strip_prefix("range-")
-        .and_then(|rest| rest.split_once("-of-"));
-    numbers.is_some_and(|(range, count)| is_number(range) && is_number(count))
+    parse_directory_name(name).is_some()
 }
 
+/// Returns true for a file that says which ranges the directory holds.
 fn is_held(name: &str) -> bool {
-    name.strip_prefix("held-").is_some_and(is_number)
+    name == ASSIGNED || name.strip_prefix("held-").is_some_and(is_number)
 }
 
 fn is_number(text: &str) -> bool {

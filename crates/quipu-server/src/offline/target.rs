@@ -13,6 +13,7 @@ use super::error::{OfflineError, unusable};
 use super::source::{is_data_file, is_range, list};
 use super::{checksums, restore};
 use crate::error::StartError;
+use crate::storage::ranges::DataRoot;
 
 /// The marker file. The command that writes the directory holds a lock on it.
 const MARKER: &str = "quipu-unfinished";
@@ -109,6 +110,13 @@ impl Drop for TargetDir {
 
 /// Fails if a command has begun to write the directory, and has not finished.
 pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
+    if let Some(count) = DataRoot::read(dir)
+        .ok()
+        .and_then(|root| root.interrupted_split())
+    {
+        return Err(StartError::UnfinishedSplit(dir.to_owned(), count));
+    }
+
     // Releases up to 0.1.4 have no marker, but write the name and the manifest last.
     let names = list(dir).unwrap_or_default();
     let has_only_records = !names.is_empty()
@@ -123,7 +131,7 @@ pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
 }
 
 /// Returns true for a name that a backup, a restore or a repair can create, other than the marker.
-fn is_written(name: &str) -> bool {
+pub(crate) fn is_written(name: &str) -> bool {
     let name = name.strip_suffix("-unfinished").unwrap_or(name);
     is_data_file(name)
         || is_range(name)

@@ -16,6 +16,7 @@ use crate::config::network::SharedLog;
 use crate::nats::NatsSession;
 use crate::nats::engine::Engine;
 use crate::nats::error::{FailureKind, NatsError};
+
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
@@ -112,9 +113,13 @@ async fn begin_session(
     let site = shard.get()?.host.site.name();
     let range = shard.global().config.range(shard.range());
     let tls = shard.global().config.tls.clone();
+    let is_new = shard.get()?.host.site.cluster() == 0 && !shard.global().config.is_witness();
     let connect = async {
         let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
         let state = engine.positions().await?;
+        if is_new && range.is_some() && state.1 == 0 {
+            check_can_found(&engine, shared_log).await?;
+        }
         let (_, news) = engine.check_log().await?;
         Ok::<_, NatsError>((engine, state, news))
     };
@@ -157,6 +162,18 @@ async fn begin_session(
         notify_site(shard, reply).await?;
     }
     Ok(Some(session))
+}
+
+/// Fails if a shard without data must not write the first message of its log. That would create an empty range in place
+/// of the one that a split has made.
+async fn check_can_found(engine: &Engine, shared_log: &SharedLog) -> Result<(), NatsError> {
+    let layout = engine.layout_store(shared_log).read_if_allowed().await;
+    if layout.is_some_and(|layout| layout.was_split()) {
+        return Err(NatsError::new(
+            "waiting for the data of this range: start the server whose directory was split",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks the streams periodically, logs new warnings, and informs the site. Fails when the connection is lost or

@@ -28,6 +28,7 @@ use crate::cluster::Ranges;
 use crate::cluster::proxies::Proxies;
 use crate::cluster::route::RouteError;
 use crate::config::Tunables;
+use crate::error::StartError;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
@@ -68,6 +69,8 @@ pub(crate) struct Server {
     pub(crate) own_connections: mpsc::Sender<(UnixStream, String)>,
     /// Notified to begin a clean stop, as by `SHUTDOWN`.
     pub(crate) stop: Rc<Notify>,
+    /// The reason for a stop that nobody has asked for.
+    pub(crate) failure: Option<StartError>,
     evicting: EvictingRange,
     /// The versions of the shards' reserved keys after the latest [`Server::merge_shared`].
     merged: Merged,
@@ -123,6 +126,7 @@ impl Server {
             startup,
             own_connections,
             stop: Rc::default(),
+            failure: None,
             evicting: EvictingRange::default(),
             merged: Vec::new(),
             pending_users: BTreeMap::new(),

@@ -58,7 +58,10 @@ pub(super) const fn site(server: &Server) -> &Site {
 }
 
 pub(super) fn hold(server: &mut Server, text: &str) -> Result<(), SettingError> {
-    let wanted = numbers(text).ok_or(SettingError::InvalidRanges)?;
+    let wanted = match text {
+        "none" => Vec::new(),
+        _ => numbers(text).ok_or(SettingError::InvalidRanges)?,
+    };
     let ranges = server.ranges.as_mut().ok_or(SettingError::NotSharded)?;
     let can_move = server.global.config.shared_log.is_some();
     Ok(ranges.set_wanted(wanted, &server.shards.ranges(), can_move)?)

@@ -20,11 +20,11 @@ use super::setting::Privacy::{Credential, Redacted};
 use super::setting::{Field, Section, Setting, fixed, live, setting, switch};
 use super::values::{self, Show, any_text, natural, optional_path, parse, path, positive, yes_no};
 use crate::cluster::Ranges;
-use crate::config::holding::format_ranges;
 use crate::config::network::{SharedLog, TlsRule, UnixSocket};
 use crate::config::{Config, Fsync};
 use crate::logging::Level;
 use crate::server::Server;
+use crate::slots::format_ranges;
 
 /// All settings, under their headings.
 #[rustfmt::skip]
@@ -252,12 +252,12 @@ const SHARDING: &[Setting] = &[
         .field(fixed!(config.service.cores, values::range_count)),
 
     setting("ranges", "N")
-        .help("Number of ranges (shards of hash slots), the same on all machines; ranges can move between machines")
+        .help("Number of ranges (shards of hash slots), the same on all machines; `quipu split` raises it")
         .default("--cores")
         .field(fixed!(config.service.ranges, values::range_count)),
 
     setting("hold", "NUMBERS")
-        .help("Ranges that this machine holds, such as 0-3 or 0,2,5")
+        .help("Ranges that this machine holds at first, such as 0-3 or 0,2,5; the cluster remembers later moves")
         .default("all")
         .at_start(|config, text| values::range_numbers(text).map(|ranges| config.service.hold = Some(ranges)))
         .get(|server| format_ranges(server.ranges.iter().flat_map(Ranges::wanted)))

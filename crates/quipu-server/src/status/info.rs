@@ -11,7 +11,6 @@ use super::election::{awaits_voters, elections, role_name};
 use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::monotonic;
-use crate::config::holding::format_ranges;
 use crate::link::state::Link;
 use crate::metrics::process::{cpu_times, system_memory};
 use crate::migration::state::Following;
@@ -19,6 +18,7 @@ use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards};
 use crate::shard::{Shard, ShardHost};
+use crate::slots::format_ranges;
 use crate::storage::loading::LoadStatus;
 
 /// The version of Redis whose commands and errors the server imitates.
@@ -800,12 +800,41 @@ fn cpu(_: &Server, info: &mut Info) {
 /// Writes whether the keys are sharded, which is what Redis calls a cluster.
 fn cluster(server: &Server, info: &mut Info) {
     info.add_flag("cluster_enabled", server.ranges.is_some());
-    if let Some(ranges) = &server.ranges {
+    let (Some(ranges), Some(holding)) = (&server.ranges, &server.global.config.ranges) else {
+        return;
+    };
+    info.add(
+        "servers_of_other_regions",
+        ranges.unmapped_addresses().join(","),
+    );
+    info.add("ranges_total", holding.count);
+    info.add("ranges_held", format_ranges(&server.shards.ranges()));
+    let Some((unserved, slots)) = super::unserved_ranges(server) else {
+        return;
+    };
+
+    let current = server.shards.iter().filter(|shard| shard.has_caught_up());
+    info.add(
+        "ranges_caught_up",
+        format_ranges(&current.map(Shard::range).collect::<Vec<_>>()),
+    );
+    info.add("ranges_unserved", format_ranges(&unserved));
+    info.add("slots_unserved", slots);
+    info.add("servers_joining", ranges.joining().join(","));
+    info.add("machine_id", format!("{:016x}", holding.start.id));
+
+    if let Some(layout) = ranges.layout() {
         info.add(
-            "servers_of_other_regions",
-            ranges.unmapped_addresses().join(","),
+            "machine_ranges",
+            format_ranges(&layout.held_by(holding.start.id)),
         );
-        info.add("ranges_held", format_ranges(&server.shards.ranges()));
+        info.add(
+            "machines_missing",
+            Vec::from_iter(layout.machines_of(&unserved)).join(","),
+        );
+    }
+    if let Some(problem) = &ranges.assignment.problem {
+        info.add("assignment_problem", problem);
     }
 }
 

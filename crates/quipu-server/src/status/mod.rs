@@ -17,6 +17,7 @@ use quipu_crdt::NodeName;
 use quipu_site::{IN_SYNC, SpaceStatus, WalRetention};
 use quipu_store::Lookups;
 
+use crate::layout::RangeSet;
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
@@ -134,4 +135,20 @@ fn peer_clocks(shards: &Shards) -> BTreeMap<NodeName, bool> {
         }
     }
     all
+}
+
+/// Returns the ranges that no known server serves, and the number of their slots. Returns `None` without sharding, and
+/// at a witness, which gets no announcements.
+fn unserved_ranges(server: &Server) -> Option<(RangeSet, usize)> {
+    let ranges = server
+        .ranges
+        .as_ref()
+        .filter(|_| !server.global.config.is_witness())?;
+    let loaded = server
+        .shards
+        .iter()
+        .filter(|shard| !shard.host.site.is_loading());
+    let unserved = ranges.unserved(&loaded.map(Shard::range).collect::<Vec<_>>());
+    let slots = ranges.slots_in(&unserved);
+    Some((unserved, slots))
 }

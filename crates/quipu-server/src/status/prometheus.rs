@@ -10,7 +10,7 @@ use quipu_store::RaceKind;
 use super::election::{ShardElection, awaits_voters, elections};
 use super::{
     clock_error, disk_space, home_statuses, lacks_home, lookups, peer_clocks, races,
-    shared_log_state, wal_retention,
+    shared_log_state, unserved_ranges, wal_retention,
 };
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
@@ -398,6 +398,14 @@ fn replication(server: &Server, page: &mut Page) {
             "Risks in NATS, such as a stream with one replica in a cluster",
         )
         .value(super::shared_log_warnings(server).len() as u64);
+    }
+
+    if let Some((_, slots)) = unserved_ranges(server) {
+        page.metric(
+            "quipu_slots_unserved",
+            "Hash slots for which this server knows no running server",
+        )
+        .value(slots);
     }
 
     page.metric(

@@ -4,6 +4,7 @@
 //! so all members must split at the same version: a frame of the parent could bring foreign keys into a child.
 
 use std::io;
+use std::sync::OnceLock;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, Frame, RESERVED, Rope, Store, Version, keys_of};
@@ -26,6 +27,8 @@ pub struct SplitParent<F: Files> {
     /// The records of the changes that the store has made by itself, such as the removal of leftovers. The children
     /// replicate them.
     own_records: Rope,
+    /// A chunk of a snapshot with only the reserved key, once a child was written.
+    reserved: OnceLock<Rope>,
 }
 
 /// The description of one child.
@@ -53,6 +56,7 @@ impl<F: Files> SplitParent<F> {
             writer: WalWriter::new(files, found.tail),
             is_torn: found.is_torn,
             own_records: Rope::default(),
+            reserved: OnceLock::new(),
         })
     }
 
@@ -97,7 +101,10 @@ impl<F: Files> SplitParent<F> {
     pub fn write_child(&self, files: &F, child: &SplitChild<'_>) -> io::Result<()> {
         let mut records = self.own_records.clone();
         for record in self.content.log.checkpoint() {
-            append_record(&mut records, &record);
+            append_record(
+                &mut records,
+                &Frame::local(self.store().id(), &record).bytes,
+            );
         }
         for frame in self.first_frames(child)? {
             append_record(&mut records, &frame.bytes);
@@ -215,14 +222,16 @@ impl<F: Files> SplitParent<F> {
     fn first_frames(&self, child: &SplitChild<'_>) -> io::Result<Vec<Frame>> {
         let parent = self.store();
         let is_shared = |cell| child.owner_of(cell).is_none();
-        let (reserved, _) = parent.snapshot_chunk_of(Cursor::default(), usize::MAX, &is_shared);
+        let reserved = self.reserved.get_or_init(|| {
+            parent
+                .snapshot_chunk_of(Cursor::default(), usize::MAX, &is_shared)
+                .0
+        });
 
         let me = ReplicaId::new(parent.id().node, child.seed);
         let mut store =
             Store::restore(me, child.seed, &parent.snapshot_head()).map_err(io::Error::other)?;
-        store
-            .add_chunk(&reserved.into_vec())
-            .map_err(io::Error::other)?;
+        store.add_chunk(reserved).map_err(io::Error::other)?;
         // Only a running site can verify its clock, so the change gets the time of the latest one.
         store.set_time(parent.now().max(parent.latest_write()));
 

@@ -1,10 +1,9 @@
 //! Reading the frames of a shared log without a running site.
 
 use quipu_store::{Frame, Version};
-use serde_bytes::Bytes;
 
 use super::Head;
-use super::parts::Incoming;
+use super::parts::{Incoming, take_frame};
 use super::save::Title;
 use crate::protocol::{MonotonicTime, StoredMessage};
 
@@ -23,7 +22,7 @@ pub struct LogReader {
 impl LogReader {
     /// Begins after the snapshot with this first part. Returns `None` if that is corrupt.
     pub fn after_snapshot(title: &[u8]) -> Option<Self> {
-        let title: Title<'_> = postcard::from_bytes(title).ok()?;
+        let title = Title::decode(title).ok()?;
         Some(Self {
             owner: title.cluster,
             position: title.mark.position,
@@ -46,11 +45,9 @@ impl LogReader {
         }
 
         while head.cluster == self.owner && !rest.is_empty() {
-            let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).ok()?;
-            let frame = Frame::from_bytes(bytes.to_vec()).ok()?;
+            let frame = take_frame(&mut rest).ok()?;
             self.version.raise(frame.incarnation, frame.last);
             frames.push(frame);
-            rest = more;
         }
         Some(frames)
     }

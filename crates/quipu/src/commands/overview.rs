@@ -23,7 +23,9 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ),
     (
         "Operate a cluster",
-        &["members", "doctor", "forget", "home", "move"],
+        &[
+            "members", "doctor", "forget", "home", "move", "drain", "split",
+        ],
     ),
 ];
 

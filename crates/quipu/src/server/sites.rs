@@ -1,9 +1,9 @@
-//! `quipu members`, `quipu forget` and `quipu move`.
+//! `quipu members`, `quipu forget`, `quipu move` and `quipu drain`.
 
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_admin::sites::{Election, Member, Membership, forget, move_range};
+use quipu_admin::sites::{Election, Member, Membership, RangeMoved, drain, forget, move_range};
 use quipu_server::ServerUrl;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ pub struct ForgetCommand {
 /// Move a range (shard) to another server.
 ///
 /// A range is a shard of hash slots. The cluster must run with --ranges and --shared-log. Clients are served during the
-/// move.
+/// move. A process stops when it has given up its last range.
 #[derive(Args, Debug)]
 pub struct MoveCommand {
     /// Number of the range
@@ -56,6 +56,28 @@ pub struct MoveCommand {
     /// Server that receives the range; --server is the one that holds it now
     #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
     to: ServerUrl,
+    #[command(flatten)]
+    server: AccessFlags,
+}
+
+/// Move all ranges away from a machine, and remove it.
+///
+/// Each range (a shard of hash slots) goes to the process with the fewest ranges, on a machine that lacks it. Clients
+/// are served meanwhile. The machine then leaves the cluster, and stops with exit code 0. After an interruption, run the
+/// command again.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  quipu drain --server 10.0.0.3:6379                       Remove a machine
+  quipu drain --server 10.0.0.3:6379 --to 10.0.0.9:6379    Replace it with another one")]
+pub struct DrainCommand {
+    /// Machine that receives the ranges; can be repeated [default: all others in its region]
+    #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
+    to: Vec<ServerUrl>,
+
+    /// Print the moves as JSON
+    #[arg(long)]
+    json: bool,
+
     #[command(flatten)]
     server: AccessFlags,
 }
@@ -145,12 +167,54 @@ impl MoveCommand {
         let moved = move_range(self.range, &from, &to, &mut |text| line.update(|| text))?;
         line.finish();
 
-        print_line(format!("{} holds range {}", to.address(), self.range));
-        if moved.has_lost_copy {
-            print_line(
-                "it was a holder before, so the range has one copy less: failover needs three voters",
-            );
+        print_move(&moved);
+        if moved.has_stopped {
+            print_line(format!(
+                "{} had no other range, and has stopped",
+                from.address()
+            ));
         }
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+impl DrainCommand {
+    pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        let machine = self.server.access();
+        let targets: Vec<_> = self.to.iter().map(|url| machine.with_url(url)).collect();
+
+        let mut moves = Vec::new();
+        let mut line = ProgressLine::new();
+        let result = drain(
+            &machine,
+            &targets,
+            &mut |text| line.update(|| text),
+            &mut |moved| moves.push(moved),
+        );
+        line.finish();
+
+        if self.json {
+            let describe = |moved: &RangeMoved| json!({ "range": moved.range, "to": moved.to, "lost_copy": moved.has_lost_copy });
+            let moves: Vec<_> = moves.iter().map(describe).collect();
+            print_line(json!({ "moves": moves, "drained": result.is_ok() }).to_string());
+            result?;
+        } else {
+            moves.iter().for_each(print_move);
+            result?;
+            print_line(format!(
+                "{} has left the cluster, and has stopped",
+                machine.address()
+            ));
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn print_move(moved: &RangeMoved) {
+    print_line(format!("{} holds range {}", moved.to, moved.range));
+    if moved.has_lost_copy {
+        print_line(
+            "it was a holder before, so the range has one copy less: failover needs three voters",
+        );
     }
 }

@@ -62,7 +62,7 @@ pub(super) fn forget(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let counts = in_each_shard(server, session, range, |shard, _| {
+    let removals = in_each_shard(server, session, range, |shard, _| {
         shard.check_can_read()?;
         let name = NodeName::new(&text(args[0]));
         let is_voter =
@@ -79,9 +79,18 @@ pub(super) fn forget(
             .forget(&text(args[0]))
             .map_err(|error| format!("ERR {error}"))?;
         shard.request_commit();
-        Ok(usize::from(was_member))
+        Ok(was_member.then(|| shard.range()))
     })?;
-    Ok(counts.iter().sum::<usize>().into())
+
+    let left: Vec<u16> = removals.into_iter().flatten().collect();
+    if let Some(ranges) = &mut server.ranges {
+        let site = String::from_utf8_lossy(args[0]);
+        ranges
+            .assignment
+            .forgotten
+            .extend(left.iter().map(|range| (site.to_string(), *range)));
+    }
+    Ok(left.len().into())
 }
 
 /// `WAIT`: waits until other sites have received this client's writes, and replies with the number of those sites.

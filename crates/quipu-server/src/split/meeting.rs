@@ -1,0 +1,475 @@
+//! Brings the members of each range to the same version, and retires the range.
+//!
+//! Each member first reads the rest of the shared log. It then repeats its report until the group agrees. Reports are
+//! not stored, so each one proves that its directory is locked now.
+//!
+//! Sites that stop in turn always differ a little, because the later ones take over homes and stocks. The members pass
+//! such frames to each other. Frames with the writes of clients need `--catch-up`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use async_nats::Subscriber;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use quipu_crdt::Lattice;
+use quipu_site::{EngineRequest, LogReader};
+use quipu_store::{Frame, RESERVED, Store, Version, keys_of};
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+use tokio::time::timeout;
+
+use super::SplitPlan;
+use super::agreement::{Agreement, MemberReport, digest, evaluate};
+use super::directory::{ParentRange, SplitDir};
+use super::error::{SplitError, unusable};
+use crate::clock::instant;
+use crate::config::network::SharedLog;
+use crate::layout::{Layout, LayoutError};
+use crate::nats::engine::{Engine, NatsReply};
+use crate::nats::error::{NatsError, failed};
+use crate::nats::layout::LayoutStore;
+
+/// The interval between two reports of a member.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The time for which a report counts.
+const REPORT_LIFETIME: Duration = Duration::from_secs(2);
+
+/// The time within which NATS must deliver the next messages of a log, or take a message.
+const NATS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The maximum size of the frames that one member passes to another, in bytes.
+const MAX_CATCH_UP: usize = 64 << 20;
+
+/// The maximum size of the frames in one message, in bytes.
+const MAX_BATCH: usize = 700_000;
+
+/// The number of shared logs that are read at the same time, each on a connection.
+const CONCURRENT_LOGS: usize = 16;
+
+/// The number of attempts to change the layout while other machines do so too.
+const ATTEMPTS: usize = 100;
+
+const FAILED: &str = "cannot reach the other machines";
+
+/// A message between the machines of a split.
+#[derive(Serialize, Deserialize)]
+enum SplitMessage {
+    Report(MemberReport),
+    /// Frames that a member lacks, sent once. If they are lost, the split times out.
+    Frames {
+        directory: u64,
+        range: u16,
+        frames: Vec<ByteBuf>,
+    },
+    /// The reason why a machine has given up. The others need not wait for it.
+    Failed(String),
+}
+
+/// A member, as its directory and its range.
+type MemberId = (u64, u16);
+
+struct Meeting<'a> {
+    directories: &'a mut [SplitDir],
+    plan: &'a SplitPlan<'a>,
+    store: Option<&'a LayoutStore>,
+    /// The number of ranges before the split.
+    from: u16,
+    /// The reports of other machines, with their times.
+    remote: BTreeMap<MemberId, (Instant, MemberReport)>,
+    /// The local directories that have passed their frames to a member.
+    supplied: BTreeSet<(u64, MemberId)>,
+}
+
+/// Returns once the ranges of these directories are retired at the versions that the directories have.
+pub(super) async fn agree(
+    directories: &mut [SplitDir],
+    store: Option<&LayoutStore>,
+    plan: &SplitPlan<'_>,
+) -> Result<(), SplitError> {
+    let from = directories
+        .iter()
+        .flat_map(SplitDir::members)
+        .next()
+        .map_or(0, |parent| parent.count);
+    let mut meeting = Meeting {
+        directories,
+        plan,
+        store,
+        from,
+        remote: BTreeMap::new(),
+        supplied: BTreeSet::new(),
+    };
+
+    let result = meeting.run().await;
+    if let Err(error) = &result
+        && !meeting.remote.is_empty()
+        && !matches!(error, SplitError::Remote(_))
+    {
+        // Without this message, the others time out.
+        _ = meeting
+            .publish(&SplitMessage::Failed(error.to_string()))
+            .await;
+    }
+    result
+}
+
+impl Meeting<'_> {
+    async fn run(&mut self) -> Result<(), SplitError> {
+        let retired = self.retired().await?;
+        let parents = self
+            .directories
+            .iter_mut()
+            .flat_map(|directory| &mut directory.parents);
+        let caught_up =
+            stream::iter(parents)
+                .map(Ok)
+                .try_for_each_concurrent(CONCURRENT_LOGS, |parent| {
+                    // The log of a retired range may be deleted already.
+                    let store = self.store.filter(|_| !retired.contains_key(&parent.number));
+                    Box::pin(catch_up(parent, store, self.plan))
+                });
+        caught_up.await?;
+
+        let mut messages = match self.store {
+            Some(store) => Some(
+                store
+                    .client()
+                    .subscribe(store.split_subject())
+                    .await
+                    .map_err(failed(FAILED))?,
+            ),
+            None => None,
+        };
+        let begin = instant();
+        loop {
+            let own: Vec<_> = self
+                .directories
+                .iter()
+                .flat_map(SplitDir::reports)
+                .collect();
+            if self.is_retired(&own).await? {
+                return Ok(());
+            }
+            for report in &own {
+                self.publish(&SplitMessage::Report(report.clone())).await?;
+            }
+
+            self.remote
+                .retain(|_, (time, _)| time.elapsed() < REPORT_LIFETIME);
+            let remote: Vec<_> = self
+                .remote
+                .values()
+                .map(|(_, report)| report.clone())
+                .collect();
+            let all: Vec<_> = own.iter().chain(&remote).collect();
+            let is_late = begin.elapsed() > self.plan.timeout;
+
+            match evaluate(own.iter().map(|report| report.range).collect(), &all)? {
+                Agreement::Reached(digests) => return self.retire(&digests).await,
+                Agreement::Awaits(sites) if is_late || messages.is_none() => {
+                    return Err(SplitError::Absent(sites));
+                }
+                Agreement::Awaits(sites) => {
+                    (self.plan.progress)(format!("waiting for `quipu split` at {sites}"));
+                }
+                Agreement::Differs if is_late => return Err(SplitError::TimedOut),
+                Agreement::Differs => self.supply(&all).await?,
+            }
+
+            match &mut messages {
+                Some(messages) => self.listen(messages).await?,
+                None => tokio::time::sleep(INTERVAL).await,
+            }
+        }
+    }
+
+    /// Handles the messages of one interval.
+    async fn listen(&mut self, messages: &mut Subscriber) -> Result<(), SplitError> {
+        let begin = instant();
+        while let Some(left) = INTERVAL.checked_sub(begin.elapsed())
+            && let Ok(message) = timeout(left, messages.next()).await
+        {
+            let message = message.ok_or_else(|| NatsError::new(FAILED))?;
+            // A later release may use another format. Its members then count as absent.
+            if let Ok(message) = postcard::from_bytes(&message.payload) {
+                self.receive(message)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, message: SplitMessage) -> Result<(), SplitError> {
+        match message {
+            SplitMessage::Report(report) if self.is_local(report.directory) => {}
+            SplitMessage::Report(report) => {
+                self.remote
+                    .insert((report.directory, report.range), (instant(), report));
+            }
+            SplitMessage::Frames {
+                directory,
+                range,
+                frames,
+            } => {
+                let own = self
+                    .directories
+                    .iter_mut()
+                    .filter(|own| own.id == directory);
+                if let Some(parent) = own
+                    .flat_map(|own| &mut own.parents)
+                    .find(|parent| parent.number == range)
+                {
+                    for frame in frames {
+                        parent
+                            .data
+                            .receive(frame.into_vec().into())
+                            .map_err(unusable(&parent.path))?;
+                    }
+                    parent.data.sync().map_err(unusable(&parent.path))?;
+                }
+            }
+            SplitMessage::Failed(reason) => return Err(SplitError::Remote(reason)),
+        }
+        Ok(())
+    }
+
+    /// Passes each member the frames that it lacks and that a local directory has.
+    async fn supply(&mut self, reports: &[&MemberReport]) -> Result<(), SplitError> {
+        for report in reports {
+            (self.plan.progress)(format!(
+                "comparing range {} with {}",
+                report.range, report.site
+            ));
+            let MemberReport {
+                directory, range, ..
+            } = **report;
+
+            let mut batches = Vec::new();
+            for own in self.directories.iter().filter(|own| own.id != directory) {
+                if let Some(parent) = own.members().find(|parent| parent.number == range)
+                    && self.supplied.insert((own.id, (directory, range)))
+                {
+                    batches.extend(missing_frames(parent, report, self.plan.catches_up)?);
+                }
+            }
+
+            for frames in batches {
+                let message = SplitMessage::Frames {
+                    directory,
+                    range,
+                    frames,
+                };
+                if self.is_local(directory) {
+                    self.receive(message)?;
+                } else {
+                    self.publish(&message).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn publish(&self, message: &SplitMessage) -> Result<(), NatsError> {
+        let Some(store) = self.store else {
+            return Ok(());
+        };
+        let bytes = postcard::to_allocvec(message)
+            .map_err(|error| NatsError::new(format!("{FAILED}: {error}")))?;
+        let sent = async {
+            store
+                .client()
+                .publish(store.split_subject(), bytes.into())
+                .await
+                .map_err(failed(FAILED))?;
+            store.client().flush().await.map_err(failed(FAILED))
+        };
+        timeout(NATS_TIMEOUT, sent).await.map_err(failed(FAILED))?
+    }
+
+    /// Returns true if another machine or an earlier run has retired these ranges. Fails if their versions differ.
+    async fn is_retired(&self, own: &[MemberReport]) -> Result<bool, SplitError> {
+        let retired = self.retired().await?;
+        for report in own {
+            if retired
+                .get(&report.range)
+                .is_some_and(|last| *last != digest(&report.version))
+            {
+                return Err(LayoutError::OtherVersion(report.range).into());
+            }
+        }
+        Ok(own.iter().all(|report| retired.contains_key(&report.range)))
+    }
+
+    async fn retired(&self) -> Result<BTreeMap<u16, u64>, SplitError> {
+        let Some(store) = self.store else {
+            return Ok(BTreeMap::new());
+        };
+        let layout = store
+            .read()
+            .await?
+            .0
+            .unwrap_or_else(|| Layout::new(self.from));
+        Ok(layout.retired(self.from, self.plan.ranges)?)
+    }
+
+    /// Retires all ranges of the group with one change of the layout.
+    async fn retire(&self, digests: &BTreeMap<u16, u64>) -> Result<(), SplitError> {
+        let Some(store) = self.store else {
+            return Ok(());
+        };
+        for _ in 0..ATTEMPTS {
+            let (stored, revision) = store.read().await?;
+            let mut layout = stored.clone().unwrap_or_else(|| Layout::new(self.from));
+            layout.retire(self.from, self.plan.ranges, digests)?;
+            if stored.as_ref() == Some(&layout) || store.replace(revision, &layout).await? {
+                return Ok(());
+            }
+        }
+        Err(SplitError::TimedOut)
+    }
+
+    fn is_local(&self, directory: u64) -> bool {
+        self.directories.iter().any(|own| own.id == directory)
+    }
+}
+
+/// Lets a parent apply its shared log, and makes its version durable.
+async fn catch_up(
+    parent: &mut ParentRange,
+    store: Option<&LayoutStore>,
+    plan: &SplitPlan<'_>,
+) -> Result<(), SplitError> {
+    if let Some(store) = store
+        && parent.is_member()
+        && parent.data.uses_shared_log()
+    {
+        // Opening a log would create it.
+        if !store.has_log(parent.range()).await? {
+            return Err(SplitError::OtherLog(parent.path.clone()));
+        }
+        match read_log(parent, plan).await {
+            Err(SplitError::Nats(_)) => read_log(parent, plan).await?,
+            result => result?,
+        }
+    }
+    parent.data.sync().map_err(unusable(&parent.path))
+}
+
+/// Applies the frames in a parent's shared log, and records all changes that the log has.
+async fn read_log(parent: &mut ParentRange, plan: &SplitPlan<'_>) -> Result<(), SplitError> {
+    const CANNOT_READ: &str = "cannot read the shared log";
+    let corrupt = || NatsError::new(format!("{CANNOT_READ}: it is corrupt"));
+
+    let Some(settings) = plan.config.shared_log.clone() else {
+        return Ok(());
+    };
+    (plan.progress)(format!("reading the shared log of range {}", parent.number));
+    let settings = SharedLog {
+        only_reads: true,
+        ..settings
+    };
+    let site = parent.data.store().id().node;
+    let engine = Box::pin(Engine::connect(
+        &settings,
+        &plan.config.tls,
+        site,
+        parent.range(),
+    ))
+    .await?;
+    let execute = async |request| {
+        timeout(NATS_TIMEOUT, Box::pin(engine.execute(request)))
+            .await
+            .map_err(failed(CANNOT_READ))?
+    };
+
+    let (first, last, _) = engine.positions().await?;
+    let mut reader = match execute(EngineRequest::Load).await? {
+        NatsReply::Part(Some(title)) => LogReader::after_snapshot(&title).ok_or_else(corrupt)?,
+        _ => LogReader::default(),
+    };
+
+    let cluster = parent.data.cluster();
+    while first <= last && reader.position < last && [0, cluster].contains(&reader.owner) {
+        let NatsReply::Read(messages) = execute(EngineRequest::Read(reader.position)).await? else {
+            return Err(corrupt().into());
+        };
+        for message in &messages {
+            let frames = reader.read(message).ok_or_else(corrupt)?;
+            for frame in frames.into_iter().filter(|_| reader.owner == cluster) {
+                parent
+                    .data
+                    .receive(frame.bytes)
+                    .map_err(unusable(&parent.path))?;
+            }
+        }
+    }
+
+    if reader.owner != cluster {
+        return Err(SplitError::OtherLog(parent.path.clone()));
+    }
+    parent.in_shared_log = reader.version;
+    Ok(())
+}
+
+/// Returns the frames of a parent that another member lacks, in batches that fit into a message.
+fn missing_frames(
+    parent: &ParentRange,
+    other: &MemberReport,
+    catches_up: bool,
+) -> Result<Vec<Vec<ByteBuf>>, SplitError> {
+    let own = parent.data.version();
+    let mut version = Version::decode(&other.version).map_err(failed(FAILED))?;
+    if version.includes(&own) {
+        return Ok(Vec::new());
+    }
+
+    let frames = parent
+        .data
+        .frames_beyond(&version, MAX_CATCH_UP)
+        .map_err(unusable(&parent.path))?;
+    let frames = frames.unwrap_or_default();
+    for frame in &frames {
+        if frame.first <= version.of(frame.incarnation) + 1 && frame.bytes.len() <= MAX_BATCH {
+            version.raise(frame.incarnation, frame.last);
+        }
+    }
+
+    let ahead = parent.data.name().to_owned();
+    let behind = other.site.clone();
+    if !version.includes(&own) {
+        return Err(SplitError::FarAhead { ahead, behind });
+    }
+    if !catches_up
+        && let Some(key) = frames
+            .iter()
+            .find_map(|frame| written_key(frame, parent.data.store()))
+    {
+        return Err(SplitError::Ahead { ahead, behind, key });
+    }
+
+    let mut batches = Vec::new();
+    let mut batch = Vec::new();
+    let mut size = 0;
+    for frame in frames {
+        if size + frame.bytes.len() > MAX_BATCH {
+            batches.push(std::mem::take(&mut batch));
+            size = 0;
+        }
+        size += frame.bytes.len();
+        batch.push(ByteBuf::from(frame.bytes.into_vec()));
+    }
+    batches.push(batch);
+    Ok(batches)
+}
+
+/// Returns a key that a frame changes, other than those that a server changes when it stops.
+fn written_key(frame: &Frame, store: &Store) -> Option<String> {
+    let (names, has_flush) = keys_of(&frame.bytes);
+    if has_flush {
+        return Some("FLUSHALL".to_owned());
+    }
+    let name = names
+        .iter()
+        .find(|name| *name != RESERVED && !store.is_stock(name))?;
+    Some(store.database_of(name).1.escape_ascii().to_string())
+}

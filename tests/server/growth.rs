@@ -1,0 +1,199 @@
+//! The way from one server to several machines: splits, the stored assignment, drains and exports.
+
+mod assignment;
+mod export;
+mod split;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quipu_testkit::{Signal, wait_for};
+
+use crate::nats::NatsCluster;
+use crate::ranges::{Machine, cluster_call, move_range};
+use crate::{check_concurrently, run_quipu, run_then_stop};
+
+/// The number of counters and of stocks.
+const ITEMS: u64 = 12;
+
+/// The initial units of each stock.
+const UNITS: u64 = 100_000;
+
+/// The expected state of counters and stocks. Each round adds one to every counter, and sells one unit of every stock.
+struct Ledger {
+    rounds: u64,
+}
+
+impl Ledger {
+    fn open(port: u16) -> Self {
+        for item in 0..ITEMS {
+            let added = cluster_call(port, &format!("QUIPU.STOCK ADD stock:{item} {UNITS}"));
+            assert_eq!(added, format!(":{UNITS}"));
+        }
+
+        let mut ledger = Self { rounds: 0 };
+        ledger.add_round(port);
+        ledger
+    }
+
+    fn add_round(&mut self, port: u16) {
+        send_round(port, self.rounds);
+        self.rounds += 1;
+    }
+
+    /// Adds rounds while `change` runs.
+    fn write_during(&mut self, port: u16, change: impl FnOnce()) {
+        let is_over = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_over.load(Ordering::Relaxed) {
+                    self.add_round(port);
+                    std::thread::park_timeout(std::time::Duration::from_millis(200));
+                }
+            });
+            run_then_stop(&is_over, change);
+        });
+    }
+
+    /// Retries all rounds and adds one, and then checks that each has counted once.
+    #[track_caller]
+    fn check(&mut self, port: u16) {
+        // A retry would repair a loss.
+        self.check_values(port);
+        (0..self.rounds).for_each(|round| send_round(port, round));
+        self.add_round(port);
+        self.check_values(port);
+    }
+
+    #[track_caller]
+    fn check_values(&self, port: u16) {
+        let count = format!("\"{}\"", self.rounds);
+        let left = format!("\"left\" :{} ", UNITS - self.rounds);
+        for item in 0..ITEMS {
+            until_reply(port, &format!("GET count:{item}"), |reply| reply == count);
+            until_reply(port, &format!("QUIPU.STOCK SHOW stock:{item}"), |reply| {
+                reply.contains(&left) && reply.ends_with("\"lost\" :0]")
+            });
+        }
+    }
+}
+
+fn send_round(port: u16, round: u64) {
+    for item in 0..ITEMS {
+        for command in ["QUIPU.INCRBY count", "QUIPU.STOCK TAKE stock"] {
+            until_reply(
+                port,
+                &format!("{command}:{item} 1 ID round-{round}"),
+                |reply| reply.starts_with(':'),
+            );
+        }
+    }
+}
+
+/// Repeats a command, with its redirections, until its reply is the wanted one.
+#[track_caller]
+fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
+    let mut reply = String::new();
+    let result = quipu_testkit::try_wait_for(command, quipu_testkit::TIMEOUT, || {
+        reply = cluster_call(port, command);
+        is_wanted(&reply).then_some(())
+    });
+    assert!(result.is_ok(), "{command}: {reply}");
+}
+
+/// Waits until a field of `INFO cluster` has a value at the first process of a machine.
+#[track_caller]
+fn until_field(machine: &Machine, field: &str, value: &str) {
+    machine.client(0).until("INFO cluster", |info| {
+        info.contains(&format!("{field}:{value}\\r"))
+    });
+}
+
+/// Runs `quipu` in the directory of a machine, and checks its exit code and a part of its output.
+#[track_caller]
+fn expect_exit(machine: &Machine, line: &str, code: i32, part: &str) {
+    let (found, output) = run_quipu(&machine.dir, line);
+    assert!(
+        found == Some(code) && output.contains(part),
+        "{line}: {found:?} {output}"
+    );
+}
+
+#[track_caller]
+fn split(machine: &Machine, options: &str) {
+    expect_exit(
+        machine,
+        &format!("split --data data {options}"),
+        0,
+        "has the ranges",
+    );
+}
+
+#[track_caller]
+fn drain(machine: &Machine, options: &str) {
+    let line = format!("drain --server 127.0.0.1:{} {options}", machine.port);
+    expect_exit(machine, &line, 0, "has left the cluster");
+    assert_eq!(machine.process.until_exited(), Some(0));
+}
+
+#[test]
+#[ignore = "needs nats-server-2.10"]
+fn one_server_grows_to_four_machines_without_losing_a_count() {
+    let mut ann = Machine::start("--site ann");
+    let port = ann.port;
+    let mut ledger = Ledger::open(port);
+
+    ann.stop();
+    split(&ann, "--ranges 4");
+    let mut nats = NatsCluster::start();
+    let log = nats.option();
+    let options = |name: &str, ranges: u16| format!("--site {name} --ranges {ranges} {log}");
+    ann.restart_with(&options("ann", 4));
+    until_field(&ann, "ranges_caught_up", "0,1,2,3");
+    ledger.check(port);
+
+    let join = |name, range: u16| Machine::start(&format!("{} --hold {range}", options(name, 4)));
+    let [bob, cem, dan] = [join("bob", 1), join("cem", 2), join("dan", 3)];
+    ledger.write_during(port, || {
+        // Range 3 keeps two holders.
+        move_range(1, port, bob.port).unwrap();
+        move_range(2, port, cem.port).unwrap();
+        until_field(&dan, "ranges_caught_up", "3");
+    });
+    ledger.check(port);
+
+    let node = nats.leader("shop-4-1-0");
+    ledger.write_during(port, || {
+        nats.fail(node, Signal::KILL);
+        nats.leader("shop-4-1-0");
+    });
+    ledger.check(port);
+
+    let eva = join("eva", 1);
+    ledger.write_during(port, || {
+        drain(&bob, &format!("--to 127.0.0.1:{}", eva.port));
+    });
+    ledger.check(port);
+
+    // NATS needs all three nodes to create streams.
+    nats.restart(node);
+    let mut machines = [("ann", ann), ("cem", cem), ("dan", dan), ("eva", eva)];
+    for (_, machine) in &mut machines {
+        machine.stop();
+    }
+    check_concurrently(&machines, |(_, machine)| {
+        split(machine, &format!("--ranges 8 {log}"));
+    });
+    for (name, machine) in &mut machines {
+        machine.restart_with(&options(name, 8));
+    }
+
+    ledger.check(port);
+    for ((_, machine), ranges) in machines.iter().zip(["0,1,6,7", "4,5", "6,7", "2,3"]) {
+        until_field(machine, "ranges_caught_up", ranges);
+        ledger.check_values(machine.port);
+    }
+    let doctor = format!("doctor --server 127.0.0.1:{port}");
+    wait_for("a healthy cluster", || {
+        (run_quipu(&machines[0].1.dir, &doctor).0 == Some(0)).then_some(())
+    });
+}
