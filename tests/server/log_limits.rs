@@ -1,8 +1,9 @@
 //! A shared log with a size limit. The limits are set in NATS, because the flag accepts no small ones.
 
-use quipu_testkit::Site;
+use quipu_testkit::{Site, temp_dir};
 
 use crate::nats::Nats;
+use crate::nats_setups::start_nats;
 use crate::shared_log::until_all;
 
 /// Overwrites one key with about this many megabytes, and counts the writes in `n`.
@@ -66,4 +67,19 @@ fn a_snapshot_that_does_not_fit_is_reported_and_a_higher_flag_raises_the_limits(
     paris.kill();
     paris.restart();
     until_all(&[&Site::start("tokyo", &nats.option())], "GET n", "\"40\"");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_log_without_a_limit_stays_within_the_storage_of_its_account() {
+    let dir = temp_dir();
+    let account = "jetstream { max_file: 16MB }, users: [{ user: ann, password: s3cret }]";
+    let (_nats, port) = start_nats(
+        &dir,
+        &format!("jetstream {{ store_dir: one }}\naccounts {{ shop {{ {account} }} }}"),
+    );
+
+    let paris = Site::start("paris", &format!("{} --fsync log", Nats::option_at(port)));
+    until_all(&[&paris], "EXISTS n", ":0");
+    write_megabytes(&paris, 20);
 }

@@ -12,7 +12,7 @@ const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
 const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTOBN";
 
 /// Starts a NATS server with a configuration, and returns it with its port.
-fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
+pub(crate) fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
     let port = free_port();
     fs::write(dir.path().join(format!("{port}.conf")), conf).unwrap();
     let server = spawn_tool(

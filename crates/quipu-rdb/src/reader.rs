@@ -306,7 +306,7 @@ impl<R: Read> Reader<R> {
                 self.skip_stream(kind)?;
             }
             type_byte::TEMPLATED_LISTPACK | type_byte::TEMPLATED_STRINGS => {
-                self.skip_templated_hash(kind)?
+                self.skip_templated_hash(kind)?;
             }
             type_byte::MODULE => {
                 let name = module_name(self.input.number()?);

@@ -6,6 +6,7 @@
 //! such condition.
 
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,9 @@ use quipu_site::SnapshotStep;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
+use tokio::time::sleep;
 
+use super::SHORT_TIMEOUT;
 use super::api::{ConditionalWrite, JetStream, MAX_LOOKUPS, WriteOutcome};
 use super::error::{FailureKind, NatsError, failed};
 use super::object::{ObjectReader, format_digest};
@@ -220,7 +223,23 @@ impl Bucket {
         let Some(object) = &mut *loading else {
             return Ok(None);
         };
-        object.next_part(&self.api.traffic).await
+        tokio::select! {
+            biased;
+            part = object.next_part(&self.api.traffic) => part,
+            Err(error) = self.fail_when_replaced() => Err(error),
+        }
+    }
+
+    /// Fails once another site has replaced the known snapshot, whose remaining chunks will then never arrive.
+    async fn fail_when_replaced(&self) -> Result<Infallible, NatsError> {
+        loop {
+            sleep(SHORT_TIMEOUT).await;
+            let (_, meta) = self.fetch_meta().await?;
+            if meta["nuid"].as_str() != self.known.borrow().as_deref() {
+                let error = NatsError::new(format!("{CANNOT_READ}: a newer one has replaced it"));
+                return Err(error.with_kind(FailureKind::Transient));
+            }
+        }
     }
 
     /// Frees the chunks that were read ahead.

@@ -88,6 +88,8 @@ pub(crate) struct Engine {
     /// The subject to which this site appends.
     subject: String,
     only_reads: bool,
+    /// The stream's share of the account's storage, in bytes. It stands in for a missing size limit.
+    share: Option<i64>,
     reader: Mutex<Option<StreamReader>>,
     replica_warning: RefCell<Option<String>>,
     /// The reason why the streams do not have the configured size limit.
@@ -198,6 +200,8 @@ impl Engine {
         let server_info = api.client().server_info();
 
         let stream = format!("{name}-0");
+        // Each range has a stream and a bucket.
+        let streams = 2 * i64::from(range.map_or(1, |range| range.count));
         // The creation explains an error better.
         let found = if let Ok(Some(info)) = api.find_stream(&stream, "NATS").await {
             checked_config(&info)?
@@ -206,8 +210,6 @@ impl Engine {
             if !Box::pin(LayoutStore::new(&api, settings).admits(range)).await? {
                 check_ranges(&context, &base_name, &stream, range).await?;
             }
-            // Each range has a stream and a bucket.
-            let streams = 2 * i64::from(range.map_or(1, |range| range.count));
             let config = new_stream(&name, settings, &server_info);
             Box::pin(provision::get_or_create(&context, config, streams)).await?
         };
@@ -219,6 +221,7 @@ impl Engine {
         let bucket = Box::pin(Bucket::open(&api, &name, &found, author)).await?;
         let raised = provision::raise_limits(&api, [bucket.stream(), &stream], settings).await;
         bucket.check().await?;
+        let share = provision::fetch_share(&api, found.num_replicas, streams).await;
 
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
@@ -229,6 +232,7 @@ impl Engine {
             stream,
             bucket,
             only_reads: settings.only_reads,
+            share,
             reader: Mutex::default(),
             replica_warning: RefCell::default(),
             limit_warning: raised.err().map(|error| error.to_string()),
@@ -329,7 +333,10 @@ impl Engine {
         }
 
         let mut news = vec![EngineReply::Removed(self.deleted.get().1.max(first - 1))];
-        if let Ok(limit @ 1..) = u64::try_from(config.max_bytes) {
+        let limit = Some(config.max_bytes)
+            .filter(|bytes| *bytes > 0)
+            .or(self.share);
+        if let Some(limit) = limit.map(i64::unsigned_abs) {
             news.push(EngineReply::Usage {
                 used: state.bytes,
                 limit,
@@ -405,7 +412,7 @@ impl Engine {
                 WriteOutcome::Stored(position) => return Ok(NatsReply::Appended(position)),
                 WriteOutcome::Full => return Ok(NatsReply::Full),
                 WriteOutcome::Conflict(0) if after < self.info(false).await?.1.first_sequence => {
-                    write.after = 0
+                    write.after = 0;
                 }
                 WriteOutcome::Conflict(0) => {
                     let error = NatsError::new("cannot append: the previous message was removed");

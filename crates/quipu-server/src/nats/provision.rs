@@ -4,7 +4,9 @@ use async_nats::jetstream::context::CreateStreamErrorKind;
 use async_nats::jetstream::stream::{Config, DiscardPolicy};
 use async_nats::jetstream::{Context, ErrorCode};
 use serde_json::Value;
+use tokio::time::timeout;
 
+use super::SHORT_TIMEOUT;
 use super::api::JetStream;
 use super::error::{NatsError, failed};
 use crate::config::network::SharedLog;
@@ -94,22 +96,32 @@ pub(super) async fn raise_limits(
     Ok(())
 }
 
-/// Returns a size limit with which all streams together reserve at most half of the account's storage.
+/// Returns the size limit of a new stream, for an account that requires one.
 fn default_max_bytes(account: &Value, replicas: usize, streams: i64) -> i64 {
+    share_of_account(account, replicas, streams)
+        .map_or(DEFAULT_MAX_BYTES, |share| share.clamp(1, DEFAULT_MAX_BYTES))
+}
+
+/// Returns the size with which all streams together take at most half of the account's storage, if that is limited.
+fn share_of_account(account: &Value, replicas: usize, streams: i64) -> Option<i64> {
     let limits = &account["tiers"]
         .get(format!("R{replicas}"))
         .unwrap_or(account)["limits"];
-    let limit = |name: &str| {
-        limits[name]
-            .as_i64()
-            .filter(|bytes| *bytes > 0)
-            .unwrap_or(i64::MAX)
-    };
+    let limit = |name: &str| limits[name].as_i64().filter(|bytes| *bytes > 0);
 
-    let share = limit("max_storage") / 2 / streams / i64::try_from(replicas).unwrap_or(1).max(1);
+    let copies = streams * i64::try_from(replicas).unwrap_or(1).max(1);
+    let share = limit("max_storage").map(|bytes| bytes / 2 / copies);
     share
-        .min(limit("storage_max_stream_bytes"))
-        .clamp(1, DEFAULT_MAX_BYTES)
+        .into_iter()
+        .chain(limit("storage_max_stream_bytes"))
+        .min()
+}
+
+/// Returns the size that a stream without a limit should stay below, so that snapshots still fit into the account. Returns
+/// `None` if NATS does not tell in time, as during an election or without the permission.
+pub(super) async fn fetch_share(api: &JetStream, replicas: usize, streams: i64) -> Option<i64> {
+    let account = timeout(SHORT_TIMEOUT, api.call("INFO", Value::Null, "NATS")).await;
+    share_of_account(&account.ok()?.ok()?, replicas, streams)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
 use super::api::{JetStream, MAX_LOOKUPS, PATIENCE, StreamMessage};
@@ -15,6 +16,9 @@ use crate::tasks::Boxed;
 
 /// The interval at which the end of a stream is polled while there is no consumer.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The maximum number of messages that are fetched at once.
+const MAX_FETCHES: usize = 16;
 
 /// The source of a reader's messages.
 enum Delivery {
@@ -31,6 +35,8 @@ pub(super) struct StreamReader {
     position: u64,
     last: Option<StreamMessage>,
     delivery: Option<Delivery>,
+    /// The number of messages that the latest poll has found.
+    polled: usize,
 }
 
 impl StreamReader {
@@ -47,6 +53,7 @@ impl StreamReader {
             position,
             last: None,
             delivery: None,
+            polled: 0,
         }
     }
 
@@ -104,18 +111,26 @@ impl StreamReader {
 
         let (delivery, messages) = tokio::select! {
             consumer = &mut start => (Delivery::Running(Box::new(consumer?)), Vec::new()),
-            message = self.poll(), if is_replicated => (Delivery::Starting(start), vec![message?]),
+            messages = self.poll(), if is_replicated => (Delivery::Starting(start), messages?),
         };
         self.delivery = Some(delivery);
         Ok(messages)
     }
 
-    async fn poll(&self) -> Result<StreamMessage, NatsError> {
+    /// Waits for messages without a consumer. It asks for more at once while it finds them, to keep up with several writers.
+    async fn poll(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
         loop {
-            match self.fetch_after(self.position).await? {
-                Some(message) => return Ok(message),
-                None => sleep(POLL_INTERVAL).await,
+            let positions = (self.position..).take((self.polled + 1).min(MAX_FETCHES));
+            let found = try_join_all(positions.map(|position| self.fetch_after(position))).await?;
+            let mut messages: Vec<_> = found.into_iter().map_while(|message| message).collect();
+            // Several positions before a gap give the same message.
+            messages.dedup_by(|later, earlier| later.sequence <= earlier.sequence);
+
+            self.polled = messages.len();
+            if !messages.is_empty() {
+                return Ok(messages);
             }
+            sleep(POLL_INTERVAL).await;
         }
     }
 

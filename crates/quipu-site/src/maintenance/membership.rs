@@ -11,6 +11,11 @@ use crate::replication::{Peer, Peers, VoteLinks};
 /// two sites could otherwise connect to each other at the same moment again and again.
 const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
 
+/// The same right after the end of a link through the shared log, and the number of such attempts. That link has usually
+/// lost a message while a site moved to another node of the engine.
+const REDIAL_EVERY: std::ops::Range<u64> = 0..200;
+const REDIALS: u8 = 5;
+
 /// The members as of the latest tick.
 #[derive(Default)]
 pub(crate) struct Membership {
@@ -19,6 +24,8 @@ pub(crate) struct Membership {
     outdated: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
     next_dial: MonotonicTime,
+    /// The remaining attempts with [`REDIAL_EVERY`].
+    redials: u8,
     /// True once the modes of the settings are applied.
     has_set_modes: bool,
     /// True if the site has lacked its cluster's data since its start.
@@ -67,7 +74,13 @@ impl Membership {
         if cx.now.monotonic < self.next_dial {
             return;
         }
-        self.next_dial = cx.now.monotonic + cx.random(DIAL_EVERY);
+        let pause = if self.redials > 0 {
+            REDIAL_EVERY
+        } else {
+            DIAL_EVERY
+        };
+        self.redials = self.redials.saturating_sub(1);
+        self.next_dial = cx.now.monotonic + cx.random(pause);
 
         let members = members::addresses(cx.store);
         let is_absent = |name| {
@@ -102,6 +115,14 @@ impl Membership {
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.
     pub(crate) const fn dial_soon(&mut self) {
         self.next_dial = MonotonicTime::ZERO;
+    }
+
+    /// Shortens the pauses before the next few attempts. They stay random, so that two sites rarely dial each other at once.
+    pub(crate) fn redial(&mut self, cx: &mut Cx<'_>) {
+        self.redials = REDIALS;
+        self.next_dial = self
+            .next_dial
+            .min(cx.now.monotonic + cx.random(REDIAL_EVERY));
     }
 
     pub(crate) fn others(&self) -> &[NodeName] {

@@ -83,8 +83,6 @@ pub(crate) struct SharedLog {
     next_session: MonotonicTime,
     /// The position of the message that began the session. Until that is appended, the position after the log's end.
     fence: u64,
-    /// True while the log has no room for the fence. The site then reads and makes room, but appends no frames.
-    lacks_fence: bool,
     /// The site that sent the very first message. It creates the cluster, unless it has one.
     founder: Option<NodeName>,
     /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
@@ -277,7 +275,7 @@ impl SharedLog {
         // A read replica has no message of its own to wait for.
         let read =
             self.read.position.max(self.loss.until()) + u64::from(cx.replica.is_read_replica());
-        if self.stage < Stage::Reading || read < self.fence || self.lacks_fence {
+        if self.stage < Stage::Reading || read < self.fence || self.space.lacks_fence {
             return;
         }
 
@@ -360,7 +358,8 @@ impl SharedLog {
     /// Returns true once the site has read the messages that preceded its session.
     fn has_caught_up(&self) -> bool {
         let read = self.read.position.max(self.loss.until());
-        self.is_open() || self.lacks_fence && self.stage == Stage::Reading && read + 1 >= self.fence
+        self.is_open()
+            || self.space.lacks_fence && self.stage == Stage::Reading && read + 1 >= self.fence
     }
 
     /// Returns the last message that a new snapshot would cover, if this site should begin one.
@@ -391,7 +390,7 @@ impl SharedLog {
     /// Returns true if the store is consistent, and has the frames of all payloads that were read.
     fn has_applied_all(&self, cx: &Cx<'_>) -> bool {
         // A new site is loading until it has a fence, and may be the only one that can make room for it.
-        let lacks_only_fence = self.lacks_fence
+        let lacks_only_fence = self.space.lacks_fence
             && !self.loss.has_missed()
             && members::cluster(cx.store) != 0
             && cx.replica.has_reached_target(cx.store) != Some(false);
@@ -451,7 +450,7 @@ impl SharedLog {
         }
 
         if self.stage == Stage::Fencing {
-            self.lacks_fence = true;
+            self.space.lacks_fence = true;
             self.set_fence(self.fence, cx);
         }
     }
@@ -531,7 +530,6 @@ impl SharedLog {
         self.next_session = next;
         self.appending = None;
         self.loading = None;
-        self.lacks_fence = false;
         self.trimmed = 0;
         self.title_check = TitleCheck::Idle;
         self.space = LogSpace::default();
@@ -591,7 +589,7 @@ impl SharedLog {
         if !is_idle || !self.has_caught_up() || cx.replica.is_read_replica() {
             return;
         }
-        if self.lacks_fence {
+        if self.space.lacks_fence {
             return self.append_fence(cx);
         }
 
@@ -689,7 +687,7 @@ impl SharedLog {
         self.on_room(cx);
         if self.stage == Stage::Fencing {
             self.set_fence(position, cx);
-        } else if std::mem::take(&mut self.lacks_fence) {
+        } else if std::mem::take(&mut self.space.lacks_fence) {
             self.fence = position;
             // The fence can have been read before its position was known.
             self.open_if_caught_up(cx);

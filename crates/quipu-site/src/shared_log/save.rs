@@ -20,7 +20,7 @@ use crate::protocol::{EngineRequest, Message, MonotonicTime, SnapshotStep, WalOf
 use crate::replica::{Cx, members};
 
 /// The pause after a refused snapshot, as a multiple of the time that it has taken.
-const PAUSE_FACTOR: u64 = 4;
+const PAUSE_FACTOR: u64 = 2;
 
 /// The first part of a snapshot.
 #[derive(Serialize, Deserialize)]

@@ -540,3 +540,20 @@ fn a_log_that_stays_full_is_reported_until_a_snapshot_fits() {
         );
     }
 }
+
+#[test]
+fn a_site_dials_again_right_after_a_link_has_ended() {
+    let mut world = World::with(&["paris", "tokyo"]);
+    let tokyo = world.sites[1].name();
+    for _ in 0..10 {
+        world.run(2);
+        world.step(0, Input::Unlinked(tokyo));
+        world.now += 200;
+        let effects = world.sites[0].at(world.now).step(Input::Tick);
+        assert!(
+            effects
+                .iter()
+                .any(|effect| matches!(effect, Effect::Dial(_)))
+        );
+    }
+}

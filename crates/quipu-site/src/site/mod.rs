@@ -210,6 +210,9 @@ impl Site {
             Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
             Input::Unlinked(name) => {
+                if self.shared_log.is_some() {
+                    self.membership.redial(cx);
+                }
                 self.election.unlink(name, cx);
                 self.unlink(name);
                 self.poll(io);
@@ -217,7 +220,7 @@ impl Site {
             Input::SharedLog(reply) => {
                 // The links have ended with the previous session.
                 if matches!(reply, EngineReply::Began { .. }) {
-                    self.membership.dial_soon();
+                    self.membership.redial(cx);
                 }
                 if let Some(shared_log) = &mut self.shared_log {
                     shared_log.sends_group_frames = self.election.sends_committed_to(None);
