@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quipu_testkit::{
-    Ports, Server, Signal, TIMEOUT, TempDir, temp_dir, tool_command, try_connect, wait_for,
+    Ports, Server, Signal, TIMEOUT, TempDir, temp_dir, tool_command, try_connect, try_wait_for,
+    wait_for,
 };
 use serde_json::Value;
 
@@ -117,6 +118,13 @@ pub(crate) struct NatsCluster {
 impl NatsCluster {
     /// Starts the nodes, and waits until they can keep a stream with three replicas.
     pub(crate) fn start() -> Self {
+        // A new cluster of NATS 2.10 sometimes places no stream for over 30 seconds. Starting another one is quicker.
+        (0..5)
+            .find_map(|_| Self::try_start())
+            .expect("a NATS cluster")
+    }
+
+    fn try_start() -> Option<Self> {
         let dir = temp_dir();
         let ports = Ports::reserve(3);
         let route = |node: u16| format!("nats://127.0.0.1:{}", ports.first() + node);
@@ -140,11 +148,10 @@ impl NatsCluster {
             _routes: ports,
             _dir: dir,
         };
-        cluster.request(
-            "$JS.API.STREAM.CREATE.ready",
-            r#"{"name":"ready","num_replicas":3}"#,
-        );
-        cluster
+        let stream = r#"{"name":"ready","num_replicas":3}"#;
+        let create = || cluster.attempt("$JS.API.STREAM.CREATE.ready", stream);
+        try_wait_for("a stream", TIMEOUT / 2, create).ok()?;
+        Some(cluster)
     }
 
     /// Returns the flag that makes a site use the shared log on any of the nodes.
@@ -185,11 +192,13 @@ impl NatsCluster {
 
     /// Repeats a request at a healthy node until it succeeds, and returns the JSON reply.
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
-        let node = (0..3).find(|node| self.is_healthy[*node]).unwrap();
-        wait_for(subject, || {
-            try_request(self.port(node), subject, body, Duration::from_millis(500))
-                .filter(|reply| reply["error"].is_null())
-        })
+        wait_for(subject, || self.attempt(subject, body))
+    }
+
+    fn attempt(&self, subject: &str, body: &str) -> Option<Value> {
+        let node = (0..3).find(|node| self.is_healthy[*node])?;
+        try_request(self.port(node), subject, body, Duration::from_millis(500))
+            .filter(|reply| reply["error"].is_null())
     }
 }
 

@@ -3,7 +3,8 @@
 use std::process::Command;
 
 use quipu_testkit::{
-    Process, Run, Signal, TempDir, free_ports, quipu_command, temp_dir, tool_command, wait_for,
+    Process, Run, Signal, TIMEOUT, TempDir, free_ports, quipu_command, temp_dir, tool_command,
+    wait_for,
 };
 
 use super::{image_variables, lines_after, parse_list, read_deploy_file};
@@ -111,6 +112,10 @@ fn the_sharded_compose_file_forms_a_cluster_that_can_fail_over() {
     template.containers = (0..HOSTS.len())
         .map(|index| template.start(index))
         .collect();
+
+    // A new cluster of NATS can take over 30 seconds to place a stream.
+    template.containers[3].set_timeout(4 * TIMEOUT);
+    template.containers[3].until_logged("link to log: in sync");
 
     for (server, count) in (3..6).zip(1..) {
         for (process, key) in ["bar", "foo"].iter().enumerate() {
