@@ -1,6 +1,6 @@
 //! Exact decimals, for counters.
 //!
-//! A number is stored as an integer count of *units* of 10^-17.
+//! A number is an integer count of *units* of 10^-17. Most numbers are whole, and are stored as they are.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -41,7 +41,9 @@ pub(crate) struct Number(Units);
 /// A number of units of 10^-17. Each value has exactly one representation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Units {
-    /// Up to 120 bits, which is enough for numbers up to 6.6 · 10^18. With the tag, they take 16 bytes.
+    /// The units of this integer.
+    Whole(i64),
+    /// Any other number of up to 120 bits, or 6.6 · 10^18. With the tag, they take 16 bytes.
     Small([u8; 15]),
     Large(Box<BigInt>),
 }
@@ -58,10 +60,12 @@ enum EncodedNumber {
 
 impl From<Number> for EncodedNumber {
     fn from(number: Number) -> Self {
-        match (number.as_integer(), number.units()) {
-            (Some(integer), _) => Self::Whole(integer),
-            (None, Some(units)) => Self::Exact(units),
-            (None, None) => Self::Wide(number.to_big().to_signed_bytes_le().into()),
+        if let Some(integer) = number.as_integer() {
+            return Self::Whole(integer);
+        }
+        match number.units() {
+            Some(units) => Self::Exact(units),
+            None => Self::Wide(number.to_big().to_signed_bytes_le().into()),
         }
     }
 }
@@ -93,15 +97,19 @@ impl TryFrom<EncodedNumber> for Number {
 
 impl From<i64> for Number {
     fn from(integer: i64) -> Self {
-        Self::from_units(i128::from(integer) * ONE)
+        Self(Units::Whole(integer))
     }
 }
 
 impl Number {
-    pub(crate) const ZERO: Self = Self(Units::Small([0; 15]));
+    pub(crate) const ZERO: Self = Self(Units::Whole(0));
 
     /// Creates a number from its units of 10^-17.
     fn from_units(units: i128) -> Self {
+        if let Some(integer) = integer_of(units) {
+            return integer.into();
+        }
+
         let [small @ .., _] = units.to_le_bytes();
         // The top byte must only extend the sign.
         let is_small = units << 8 >> 8 == units;
@@ -117,15 +125,27 @@ impl Number {
             .map_or_else(|_| Self(Units::Large(Box::new(units))), Self::from_units)
     }
 
+    #[inline]
     pub(crate) fn plus(&self, other: &Self) -> Self {
+        let whole = || self.as_integer()?.checked_add(other.as_integer()?);
+        whole().map_or_else(|| self.plus_in_units(other), Self::from)
+    }
+
+    fn plus_in_units(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
-            // Both have at most 120 bits.
+            // Both have at most 121 bits.
             (Some(one), Some(other)) => Self::from_units(one + other),
             _ => Self::from_big_units(self.to_big() + other.to_big()),
         }
     }
 
+    #[inline]
     pub(crate) fn minus(&self, other: &Self) -> Self {
+        let whole = || self.as_integer()?.checked_sub(other.as_integer()?);
+        whole().map_or_else(|| self.minus_in_units(other), Self::from)
+    }
+
+    fn minus_in_units(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
             (Some(one), Some(other)) => Self::from_units(one - other),
             _ => Self::from_big_units(self.to_big() - other.to_big()),
@@ -139,23 +159,20 @@ impl Number {
 
     /// Returns true if there are no decimal places.
     pub(crate) fn is_whole(&self) -> bool {
-        self.units().map_or_else(
-            || self.to_big() % ONE == BigInt::ZERO,
-            |units| units % ONE == 0,
-        )
+        self.as_integer().is_some()
+            || self.units().map_or_else(
+                || self.to_big() % ONE == BigInt::ZERO,
+                |units| units % ONE == 0,
+            )
     }
 
     /// Returns the number if it is an integer of 64 bits.
-    pub(crate) fn as_integer(&self) -> Option<i64> {
-        let units = self.units()?;
-        // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "only the lowest bits are needed"
-        )]
-        let low = (units >> PLACES).cast_unsigned() as u64;
-        let quotient = low.wrapping_mul(INVERSE).cast_signed();
-        (i128::from(quotient) * ONE == units).then_some(quotient)
+    pub(crate) const fn as_integer(&self) -> Option<i64> {
+        if let Units::Whole(integer) = self.0 {
+            Some(integer)
+        } else {
+            None
+        }
     }
 
     /// Returns the nearest finite double.
@@ -251,8 +268,10 @@ impl Number {
 
     /// Returns the units, if they are stored inline.
     fn small(&self) -> Option<i128> {
-        let Units::Small(small) = &self.0 else {
-            return None;
+        let small = match &self.0 {
+            Units::Whole(integer) => return Some(i128::from(*integer) * ONE),
+            Units::Small(small) => small,
+            Units::Large(_) => return None,
         };
         let mut bytes = [0; 16];
         bytes[1..].copy_from_slice(small);
@@ -262,7 +281,7 @@ impl Number {
     /// Returns the units, if they have at most 128 bits.
     fn units(&self) -> Option<i128> {
         match &self.0 {
-            Units::Small(_) => self.small(),
+            Units::Whole(_) | Units::Small(_) => self.small(),
             Units::Large(units) => i128::try_from(&**units).ok(),
         }
     }
@@ -270,10 +289,22 @@ impl Number {
     /// Returns the units.
     fn to_big(&self) -> BigInt {
         match &self.0 {
-            Units::Small(_) => self.small().unwrap_or(0).into(),
+            Units::Whole(_) | Units::Small(_) => self.small().unwrap_or(0).into(),
             Units::Large(units) => (**units).clone(),
         }
     }
+}
+
+/// Returns a number of units as an integer of 64 bits, if it is one.
+fn integer_of(units: i128) -> Option<i64> {
+    // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "only the lowest bits are needed"
+    )]
+    let low = (units >> PLACES).cast_unsigned() as u64;
+    let quotient = low.wrapping_mul(INVERSE).cast_signed();
+    (i128::from(quotient) * ONE == units).then_some(quotient)
 }
 
 /// Returns a number of units in millionths, if a double holds that exactly.

@@ -6,7 +6,9 @@ use std::time::Instant;
 
 use cap::Cap;
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{CommandSpec, Cursor, Database, ELECTED, FORMAT, Replies, Store, draft, execute};
+use quipu_store::{
+    CommandSpec, Cursor, Database, ELECTED, FORMAT, Replies, Reply, Store, draft, execute,
+};
 
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
@@ -84,6 +86,105 @@ fn small_keys_take_no_more_memory_than_in_redis() {
         println!("{what}: {size} bytes");
         assert!(size <= max, "{what} takes {size} bytes instead of {max}");
     }
+}
+
+#[test]
+fn a_ttl_adds_at_most_50_bytes_to_a_key() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    for (write, max) in [
+        ("INCR KEY", 50),
+        ("SET KEY value--1", 70),
+        ("HINCRBY KEY field--1 1", 70),
+        ("SADD KEY member-1", 70),
+        ("ZINCRBY KEY 1 member-1", 70),
+        ("RPUSH KEY element1", 85),
+    ] {
+        let sizes = [
+            size_of_key(&[write]),
+            size_of_key(&[write, "EXPIRE KEY 3600"]),
+        ];
+        assert!(
+            sizes[0] <= max && sizes[1] <= sizes[0] + 50,
+            "{write}: {sizes:?}"
+        );
+    }
+}
+
+#[test]
+fn memory_usage_adds_up_to_the_allocated_memory() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut misses = Vec::new();
+    // Each key gets the commands once for each element. `#` is the number of the element.
+    for (commands, element_counts) in [
+        ("INCR KEY", &[1][..]),
+        ("INCR KEY; EXPIRE KEY 3600", &[1]),
+        ("INCR KEY-with-a-name-of-many-bytes", &[1]),
+        ("INCRBYFLOAT KEY 0.5", &[1]),
+        ("SET KEY 5; INCR KEY", &[1]),
+        ("SET KEY value EX 3600", &[1]),
+        ("SET KEY LONG", &[1]),
+        ("APPEND KEY LONG", &[1, 10]),
+        ("SETBIT KEY 1#0 1", &[1, 100]),
+        ("QUIPU.INCRBY KEY 1 ID id-#", &[1, 100]),
+        ("HSET KEY field-# value", &[3, 100, 3000]),
+        ("HINCRBY KEY field-# 1; EXPIRE KEY 3600", &[3, 100]),
+        ("HSET KEY f# v; HEXPIRE KEY 3600 FIELDS 1 f#", &[3, 100]),
+        ("SADD KEY member-#", &[3, 100, 3000]),
+        ("SADD KEY a-member-with-a-long-name-#", &[100]),
+        ("ZADD KEY # member-#", &[3, 100, 3000]),
+        ("RPUSH KEY element-#", &[3, 100, 3000]),
+        ("XADD KEY * field value-#", &[3, 100, 3000]),
+        (
+            "XADD KEY * f v; XGROUP CREATE KEY g 0; XREADGROUP GROUP g c STREAMS KEY >",
+            &[3, 100],
+        ),
+        ("PFADD KEY element-#", &[3, 20, 100, 1000, 6000]),
+    ] {
+        for elements in element_counts {
+            let ratio = reported_share(commands, *elements);
+            if !(0.9..=1.1).contains(&ratio) {
+                misses.push(format!("{elements} times {commands}: {ratio:.2}"));
+            }
+        }
+    }
+    assert!(misses.is_empty(), "{misses:#?}");
+}
+
+/// Returns the sum of `MEMORY USAGE` over many keys, divided by what they add to `used_memory`.
+fn reported_share(commands: &str, elements: usize) -> f64 {
+    let mut store = empty_store();
+    store.set_time(1_700_000_000_000);
+    store.discard_frames();
+    let used = |store: &Store| ALLOCATOR.allocated() - store.keys.spare_memory();
+    let before = used(&store);
+
+    let commands = commands.replace("LONG", &"v".repeat(500));
+    for number in 0..6000 {
+        let lines = commands
+            .replace("KEY", &(number / elements).to_string())
+            .replace('#', &(number % elements).to_string());
+        for line in lines.split("; ") {
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            execute(&mut store, Database::STORED, &args, &mut Replies::default());
+        }
+        store.discard_frames();
+    }
+    let allocated = used(&store) as f64 - before as f64;
+
+    let mut replies = Replies::default();
+    for name in store.names() {
+        execute(
+            &mut store,
+            Database::STORED,
+            &[b"MEMORY", b"USAGE", &name],
+            &mut replies,
+        );
+    }
+    let sizes = replies.take().into_iter().map(|reply| match reply {
+        Reply::Integer(size) => size as f64,
+        other => panic!("{other:?}"),
+    });
+    sizes.sum::<f64>() / allocated
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! length of the origin | origin | entry | entry | …
-//! origin: incarnation | number | time
+//! origin: number | incarnation | time, without trailing zeros
 //! entry:  length of the name and encoding | length of the value | name | value
 //! ```
 //!
@@ -10,8 +10,11 @@
 //! created, until a rewrite of the whole block replaces it. Values store numbers and times as differences from the
 //! origin, so one entry can change without touching the others. Lookup is a linear scan.
 
+use std::borrow::Borrow;
 use std::marker::PhantomData;
 use std::ops::Range;
+
+use smallvec::SmallVec;
 
 use crate::causal::{Dot, Incarnation};
 use crate::varint::{self, take, unzigzag, write, zigzag};
@@ -90,16 +93,40 @@ impl<V> Default for Block<V> {
 }
 
 impl<V: Packed> Block<V> {
-    /// Creates a block of `count` entries. Returns `None` if they are too many or too large, or if a value has no
-    /// encoding.
+    /// Creates a block of `count` entries. Returns `None` if they are too many or too large, if a value has no
+    /// encoding, or if a name occurs twice, as it can in a corrupt snapshot.
     pub(crate) fn of<'a>(
         count: usize,
-        mut entries: impl Iterator<Item = (&'a [u8], V)>,
+        entries: impl Iterator<Item = (&'a [u8], impl Borrow<V>)>,
     ) -> Option<Self> {
-        let mut block = Self::default();
-        let fits = count <= MAX_PACKED_ENTRIES
-            && entries.all(|(name, value)| block.put(block.size()..block.size(), name, &value));
-        fits.then_some(block)
+        if count > MAX_PACKED_ENTRIES {
+            return None;
+        }
+
+        let mut bytes = Vec::with_capacity(count * SCRATCH_CAPACITY / 2);
+        let mut names = SmallVec::<[&[u8]; MAX_PACKED_ENTRIES]>::new();
+        let mut origin = None;
+        for (name, value) in entries.filter(|(_, value)| !value.borrow().is_vacant()) {
+            let value = value.borrow();
+            let origin = origin.get_or_insert_with(|| value.origin());
+            if bytes.is_empty() {
+                origin.write(&mut bytes);
+            }
+            if value.is_flagged() {
+                bytes[0] |= FLAG;
+            }
+
+            write_entry(&mut bytes, name, |bytes| value.pack(origin, bytes))?;
+            if bytes.len() > MAX_PACKED_BYTES || names.contains(&name) {
+                return None;
+            }
+            names.push(name);
+        }
+
+        Some(Self {
+            bytes: bytes[..].into(),
+            values: PhantomData,
+        })
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
@@ -130,7 +157,7 @@ impl<V: Packed> Block<V> {
 
     /// Returns the approximate size in a snapshot of the store, in bytes.
     pub(crate) fn snapshot_size(&self) -> usize {
-        self.size() + OVERHEAD * self.entries().count()
+        self.size() + OVERHEAD * self.parts().count()
     }
 
     /// Returns the entries without decoding their values.
@@ -329,7 +356,7 @@ impl<V: Packed> Block<V> {
     /// false and changes nothing if the value has no encoding, or the block would become too large.
     pub(crate) fn put(&mut self, span: Range<usize>, name: &[u8], value: &V) -> bool {
         if value.is_vacant() {
-            self.replace(span, [&[]; 3]);
+            self.replace(span, &[]);
             return true;
         }
         self.put_within(span, name, value, MAX_PACKED_BYTES)
@@ -350,9 +377,8 @@ impl<V: Packed> Block<V> {
         is_stored
     }
 
-    /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes. The limit is
-    /// approximate: it counts the replaced entry too, but not the new entry's lengths. `origin` must be the block's
-    /// origin, unless the block is empty. It never removes an entry or sets the block's flag.
+    /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes. `origin` must be
+    /// the block's origin, unless the block is empty. It never removes an entry or sets the block's flag.
     pub(crate) fn put_with(
         &mut self,
         span: Range<usize>,
@@ -362,21 +388,16 @@ impl<V: Packed> Block<V> {
         pack: impl FnOnce(&mut Vec<u8>) -> Option<u8>,
     ) -> bool {
         let mut bytes = Vec::with_capacity(span.len() + SCRATCH_CAPACITY);
-        let Some(encoding) = pack(&mut bytes) else {
-            return false;
-        };
-        let length = bytes.len();
-        if self.size() + name.len() + length > max {
-            return false;
-        }
-
-        // The head is written after the value in the same buffer, to save an allocation.
         if self.is_empty() {
             origin.write(&mut bytes);
         }
-        write_head(&mut bytes, name, encoding, length);
-        let (value, head) = bytes.split_at(length);
-        self.replace(span, [head, name, value]);
+        if write_entry(&mut bytes, name, pack).is_none()
+            || self.size() - span.len() + bytes.len() > max
+        {
+            return false;
+        }
+
+        self.replace(span, &bytes);
         true
     }
 
@@ -389,27 +410,21 @@ impl<V: Packed> Block<V> {
         has_same_len
     }
 
-    /// Replaces the bytes at `span` with the concatenation of `parts`. Frees the block if no entry
-    /// is left.
-    fn replace(&mut self, span: Range<usize>, parts: [&[u8]; 3]) {
+    /// Replaces the bytes at `span`. Frees the block if no entry is left.
+    fn replace(&mut self, span: Range<usize>, entry: &[u8]) {
         let old = self.size();
-        let length = parts.iter().map(|part| part.len()).sum::<usize>();
-        let new = old - span.len() + length;
+        let new = old - span.len() + entry.len();
 
         let mut bytes = std::mem::take(&mut self.bytes).into_vec();
-        if new > old {
-            bytes.reserve_exact(new - old);
-            bytes.resize(new, 0);
-        }
-        if new != old {
-            bytes.copy_within(span.end..old, span.start + length);
+        bytes.reserve_exact(new.saturating_sub(old));
+        if span.end == old {
+            bytes.truncate(span.start);
+            bytes.extend_from_slice(entry);
+        } else {
+            bytes.resize(old.max(new), 0);
+            bytes.copy_within(span.end..old, span.start + entry.len());
             bytes.truncate(new);
-        }
-
-        let mut at = span.start;
-        for part in parts {
-            bytes[at..at + part.len()].copy_from_slice(part);
-            at += part.len();
+            bytes[span.start..][..entry.len()].copy_from_slice(entry);
         }
 
         self.bytes = bytes.into();
@@ -428,23 +443,40 @@ impl<V: Packed> Block<V> {
 
     /// Decodes the origin. Panics if the block is empty.
     pub(crate) fn origin(&self) -> Origin {
+        // The slice includes the entries, because varints are decoded faster if further bytes follow.
         let mut bytes = &self.bytes[1..];
-        let dot = Dot::new(take_incarnation(&mut bytes), take(&mut bytes));
+        let entries = self.size() - self.begin();
+        let mut next = || {
+            if bytes.len() > entries {
+                take(&mut bytes)
+            } else {
+                0
+            }
+        };
+
+        let number = next();
+        let incarnation = Incarnation::try_from(next()).unwrap_or(Incarnation::MAX);
         Origin {
-            dot,
-            time: take(&mut bytes),
+            dot: Dot::new(incarnation, number),
+            time: next(),
         }
     }
 }
 
 impl Origin {
-    fn numbers(&self) -> [u64; 3] {
-        [self.dot.incarnation().into(), self.dot.number(), self.time]
+    fn numbers(&self) -> impl Iterator<Item = u64> {
+        let numbers = [self.dot.number(), self.dot.incarnation().into(), self.time];
+        let zeros = numbers
+            .iter()
+            .rev()
+            .take_while(|number| **number == 0)
+            .count();
+        numbers.into_iter().take(numbers.len() - zeros)
     }
 
     /// Returns the number of bytes that [`Self::write`] adds.
     fn size(&self) -> usize {
-        1 + self.numbers().into_iter().map(varint::size).sum::<usize>()
+        1 + self.numbers().map(varint::size).sum::<usize>()
     }
 
     /// Appends the origin as the header of a block.
@@ -487,6 +519,36 @@ impl Origin {
     }
 }
 
+/// Appends an entry whose value `pack` encodes. Returns `None` if the name is too long or the value has no encoding.
+fn write_entry(
+    bytes: &mut Vec<u8>,
+    name: &[u8],
+    pack: impl FnOnce(&mut Vec<u8>) -> Option<u8>,
+) -> Option<()> {
+    if name.len() > MAX_PACKED_BYTES {
+        return None;
+    }
+
+    // The head is corrected once the value is encoded.
+    let head = bytes.len();
+    write_head(bytes, name, 0, 0);
+    let length_at = bytes.len() - 1;
+    bytes.extend_from_slice(name);
+
+    let value_at = bytes.len();
+    let encoding = pack(bytes)?;
+    bytes[head] |= encoding;
+    let length = bytes.len() - value_at;
+    if let Ok(short @ ..128) = u8::try_from(length) {
+        bytes[length_at] = short;
+    } else {
+        let mut long = Vec::new();
+        write(&mut long, length as u64);
+        bytes.splice(length_at..=length_at, long);
+    }
+    Some(())
+}
+
 /// Appends the two varints that begin an entry. `length` is that of the encoded value.
 fn write_head(bytes: &mut Vec<u8>, name: &[u8], encoding: u8, length: usize) {
     write(
@@ -504,6 +566,6 @@ const fn entry_size(name: &[u8], length: usize) -> usize {
         + length
 }
 
-fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {
+pub(crate) fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {
     Incarnation::try_from(take(bytes)).unwrap_or(Incarnation::MAX)
 }

@@ -3,6 +3,8 @@
 //! Entries of a table never move, so a table that was once large can be nearly empty. With this set, iteration
 //! skips free cells, and a random choice never retries. A cell takes one bit, and every operation O(log n).
 
+use super::memory;
+
 const CELLS_PER_WORD: usize = 64;
 
 /// The number of bitmap words that one leaf of the tree counts.
@@ -43,6 +45,10 @@ impl Cells {
 
     pub(crate) const fn len(&self) -> usize {
         self.len
+    }
+
+    pub(crate) const fn memory(&self) -> usize {
+        memory::of_vec(&self.words) + memory::of_vec(&self.tree)
     }
 
     /// Returns the cell at index `rank`, counting the cells of the set in ascending order from 0.

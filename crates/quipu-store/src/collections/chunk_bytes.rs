@@ -35,6 +35,13 @@ impl ChunkBytes {
             bytes.shrink_to_fit();
         }
     }
+
+    pub(super) fn memory(&self) -> usize {
+        match self {
+            Self::Owned(bytes) => bytes.capacity(),
+            Self::Shared(bytes) => bytes.len(),
+        }
+    }
 }
 
 impl Default for ChunkBytes {

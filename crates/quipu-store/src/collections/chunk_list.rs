@@ -14,6 +14,7 @@ use std::ops::Range;
 use super::block::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
 use super::chunk::{ChunkCursor, Element, Elements, Encoder, SimplePosition, splice};
 use super::chunk_bytes::ChunkBytes;
+use super::memory;
 use super::slab::Slab;
 
 /// The number of pops after which the last chunk is decoded again to set a new bookmark. The square root of
@@ -187,6 +188,22 @@ impl<S: SimplePosition> ChunkList<S> {
 
     fn is_last(&self, chunk: usize) -> bool {
         chunk + 1 == self.order.len()
+    }
+
+    /// Returns the memory of the list, estimated from at most `samples` chunks.
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let chunks = self
+            .order
+            .iter()
+            .filter_map(|(cell, _)| self.cells.get(*cell));
+        let chunks = memory::extrapolate(
+            self.order.len(),
+            chunks.take(samples).map(ChunkBytes::memory),
+        );
+        size_of::<Self>()
+            + self.cells.memory()
+            + self.order.capacity() * size_of::<(u32, usize)>()
+            + chunks
     }
 }
 

@@ -54,8 +54,7 @@ pub(crate) trait Container {
     where
         Self: Sized;
 
-    /// Switches to an encoding that can hold any content. Call before [`Self::join`] and
-    /// [`Self::restore`].
+    /// Switches to an encoding that can hold any content. Call before [`Self::join`].
     fn expand(&mut self, _seed: u64) {}
 
     /// Switches to the smallest encoding. Entries may move to other cells, so this must not happen
@@ -78,7 +77,7 @@ pub(crate) trait Container {
         Self: Sized;
 
     /// Adds the entries of a snapshot. `translate` maps their dots to the incarnation indexes of this store.
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, translate: &impl Fn(Dot) -> Dot)
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, translate: &impl Fn(Dot) -> Dot, seed: u64)
     where
         Self: Sized;
 }

@@ -4,12 +4,12 @@
 //! bits of a hash to its shard. A full shard is split in two, so growth takes a short time however large the index
 //! is, and frees only memory that the next split uses again.
 
-use hashbrown::HashTable;
-
+use super::buckets::CellBuckets;
 use super::copy_on_write::CopyOnWrite;
+use super::memory;
 
-/// Maximum number of cells in a shard: as many as 1024 buckets hold.
-const MAX_SHARD_LEN: usize = 896;
+/// The number of buckets from which a full shard is split. They take 4 kB.
+const SHARD_BUCKETS: usize = 64;
 
 /// Maximum number of bits of a hash that select a shard. Beyond that, shards grow.
 const MAX_SHARD_BITS: u32 = 24;
@@ -26,45 +26,54 @@ pub(crate) struct Index {
 
 #[derive(Clone, Default)]
 struct IndexShard {
-    cells: CopyOnWrite<HashTable<u32>>,
+    cells: CopyOnWrite<CellBuckets>,
     /// The number of first bits that all hashes of the shard have in common (the local depth).
     bits: u32,
 }
 
 impl Index {
-    /// Returns the first cell with this hash for which `matches` is true.
-    #[inline]
-    pub(crate) fn find(&self, hash: u64, mut matches: impl FnMut(u32) -> bool) -> Option<u32> {
-        self.shards
-            .get(self.shard(hash))?
-            .cells
-            .find(hash, |cell| matches(*cell))
-            .copied()
+    /// The average memory for each cell of a large index. A slot takes over 5 bytes, and about 60 % are in use.
+    pub(super) const BYTES_PER_CELL: usize = 9;
+
+    /// Returns the allocated memory, in bytes. If there are several shards, all have the same size.
+    pub(super) fn memory(&self) -> usize {
+        let shard = self.shards.first().map_or(0, |shard| shard.cells.memory());
+        self.shards.len() * shard + memory::of_vec(&self.shards) + memory::of_vec(&self.directory)
     }
 
-    /// Inserts a cell. `hash_of` returns the hash of any cell in the index.
-    pub(crate) fn insert(&mut self, hash: u64, cell: u32, hash_of: impl Fn(u32) -> u64) {
+    /// Prefetches the bucket of a hash. The result depends on it, so that the read is not optimized away.
+    #[inline]
+    pub(super) fn touch(&self, hash: u64) -> u8 {
+        self.shards
+            .get(self.shard(hash))
+            .map_or(0, |shard| shard.cells.touch(hash))
+    }
+
+    /// Returns the first cell that may have this hash, and for which `matches` is true.
+    #[inline]
+    pub(crate) fn find(&self, hash: u64, matches: impl FnMut(u32) -> bool) -> Option<u32> {
+        self.shards.get(self.shard(hash))?.cells.find(hash, matches)
+    }
+
+    /// Inserts a cell. `hashes_of` returns the hashes of any cells in the index.
+    #[inline]
+    pub(crate) fn insert(&mut self, hash: u64, cell: u32, hashes_of: &dyn Fn(&[u32]) -> Vec<u64>) {
         if self.shards.is_empty() {
             self.shards = vec![IndexShard::default()];
         }
-        while self.shards[self.shard(hash)].cells.len() >= MAX_SHARD_LEN
-            && self.shards[self.shard(hash)].bits < MAX_SHARD_BITS
-        {
-            self.split(hash, &hash_of);
-        }
 
-        let at = self.shard(hash);
-        self.shards[at]
-            .cells
-            .insert_unique(hash, cell, |cell| hash_of(*cell));
+        let mut at = self.shard(hash);
+        while self.shards[at].cells.is_full() {
+            self.grow(hash, hashes_of);
+            at = self.shard(hash);
+        }
+        self.shards[at].cells.insert(hash, cell);
     }
 
     pub(crate) fn remove(&mut self, hash: u64, cell: u32) {
         let at = self.shard(hash);
-        if let Some(shard) = self.shards.get_mut(at)
-            && let Ok(entry) = shard.cells.find_entry(hash, |other| *other == cell)
-        {
-            entry.remove();
+        if let Some(shard) = self.shards.get_mut(at) {
+            shard.cells.remove(hash, cell);
         }
     }
 
@@ -75,8 +84,27 @@ impl Index {
         }
     }
 
-    /// Splits the shard of a hash in two, and doubles the directory if necessary.
-    fn split(&mut self, hash: u64, hash_of: &impl Fn(u32) -> u64) {
+    /// Doubles or splits the shard of a hash.
+    #[cold]
+    fn grow(&mut self, hash: u64, hashes_of: &dyn Fn(&[u32]) -> Vec<u64>) {
+        let at = self.shard(hash);
+        let shard = &mut self.shards[at];
+        let cells = shard.cells.cells();
+        let buckets = shard.cells.bucket_count();
+        if buckets < SHARD_BUCKETS || shard.bits == MAX_SHARD_BITS {
+            shard.cells = CopyOnWrite::Owned(CellBuckets::new((2 * buckets).max(1)));
+        } else {
+            self.split(hash);
+        }
+
+        for (hash, cell) in hashes_of(&cells).into_iter().zip(cells) {
+            let at = self.shard(hash);
+            self.shards[at].cells.insert(hash, cell);
+        }
+    }
+
+    /// Replaces the shard of a hash with two empty ones, and doubles the directory if necessary.
+    fn split(&mut self, hash: u64) {
         let at = self.shard(hash);
         let bits = self.shards[at].bits + 1;
         if self.directory.is_empty() {
@@ -98,18 +126,11 @@ impl Index {
         self.directory[first + half..first + 2 * half].fill(new);
 
         let empty = || IndexShard {
-            cells: CopyOnWrite::Owned(HashTable::with_capacity(MAX_SHARD_LEN)),
+            cells: CopyOnWrite::Owned(CellBuckets::new(SHARD_BUCKETS)),
             bits,
         };
-        let full = std::mem::replace(&mut self.shards[at], empty());
+        self.shards[at] = empty();
         self.shards.push(empty());
-        for cell in full.cells.into_owned() {
-            let hash = hash_of(cell);
-            let at = self.shard(hash);
-            self.shards[at]
-                .cells
-                .insert_unique(hash, cell, |cell| hash_of(*cell));
-        }
     }
 
     /// Returns the index of the shard for a hash.
@@ -156,15 +177,13 @@ mod tests {
         const CELLS: u32 = 200_000;
         let mut index = Index::default();
         for cell in 0..CELLS {
-            index.insert(hash_of(cell), cell, hash_of);
-            let buckets: usize = if cell % 5000 == 4999 {
-                index.shards.len() * 1024
-            } else {
-                0
-            };
+            index.insert(hash_of(cell), cell, &|cells| {
+                cells.iter().copied().map(hash_of).collect()
+            });
+            let memory = index.memory();
             assert!(
-                buckets <= (cell as usize + 5000) * 9 / 5,
-                "{buckets} buckets for {cell} cells"
+                memory <= (cell as usize + 5000) * Index::BYTES_PER_CELL,
+                "{memory} bytes for {cell} cells"
             );
         }
 

@@ -1,7 +1,9 @@
 //! Compact containers, on which the data types are built.
 //!
 //! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
-//! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
+//! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `buckets.rs`, `slab.rs`, `name.rs` and `cells.rs`.
+//! - `sparse.rs`: values for some cells of a table. `timeline.rs`: cells in the order of a time.
+//! - `memory.rs`: estimates for `MEMORY USAGE`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
 //! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
@@ -9,6 +11,7 @@
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: content to free later.
 
 pub(crate) mod block;
+mod buckets;
 mod cells;
 pub(crate) mod chunk;
 mod chunk_bytes;
@@ -18,11 +21,14 @@ mod copy_on_write;
 mod either;
 mod index;
 pub(crate) mod lazy_free;
+pub(crate) mod memory;
 pub(crate) mod name;
 pub(crate) mod order;
 mod sequence;
 mod slab;
+mod sparse;
 mod table;
+mod timeline;
 
 pub(crate) use block::{
     Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed,
@@ -35,4 +41,6 @@ pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
 pub(crate) use slab::{LARGE_BLOCK, Slab};
-pub(crate) use table::{PendingLookup, Table};
+pub(crate) use sparse::SparseArray;
+pub(crate) use table::{EntryTable, PendingLookup, Table, TableEntry};
+pub(crate) use timeline::Timeline;

@@ -75,6 +75,15 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
 }
 
 impl Name {
+    /// Returns the memory that a name takes outside of its entry, in bytes.
+    pub(super) const fn memory(name: &[u8]) -> usize {
+        if name.len() > MAX_INLINE {
+            size_of::<Box<[u8]>>() + name.len()
+        } else {
+            0
+        }
+    }
+
     /// Returns the cell of a long name in [`LongNames`].
     const fn cell(&self) -> u32 {
         let [a, b, c, d, ..] = self.bytes;

@@ -76,6 +76,11 @@ impl Order {
         self.len
     }
 
+    /// Returns the approximate memory in bytes: 4 for each cell, and 2 for spare capacity and inner nodes.
+    pub(crate) const fn memory(&self) -> usize {
+        6 * self.len
+    }
+
     /// Returns the number of entries whose name and score satisfy a predicate. These entries must form a
     /// prefix of the order, as for `partition_point`.
     pub(crate) fn count(

@@ -217,6 +217,14 @@ impl<S: SimplePosition> Sequence<S> {
             Self::Large(large) => large.find(position),
         }
     }
+
+    /// Returns the memory outside of this value, estimated from at most `samples` chunks.
+    pub(crate) fn chunk_memory(&self, samples: usize) -> usize {
+        match self {
+            Self::Small(chunk) => chunk.len(),
+            Self::Large(large) => large.memory(samples),
+        }
+    }
 }
 
 /// Changes.
@@ -559,7 +567,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
             .collect()
     }
 
-    fn restore(&mut self, snapshot: Vec<&Bytes>, translate: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Vec<&Bytes>, translate: &impl Fn(Dot) -> Dot, _: u64) {
         for chunk in snapshot {
             // A very long value is put directly, because translating its element would copy it once more.
             if let Some((at, write)) = Elements::<S>::new(chunk)

@@ -4,6 +4,7 @@
 //! slab grows without a pause. The operating system provides the memory of a block as it is filled.
 
 use super::copy_on_write::CopyOnWrite;
+use super::memory;
 
 /// Cells in a block of a slab that is never [shared](Slab::share).
 pub(crate) const LARGE_BLOCK: usize = 16_384;
@@ -41,6 +42,12 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
     pub(crate) fn spare(&self) -> usize {
         let last = self.blocks.last().map_or(0, |last| last.capacity());
         (self.blocks.len().saturating_sub(1) * BLOCK + last - self.len()) * size_of::<T>()
+    }
+
+    /// Returns the memory of all allocated cells, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let lists = memory::of_vec(&self.blocks) + memory::of_vec(&self.free);
+        self.len() * size_of::<T>() + self.spare() + lists
     }
 
     /// Returns the value at a cell, which is the default for a free one. Returns `None` from [`Self::end`] on.
@@ -121,10 +128,5 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
     #[cfg(test)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.blocks.iter().flat_map(|block| block.iter())
-    }
-
-    #[cfg(test)]
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.blocks.iter_mut().flat_map(|block| block.iter_mut())
     }
 }

@@ -5,11 +5,10 @@
 //! a random entry or the next one.
 //!
 //! Cost: a lookup takes O(1), and an insertion or removal also updates the set of cells in O(log n). A cell takes
-//! 21 bytes, the value, and about 8 bytes of index.
+//! 21 bytes, the value, and about 9 bytes of index.
 
 use std::hash::BuildHasher;
 use std::hint::black_box;
-use std::mem::discriminant;
 use std::ops::Range;
 
 use foldhash::fast::FixedState;
@@ -17,6 +16,7 @@ use smallvec::SmallVec;
 
 use super::cells::Cells;
 use super::index::Index;
+use super::memory::extrapolate;
 use super::name::{LongNames, Name};
 use super::slab::Slab;
 
@@ -29,9 +29,40 @@ const TRIES: usize = 4;
 const SMALL_BLOCK: usize = 512;
 
 /// A map from byte strings (*names*) to values. Each entry has a cell number that never changes.
+pub(crate) type Table<V> = EntryTable<(Name, V), SMALL_BLOCK>;
+
+/// An entry of a table: a name and a value. Most are pairs. An enum can be smaller, because its tag and the name
+/// share one padding.
+pub(crate) trait TableEntry: Clone {
+    type Value;
+
+    fn name(&self) -> &Name;
+
+    fn value(&self) -> &Self::Value;
+
+    fn value_mut(&mut self) -> &mut Self::Value;
+}
+
+impl<V: Clone> TableEntry for (Name, V) {
+    type Value = V;
+
+    fn name(&self) -> &Name {
+        &self.0
+    }
+
+    fn value(&self) -> &V {
+        &self.1
+    }
+
+    fn value_mut(&mut self) -> &mut V {
+        &mut self.1
+    }
+}
+
+/// A [`Table`] with any type of entries, which allocates `BLOCK` cells together.
 #[derive(Clone)]
-pub(crate) struct Table<V, const BLOCK: usize = SMALL_BLOCK> {
-    entries: Slab<Option<(Name, V)>, BLOCK>,
+pub(crate) struct EntryTable<E, const BLOCK: usize> {
+    entries: Slab<Option<E>, BLOCK>,
     used: Cells,
     long: LongNames<BLOCK>,
     index: Index,
@@ -47,6 +78,12 @@ pub(crate) struct PendingLookup<'a> {
 }
 
 impl PendingLookup<'_> {
+    /// Prefetches the part of the index that [`Self::guess_cell`] reads.
+    #[inline]
+    pub(crate) fn touch(self) -> u8 {
+        self.index.touch(self.hash)
+    }
+
     /// Returns the cell that most likely has the name, without reading any entry. It may have another name.
     #[inline]
     pub(crate) fn guess_cell(self) -> Option<u32> {
@@ -54,7 +91,27 @@ impl PendingLookup<'_> {
     }
 }
 
-impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
+impl<V: Clone> Table<V> {
+    /// Returns the name at a cell, and its value for writing.
+    #[inline]
+    pub(crate) fn entry_mut(&mut self, cell: u32) -> Option<(&[u8], &mut V)> {
+        let (name, value) = self.entries.get_mut(cell)?.as_mut()?;
+        Some((self.long.get(name), value))
+    }
+
+    /// Returns the cell of a name. A new name gets the value that `make` returns.
+    #[inline]
+    pub(crate) fn find_or_insert(&mut self, name: &[u8], make: impl FnOnce() -> V) -> u32 {
+        self.find(name).unwrap_or_else(|| self.insert(name, make()))
+    }
+
+    /// Inserts a name that the table does not have, and returns its cell.
+    pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
+        self.insert_entry(name, |name| (name, value))
+    }
+}
+
+impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
     /// Creates an empty table. Hashes depend on `seed`, which clients must not know.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
@@ -77,6 +134,21 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     /// Returns the memory of the allocated cells that have no entry, in bytes.
     pub(crate) fn spare(&self) -> usize {
         self.entries.spare()
+    }
+
+    /// Returns the memory of the table, in bytes. `heap` returns what a value has allocated. That and the size of long
+    /// names are extrapolated from at most `samples` entries.
+    pub(crate) fn memory(&self, samples: usize, heap: impl Fn(&E::Value) -> usize) -> usize {
+        let sizes = self
+            .iter()
+            .map(|(name, value)| Name::memory(name) + heap(value));
+        let structure = self.entries.memory() + self.index.memory() + self.used.memory();
+        structure + extrapolate(self.len(), sizes.take(samples))
+    }
+
+    /// Returns the memory of one entry with this name, including its share of the index.
+    pub(crate) fn entry_memory(name: &[u8]) -> usize {
+        size_of::<Option<E>>() + Index::BYTES_PER_CELL + Name::memory(name)
     }
 
     /// Returns an exclusive upper bound of the cells in use.
@@ -108,6 +180,12 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
             .clone()
             .map(|name| self.hasher.hash_one(name))
             .collect();
+        black_box(
+            hashes
+                .iter()
+                .fold(0, |all, hash| all ^ self.index.touch(*hash)),
+        );
+
         // Take the first cell with a matching hash tag. The names are compared after the prefetch.
         cells.extend(
             hashes
@@ -117,7 +195,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
 
         self.prefetch(cells.iter().copied());
         for (cell, name) in cells.iter_mut().zip(names) {
-            if !self.is_at(*cell, name) {
+            if *cell != u32::MAX && !self.is_at(*cell, name) {
                 *cell = self.find(name).unwrap_or(u32::MAX);
             }
         }
@@ -127,9 +205,9 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     #[inline]
     pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
         for cell in cells {
-            if let Some(Some((_, value))) = self.entries.get(cell) {
-                // The name and the value can be in different cache lines.
-                black_box(discriminant(value));
+            // An entry can reach into the cache line in which the next one begins.
+            for cell in [cell, cell.saturating_add(1)] {
+                black_box(self.entries.get(cell).is_some_and(Option::is_some));
             }
         }
     }
@@ -150,45 +228,32 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     }
 
     #[inline]
-    pub(crate) fn get(&self, name: &[u8]) -> Option<&V> {
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&E::Value> {
         self.value_at(self.find(name)?)
     }
 
     /// Returns the name and the value at a cell.
     #[inline]
-    pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], &V)> {
-        let (name, value) = self.entries.get(cell)?.as_ref()?;
-        Some((self.long.get(name), value))
+    pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], &E::Value)> {
+        let entry = self.entries.get(cell)?.as_ref()?;
+        Some((self.long.get(entry.name()), entry.value()))
     }
 
     /// Returns the value at a cell without its name.
     #[inline]
-    pub(crate) fn value_at(&self, cell: u32) -> Option<&V> {
-        self.entries.get(cell)?.as_ref().map(|(_, value)| value)
+    pub(crate) fn value_at(&self, cell: u32) -> Option<&E::Value> {
+        self.entries.get(cell)?.as_ref().map(E::value)
     }
 
     /// Returns the value at a cell, for writing.
     #[inline]
-    pub(crate) fn at_mut(&mut self, cell: u32) -> Option<&mut V> {
-        self.entries.get_mut(cell)?.as_mut().map(|(_, value)| value)
+    pub(crate) fn at_mut(&mut self, cell: u32) -> Option<&mut E::Value> {
+        self.entries.get_mut(cell)?.as_mut().map(E::value_mut)
     }
 
-    /// Returns the name at a cell, and its value for writing.
-    #[inline]
-    pub(crate) fn entry_mut(&mut self, cell: u32) -> Option<(&[u8], &mut V)> {
-        let (name, value) = self.entries.get_mut(cell)?.as_mut()?;
-        Some((self.long.get(name), value))
-    }
-
-    /// Returns the cell of a name. A new name gets the value that `make` returns.
-    #[inline]
-    pub(crate) fn find_or_insert(&mut self, name: &[u8], make: impl FnOnce() -> V) -> u32 {
-        self.find(name).unwrap_or_else(|| self.insert(name, make()))
-    }
-
-    /// Inserts a name that the table does not have, and returns its cell.
-    pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
-        let cell = self.entries.insert(Some((self.long.insert(name), value)));
+    /// Inserts the entry that `make` creates for a name that the table does not have, and returns its cell.
+    pub(crate) fn insert_entry(&mut self, name: &[u8], make: impl FnOnce(Name) -> E) -> u32 {
+        let cell = self.entries.insert(Some(make(self.long.insert(name))));
         self.used.insert(cell);
 
         let Self {
@@ -198,25 +263,25 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
             index,
             ..
         } = self;
-        let hash_of = |cell: u32| {
-            let name = entries
-                .get(cell)
-                .and_then(Option::as_ref)
-                .map(|(name, _)| long.get(name));
-            hasher.hash_one(name.unwrap_or_default())
+        let hashes_of = |cells: &[u32]| {
+            let entries = cells.iter().map(|cell| entries.get(*cell)?.as_ref());
+            // The entries lie all over the table. In this short loop, their cache misses overlap.
+            black_box(entries.clone().flatten().count());
+            let names = entries.map(|entry| entry.map_or(&[][..], |entry| long.get(entry.name())));
+            names.map(|name| hasher.hash_one(name)).collect()
         };
-        index.insert(hasher.hash_one(name), cell, hash_of);
+        index.insert(hasher.hash_one(name), cell, &hashes_of);
         cell
     }
 
-    /// Removes the entry at a cell, and returns its value.
-    pub(crate) fn remove(&mut self, cell: u32) -> Option<V> {
+    /// Removes the entry at a cell, and returns it. A long name is freed.
+    pub(crate) fn remove(&mut self, cell: u32) -> Option<E> {
         let hash = self.hasher.hash_one(self.at(cell)?.0);
         self.index.remove(hash, cell);
         self.used.remove(cell);
-        let (name, value) = self.entries.take(cell)?;
-        self.long.remove(&name);
-        Some(value)
+        let entry = self.entries.take(cell)?;
+        self.long.remove(entry.name());
+        Some(entry)
     }
 
     /// Makes the entries and the index copy-on-write, so that the following clones are cheap.
@@ -230,12 +295,12 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         (self.entries, self.used, self.long, self.index) = Default::default();
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &V)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &E::Value)> {
         self.used.from(0).filter_map(|cell| self.at(cell))
     }
 
     /// The entries in a range of cells, with their cells.
-    pub(crate) fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &V)> {
+    pub(crate) fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &E::Value)> {
         self.used
             .from(cells.start)
             .take_while(move |cell| *cell < cells.end)
@@ -278,7 +343,7 @@ mod tests {
                 .repeat(if number.is_multiple_of(10) { 20 } else { 1 });
             if rng.u8(..3) == 0 {
                 let removed = table.find(&name).and_then(|cell| table.remove(cell));
-                assert_eq!(removed, map.remove(&name));
+                assert_eq!(removed.map(|(_, value)| value), map.remove(&name));
             } else {
                 let cell = table.find_or_insert(&name, || 0);
                 *table.at_mut(cell).unwrap() = step;

@@ -159,7 +159,10 @@ fn frames_that_do_not_continue_the_raft_log_are_not_inherited() {
 
 #[test]
 fn small_keys_are_dropped_soon_and_large_ones_after_ten_idle_seconds() {
-    let mut cluster = cluster_with(&format!("SET small 1; RPUSH large{}", " x".repeat(1000)));
+    let mut cluster = cluster_with(&format!(
+        "SET small 1; RPUSH large{}",
+        " element".repeat(1000)
+    ));
     cluster.task("INCR small");
     cluster.task("LPOP large");
     assert_eq!(cluster.copies(), 2);

@@ -7,7 +7,7 @@ use super::dump::copy_part;
 use crate::causal::real_expiry;
 use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::Database;
-use crate::keyspace::{Content, NEVER};
+use crate::keyspace::{Content, Keyspace, NEVER, View};
 use crate::protocol::{
     Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, glob_matches,
     integer, is, reply, write_map,
@@ -16,7 +16,7 @@ use crate::store::class::{GENERIC, NEW};
 use crate::store::{Store, races};
 use crate::types::stock::writes::{check_stock_rename, renew_stock};
 use crate::types::string::writes::write_string;
-use crate::types::{ENTRY, Kind, Typed};
+use crate::types::{Kind, Typed};
 
 /// The keyspace events of the old and the new name.
 const RENAME_EVENTS: [&str; 2] = ["rename_from", "rename_to"];
@@ -170,8 +170,8 @@ pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     reply(out, i64::from(store.keys.frequency(args[0])))
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and
-/// values. With `SAMPLES 0`, and in a small key, all of them count.
+/// `MEMORY USAGE key [SAMPLES count]`: replies with the bytes that the key adds to `used_memory`. The size of a large
+/// collection is extrapolated from some of its entries, or from all with `SAMPLES 0`.
 pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, samples) = match args {
         [key] => (key, MAX_PACKED_ENTRIES),
@@ -186,10 +186,7 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let Some(content) = store.get(key) else {
         return reply(out, Null);
     };
-    reply(
-        out,
-        ENTRY + key.len() + content.memory(&store.history, samples),
-    )
+    reply(out, Keyspace::memory_of(key, content, samples))
 }
 
 /// Replaces the content and the expiry of `to` with those of `from`. Returns false if `from` does not exist.
@@ -201,13 +198,13 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         return false;
     };
     let expiry = content.expiry();
-    let part = match content {
-        Content::Counter(_) => None,
-        Content::Hash(fields) => Some(fields.clone().into_any()),
-        Content::Set(members) => Some(members.clone().into_any()),
-        Content::SortedSet(scores) => Some(scores.clone().into_any()),
-        Content::List(list) => Some(list.clone().into_any()),
-        Content::Object(object) => object.visible_part().cloned(),
+    let part = match content.view {
+        View::Counter(_) | View::String(_) => None,
+        View::Hash(fields) => Some(fields.clone().into_any()),
+        View::Set(members) => Some(members.clone().into_any()),
+        View::SortedSet(scores) => Some(scores.clone().into_any()),
+        View::List(list) => Some(list.clone().into_any()),
+        View::Object(object) => object.visible_part().cloned(),
     };
 
     if let Some(part) = part {
@@ -297,8 +294,8 @@ pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         return reply(out, Null);
     };
 
-    let (kinds, values) = match content {
-        Content::Object(object) => (
+    let (kinds, values) = match content.view {
+        View::Object(object) => (
             object.kinds().collect::<Vec<_>>(),
             object.candidates(&store.history),
         ),

@@ -1,107 +1,40 @@
-//! The content of a key: a compactly encoded counter, a single collection, or an *object*. That is the general
-//! encoding, with room for a string, several types and expiries.
-//!
-//! | content | bytes in the table | further bytes |
-//! |---|---|---|
-//! | counter with one writer | 17 | none |
-//! | counter with 2, 3 or 4 writers | 5 | 17 for each writer |
-//! | counter with more writers | 5 | 17 for each writer, 16, and those of the allocator |
-//! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::collections::Block), a chunk or a table |
-//! | everything else | 5 | an [`Object`] |
-//!
-//! A list's *chunk* packs consecutive elements into one allocation. It is unrelated to the chunks of a snapshot.
-//!
-//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A
-//! counter needs an object if it has a written value, an expiry, a fraction, a removed part, or numbers
-//! beyond those of [`PackedSum`].
+//! Reading the content of a key, whichever [encoding](super::entry) it has.
 
 use std::any::Any;
 use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quipu_rdb::{put_text, type_byte};
 
-use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
-use crate::causal::{History, Incarnation, NEVER};
-use crate::collections::{Container, OVERHEAD, PendingLookup, Slab};
+use super::fields::FieldIndex;
+use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of, stored_sinces};
+use crate::causal::{Dot, History, Incarnation, NEVER};
+use crate::collections::{Container, OVERHEAD, PendingLookup, SparseArray, Timeline};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
+use crate::types::expiries::{Expiries, SingleExpiry};
+use crate::types::string::value::clock;
 use crate::types::{
-    AnyPart, AnySnapshot, Fields, Increments, Kind, List, Members, Part, Scalar, SortedSet, Target,
-    Text, Typed, Visible,
+    AnySnapshot, Fields, Increments, Kind, List, Members, Part, PlainString, Scalar, SortedSet,
+    Target, Text, Typed, Visible,
 };
 
-/// The content of a key as the table of names stores it: inline, or as a reference into [`Contents`].
+/// The borrowed content of a key.
 #[derive(Clone, Copy)]
-pub(crate) enum Short {
-    /// A counter with one writer.
-    Here(PackedSum),
-    /// The slab of [`Contents`] that has the content, and the cell in that slab as little-endian bytes.
-    Elsewhere(Storage, [u8; 4]),
+pub(crate) struct Content<'a> {
+    pub(crate) view: View<'a>,
+    /// The expiry that is stored beside a compact key.
+    pub(super) stored_expiry: Option<&'a SingleExpiry>,
 }
 
-/// The slab of [`Contents`] that holds a key. `Two` to `Many` are counters, by number of writers.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Storage {
-    Two,
-    Three,
-    Four,
-    Many,
-    Hash,
-    Set,
-    SortedSet,
-    List,
-    Object,
-}
-
-/// The contents that are not in the table.
-#[derive(Clone, Default)]
-pub(crate) struct Contents {
-    two: Slab<Option<[PackedSum; 2]>>,
-    three: Slab<Option<[PackedSum; 3]>>,
-    four: Slab<Option<[PackedSum; 4]>>,
-    many: Slab<Option<Box<[PackedSum]>>>,
-    hashes: Slab<Fields>,
-    sets: Slab<Members>,
-    scores: Slab<SortedSet>,
-    lists: Slab<List>,
-    objects: Slab<Option<Box<Object>>>,
-}
-
-/// A type that needs no object if there is nothing else under its key.
-pub(super) trait Unboxed: Clone + Default {
-    const STORAGE: Storage;
-
-    fn slab(contents: &mut Contents) -> &mut Slab<Self>;
-
-    fn insert_into(self, contents: &mut Contents) -> Short {
-        Short::Elsewhere(
-            Self::STORAGE,
-            Self::slab(contents).insert(self).to_le_bytes(),
-        )
-    }
-}
-
-macro_rules! unboxed {
-    ($($content:ty: $storage:ident in $slab:ident),*) => {$(
-        impl Unboxed for $content {
-            const STORAGE: Storage = Storage::$storage;
-
-            fn slab(contents: &mut Contents) -> &mut Slab<Self> {
-                &mut contents.$slab
-            }
-        }
-    )*};
-}
-
-unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in scores, List: List in lists);
-
-/// A borrowed view of a key's content. Common collections have a variant for when they are alone in
-/// the key.
+/// The values of a key. All variants except `Object` are compact, and leave out the key's expiry.
 #[derive(Clone, Copy)]
-pub(crate) enum Content<'a> {
+pub(crate) enum View<'a> {
     /// A counter: the sum of each writer.
     Counter(&'a [PackedSum]),
+    String(&'a PlainString),
     Hash(&'a Fields),
     Set(&'a Members),
     SortedSet(&'a SortedSet),
@@ -109,194 +42,12 @@ pub(crate) enum Content<'a> {
     Object(&'a Object),
 }
 
-impl Contents {
-    #[inline]
-    pub(crate) fn get<'a>(&'a self, short: &'a Short) -> Option<Content<'a>> {
-        let (storage, cell) = match short {
-            Short::Here(partial) => return Some(Content::Counter(std::slice::from_ref(partial))),
-            Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
-        };
-        Some(match storage {
-            Storage::Two => Content::Counter(self.two.get(cell)?.as_ref()?),
-            Storage::Three => Content::Counter(self.three.get(cell)?.as_ref()?),
-            Storage::Four => Content::Counter(self.four.get(cell)?.as_ref()?),
-            Storage::Many => Content::Counter(self.many.get(cell)?.as_ref()?),
-            Storage::Hash => Content::Hash(self.hashes.get(cell)?),
-            Storage::Set => Content::Set(self.sets.get(cell)?),
-            Storage::SortedSet => Content::SortedSet(self.scores.get(cell)?),
-            Storage::List => Content::List(self.lists.get(cell)?),
-            Storage::Object => Content::Object(self.objects.get(cell)?.as_deref()?),
-        })
-    }
-
-    /// Returns each writer's sum of a compact counter, or `None` for any other content.
-    #[inline]
-    pub(crate) fn partials_mut<'a>(
-        &'a mut self,
-        short: &'a mut Short,
-    ) -> Option<&'a mut [PackedSum]> {
-        let (storage, cell) = match short {
-            Short::Here(partial) => return Some(std::slice::from_mut(partial)),
-            Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
-        };
-        match storage {
-            Storage::Two => Some(self.two.get_mut(cell)?.as_mut()?),
-            Storage::Three => Some(self.three.get_mut(cell)?.as_mut()?),
-            Storage::Four => Some(self.four.get_mut(cell)?.as_mut()?),
-            Storage::Many => self.many.get_mut(cell)?.as_deref_mut(),
-            _ => None,
+impl<'a> From<&'a Object> for Content<'a> {
+    fn from(object: &'a Object) -> Self {
+        Self {
+            view: View::Object(object),
+            stored_expiry: None,
         }
-    }
-
-    #[inline]
-    pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
-        let Short::Elsewhere(Storage::Object, cell) = short else {
-            return None;
-        };
-        self.objects
-            .get_mut(u32::from_le_bytes(cell))?
-            .as_deref_mut()
-    }
-
-    /// Stores a compact counter, in the smallest encoding for its number of writers.
-    pub(crate) fn insert_partials(&mut self, partials: &[PackedSum]) -> Short {
-        let (storage, cell) = match *partials {
-            [one] => return Short::Here(one),
-            [a, b] => (Storage::Two, self.two.insert(Some([a, b]))),
-            [a, b, c] => (Storage::Three, self.three.insert(Some([a, b, c]))),
-            [a, b, c, d] => (Storage::Four, self.four.insert(Some([a, b, c, d]))),
-            _ => (Storage::Many, self.many.insert(Some(partials.into()))),
-        };
-        Short::Elsewhere(storage, cell.to_le_bytes())
-    }
-
-    /// Returns the content of one type, if there is nothing else under its key.
-    pub(super) fn part_mut<T: Unboxed>(&mut self, short: Short) -> Option<&mut T> {
-        let Short::Elsewhere(storage, cell) = short else {
-            return None;
-        };
-        if storage == T::STORAGE {
-            T::slab(self).get_mut(u32::from_le_bytes(cell))
-        } else {
-            None
-        }
-    }
-
-    pub(super) fn insert_object(&mut self, object: Object) -> Short {
-        Short::Elsewhere(
-            Storage::Object,
-            self.objects.insert(Some(Box::new(object))).to_le_bytes(),
-        )
-    }
-
-    /// Replaces an object with a more compact encoding, if it has one.
-    pub(super) fn compact(&mut self, short: &mut Short) {
-        let Some(object) = self.object_mut(*short) else {
-            return;
-        };
-
-        let compact = if let Some(partials) = object.partials() {
-            self.insert_partials(&partials)
-        } else if object.only_part().is_some() {
-            let only = object.parts.iter_mut().next();
-            match only {
-                Some(AnyPart::Hash(part)) => std::mem::take(&mut **part).insert_into(self),
-                Some(AnyPart::Set(part)) => std::mem::take(&mut **part).insert_into(self),
-                Some(AnyPart::SortedSet(part)) => std::mem::take(&mut **part).insert_into(self),
-                Some(AnyPart::List(part)) => std::mem::take(&mut **part).insert_into(self),
-                _ => return,
-            }
-        } else {
-            return;
-        };
-        self.free(std::mem::replace(short, compact));
-    }
-
-    pub(crate) fn free(&mut self, short: Short) {
-        let Short::Elsewhere(storage, cell) = short else {
-            return;
-        };
-        let cell = u32::from_le_bytes(cell);
-        match storage {
-            Storage::Two => _ = self.two.take(cell),
-            Storage::Three => _ = self.three.take(cell),
-            Storage::Four => _ = self.four.take(cell),
-            Storage::Many => _ = self.many.take(cell),
-            Storage::Hash => _ = self.hashes.take(cell),
-            Storage::Set => _ = self.sets.take(cell),
-            Storage::SortedSet => _ = self.scores.take(cell),
-            Storage::List => _ = self.lists.take(cell),
-            Storage::Object => _ = self.objects.take(cell),
-        }
-    }
-
-    /// Returns the size of the allocated cells that have no content.
-    pub(crate) fn spare(&self) -> usize {
-        let counters =
-            self.two.spare() + self.three.spare() + self.four.spare() + self.many.spare();
-        let parts =
-            self.hashes.spare() + self.sets.spare() + self.scores.spare() + self.lists.spare();
-        counters + parts + self.objects.spare()
-    }
-
-    /// Returns the content of a table entry as an object, converting a compact encoding first.
-    pub(super) fn expand(&mut self, short: &mut Short) -> Option<&mut Object> {
-        let object = match *short {
-            Short::Elsewhere(Storage::Object, _) => return self.object_mut(*short),
-            Short::Elsewhere(Storage::Hash, _) => self.take_part::<Fields>(*short)?,
-            Short::Elsewhere(Storage::Set, _) => self.take_part::<Members>(*short)?,
-            Short::Elsewhere(Storage::SortedSet, _) => self.take_part::<SortedSet>(*short)?,
-            Short::Elsewhere(Storage::List, _) => self.take_part::<List>(*short)?,
-            _ => self.get(short)?.to_object().into_owned(),
-        };
-
-        self.free(*short);
-        *short = self.insert_object(object);
-        self.object_mut(*short)
-    }
-
-    fn take_part<T: Unboxed + Typed>(&mut self, short: Short) -> Option<Object> {
-        Some(Object::of_part(std::mem::take(self.part_mut::<T>(short)?)))
-    }
-}
-
-#[cfg(test)]
-impl super::Keyspace {
-    /// Puts all small hashes, sets and sorted sets into tables.
-    pub(crate) fn expand(&mut self) {
-        let Self { contents, seed, .. } = self;
-        for fields in contents.hashes.iter_mut() {
-            fields.expand(*seed);
-        }
-        for members in contents.sets.iter_mut() {
-            members.expand(*seed);
-        }
-        for scores in contents.scores.iter_mut() {
-            scores.expand(*seed);
-        }
-        for object in contents.objects.iter_mut().flatten() {
-            object.change_all_parts(|part| part.expand(*seed));
-        }
-    }
-
-    /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
-    pub(crate) fn blocks(&self) -> [usize; 3] {
-        let Contents {
-            hashes,
-            sets,
-            scores,
-            ..
-        } = &self.contents;
-        let hashes = hashes
-            .iter()
-            .filter(|fields| fields.table().is_none() && !fields.is_empty());
-        let sets = sets
-            .iter()
-            .filter(|set| set.table().is_none() && !set.is_empty());
-        let scores = scores
-            .iter()
-            .filter(|scores| scores.table().is_none() && !scores.is_empty());
-        [hashes.count(), sets.count(), scores.count()]
     }
 }
 
@@ -313,10 +64,20 @@ impl<'a> Content<'a> {
         has_value || self.expiry() != NEVER || self.object().is_some_and(has_persist)
     }
 
-    /// Returns true for a [plain string](super::plain) that has not expired at a time.
+    /// Returns true for a [plain string](PlainString) that has not expired at a time.
+    #[inline]
     pub(crate) fn is_plain_string_at(self, now: u64) -> bool {
-        let expiry = self.object().and_then(super::plain::expiry_of);
-        expiry.is_some_and(|expiry| expiry > now)
+        matches!(self.view, View::String(_)) && self.expiry() > now
+    }
+
+    /// Returns true if the key has a string from a single write, and otherwise only expiries.
+    pub(crate) fn is_written_string(self) -> bool {
+        match self.view {
+            View::Object(object) => {
+                object.scalar.is_one_write() && object.parts.is_empty() && object.expired.is_none()
+            }
+            view => matches!(view, View::String(_)),
+        }
     }
 
     /// Returns true if there is a value. The key's expiry is not checked.
@@ -328,26 +89,26 @@ impl<'a> Content<'a> {
     /// Returns the type that readers see, or `None` if there is no value.
     #[inline]
     pub(crate) fn kind(self) -> Option<Kind> {
-        match self {
-            Self::Counter(_) => Some(Kind::String),
-            Self::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
-            Self::Set(members) => members.is_visible().then_some(Kind::Set),
-            Self::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
-            Self::List(list) => list.is_visible().then_some(Kind::List),
-            Self::Object(object) => object.kind(),
+        match self.view {
+            View::Counter(_) | View::String(_) => Some(Kind::String),
+            View::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
+            View::Set(members) => members.is_visible().then_some(Kind::Set),
+            View::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
+            View::List(list) => list.is_visible().then_some(Kind::List),
+            View::Object(object) => object.kind(),
         }
     }
 
     /// Returns the part that readers see, or `None` for a string. A collection that is alone in its key is returned
     /// even if it has no visible entry.
     pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
-        match self {
-            Self::Counter(_) => None,
-            Self::Hash(fields) => Some(fields),
-            Self::Set(members) => Some(members),
-            Self::SortedSet(scores) => Some(scores),
-            Self::List(list) => Some(list),
-            Self::Object(object) => object.visible_part().map(|part| &**part),
+        match self.view {
+            View::Counter(_) | View::String(_) => None,
+            View::Hash(fields) => Some(fields),
+            View::Set(members) => Some(members),
+            View::SortedSet(scores) => Some(scores),
+            View::List(list) => Some(list),
+            View::Object(object) => object.visible_part().map(|part| &**part),
         }
     }
 
@@ -378,24 +139,23 @@ impl<'a> Content<'a> {
     /// Returns the part of type `T`, even if readers see another type. The string is not a part.
     #[inline]
     pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
-        match self {
-            Self::Counter(_) => None,
-            Self::Hash(fields) => (fields as &dyn Any).downcast_ref(),
-            Self::Set(members) => (members as &dyn Any).downcast_ref(),
-            Self::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
-            Self::List(list) => (list as &dyn Any).downcast_ref(),
-            Self::Object(object) => object.part(),
+        match self.view {
+            View::Counter(_) | View::String(_) => None,
+            View::Hash(fields) => (fields as &dyn Any).downcast_ref(),
+            View::Set(members) => (members as &dyn Any).downcast_ref(),
+            View::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
+            View::List(list) => (list as &dyn Any).downcast_ref(),
+            View::Object(object) => object.part(),
         }
     }
 
-    /// Returns the key's scalar, or that of the hash field which `at` names. May return `None` if it has no increments.
+    /// Returns the key's scalar, or that of the hash field which `at` names. A field without increments may yield `None`.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
-        match self {
-            Self::Counter(_) if at.field.is_some() => None,
-            Self::Counter(partials) => Some(Cow::Owned(Scalar::of_partials(partials))),
-            Self::Hash(fields) => fields.counter(at.field?),
-            Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
-            Self::Object(object) => object.counter_at(at),
+        match self.view {
+            View::Counter(_) | View::String(_) => at.field.is_none().then(|| self.scalar()),
+            View::Hash(fields) => fields.counter(at.field?),
+            View::Set(_) | View::SortedSet(_) | View::List(_) => None,
+            View::Object(object) => object.counter_at(at),
         }
     }
 
@@ -405,38 +165,72 @@ impl<'a> Content<'a> {
         at: &Target<'_>,
         incarnation: Incarnation,
     ) -> Option<Increments> {
-        match self {
-            Self::Object(object) => object.own_increments(at, incarnation),
-            Self::Hash(fields) => fields.increments_of(at.field?, incarnation),
+        match self.view {
+            View::Object(object) => object.own_increments(at, incarnation),
+            View::Hash(fields) => fields.increments_of(at.field?, incarnation),
             _ => self.counter_at(at)?.increments_of(incarnation).cloned(),
         }
     }
 
-    /// Returns the time from which the key is hidden, or [`NEVER`].
-    #[inline]
-    pub(crate) fn expiry(self) -> u64 {
-        self.object().map_or(NEVER, Object::expiry)
+    /// Returns the key's string or counter, which is empty for a collection. A compact encoding is copied.
+    pub(crate) fn scalar(self) -> Cow<'a, Scalar> {
+        match self.view {
+            View::Counter(sums) => Cow::Owned(Scalar::of_partials(sums)),
+            View::String(string) => string.scalar(),
+            View::Object(object) => Cow::Borrowed(&object.scalar),
+            _ => Cow::default(),
+        }
+    }
+
+    /// Returns the time and the value of a write of the key's string whose dot passes a test, even if another has won.
+    pub(crate) fn write_by(self, test: impl Fn(Dot) -> bool) -> Option<(u64, &'a [u8])> {
+        let View::String(string) = self.view else {
+            return self.object()?.scalar.write_by(test);
+        };
+        let (dot, at) = string.dot_and_time();
+        test(dot).then(|| (at, string.bytes()))
+    }
+
+    /// Returns true if the key's string has increments.
+    pub(crate) fn has_sums(self) -> bool {
+        matches!(self.view, View::Counter(_))
+            || self.object().is_some_and(|object| object.scalar.has_sums())
+    }
+
+    /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
+    pub(crate) fn has(self, test: &dyn Fn(Dot) -> bool) -> bool {
+        match self.view {
+            View::Counter(sums) => sums.iter().any(|sum| test(sum.last())),
+            View::String(string) => test(string.dot_and_time().0),
+            View::Object(object) => {
+                object.strings().any(|string| string.has(test))
+                    || object.all_parts().any(|part| part.has(test))
+            }
+            _ => self.visible_part().is_some_and(|part| part.has(test)),
+        }
     }
 
     /// Begins the lookup of a field or a member, if there is a table of them.
     #[inline]
     pub(crate) fn begin_lookup(self, name: &[u8]) -> Option<PendingLookup<'a>> {
-        match self {
-            Self::Hash(fields) => Some(fields.table()?.begin_lookup(name)),
-            Self::Set(members) => Some(members.table()?.begin_lookup(name)),
-            Self::SortedSet(scores) => Some(scores.table()?.begin_lookup(name)),
+        match self.view {
+            View::Hash(fields) => Some(fields.table()?.begin_lookup(name)),
+            View::Set(members) => Some(members.table()?.begin_lookup(name)),
+            View::SortedSet(scores) => Some(scores.table()?.begin_lookup(name)),
             _ => None,
         }
     }
 
-    /// Prefetches a small collection, or the entry at a cell of a large one. The result depends on
+    /// Prefetches a compact value, or the entry at a cell of a large collection. The result depends on
     /// the bytes read, so that the reads are not optimized away.
     #[inline]
     pub(crate) fn touch(self, cell: u32) -> u64 {
-        match self {
-            Self::Hash(fields) => fields.touch(cell, Scalar::touch),
-            Self::Set(members) => members.touch(cell),
-            Self::SortedSet(scores) => {
+        match self.view {
+            View::Counter([_, .., last]) => last.total().cast_unsigned(),
+            View::String(string) => string.touch(),
+            View::Hash(fields) => fields.touch(cell, Scalar::touch),
+            View::Set(members) => members.touch(cell),
+            View::SortedSet(scores) => {
                 scores.touch(cell, |entry| entry.score().map_or(0, f64::to_bits))
             }
             _ => 0,
@@ -445,12 +239,13 @@ impl<'a> Content<'a> {
 
     /// Returns the string as readers see it.
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
-        match self {
-            Self::Counter(sums) => {
+        match self.view {
+            View::Counter(sums) => {
                 Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>()))
             }
-            Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Visible::Nothing,
-            Self::Object(object) => object.visible(history),
+            View::String(string) => Visible::Bytes(string.bytes()),
+            View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Visible::Nothing,
+            View::Object(object) => object.visible(history),
         }
     }
 
@@ -462,8 +257,9 @@ impl<'a> Content<'a> {
         changed.or_else(|| self.visible(history).to_bytes().map(Text::Whole))
     }
 
+    /// Returns the object, or `None` for a compact key. That can still have a string and an expiry.
     pub(crate) const fn object(self) -> Option<&'a Object> {
-        if let Self::Object(object) = self {
+        if let View::Object(object) = self.view {
             Some(object)
         } else {
             None
@@ -472,20 +268,23 @@ impl<'a> Content<'a> {
 
     /// Returns the content as an object. A compact encoding is cloned into a new one.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
-        match self {
-            Self::Counter(partials) => Cow::Owned(Object::of_partials(partials)),
-            Self::Hash(fields) => Cow::Owned(Object::of_part(fields.clone())),
-            Self::Set(members) => Cow::Owned(Object::of_part(members.clone())),
-            Self::SortedSet(scores) => Cow::Owned(Object::of_part(scores.clone())),
-            Self::List(list) => Cow::Owned(Object::of_part(list.clone())),
-            Self::Object(object) => Cow::Borrowed(object),
-        }
+        let values = match self.view {
+            View::Counter(_) | View::String(_) => Object::of_scalar(self.scalar().into_owned()),
+            View::Hash(fields) => Object::of_part(fields.clone()),
+            View::Set(members) => Object::of_part(members.clone()),
+            View::SortedSet(scores) => Object::of_part(scores.clone()),
+            View::List(list) => Object::of_part(list.clone()),
+            View::Object(object) => return Cow::Borrowed(object),
+        };
+        let expiries = self.expiries().into_owned();
+        Cow::Owned(Object { expiries, ..values })
     }
 
     /// Returns how much of the content goes into the next snapshot chunk. See [`chunk_of`].
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
-        match self {
-            Self::Object(object) => object.chunk(from, room),
+        match self.view {
+            View::Object(object) => object.chunk(from, room),
+            View::String(string) => (None, 3 * OVERHEAD + string.bytes().len()),
             _ => chunk_of(&self.visible_part().into_iter(), OVERHEAD, from, room),
         }
     }
@@ -493,23 +292,22 @@ impl<'a> Content<'a> {
     /// Returns the entries in a range of cells for a snapshot, as far as format 4 has their type. The other types are
     /// in [`Self::parts_snapshot`].
     pub(crate) fn snapshot(self, cells: &Range<u32>) -> ObjectSnapshot<'a> {
-        let rest = ObjectSnapshot::default();
-        match self {
-            Self::Object(object) => object.snapshot(cells),
-            Self::Counter(sums) => ObjectSnapshot {
-                scalar: Cow::Owned(Scalar::of_partials(sums)),
-                ..rest
-            },
-            Self::Hash(fields) => ObjectSnapshot {
-                fields: fields.snapshot(cells.clone()),
-                ..rest
-            },
-            Self::Set(members) => ObjectSnapshot {
-                members: members.snapshot(cells.clone()),
-                ..rest
-            },
-            Self::SortedSet(_) | Self::List(_) => rest,
+        let mut snapshot = ObjectSnapshot::default();
+        match self.view {
+            View::Object(object) => return object.snapshot(cells),
+            View::Hash(fields) => snapshot.fields = fields.snapshot(cells.clone()),
+            View::Set(members) => snapshot.members = members.snapshot(cells.clone()),
+            _ => {}
         }
+        if cells.start == 0 {
+            snapshot.scalar = self.scalar();
+            snapshot.expiries = self
+                .expiries()
+                .iter()
+                .map(|one| (one.dot, one.until))
+                .collect();
+        }
+        snapshot
     }
 
     /// Returns the part of a snapshot that format 5 introduced, for a range of cells. Returns `None` if that
@@ -519,24 +317,47 @@ impl<'a> Content<'a> {
         cells: &Range<u32>,
         history: &History,
     ) -> Option<PartsSnapshot<'a>> {
-        let part = match self {
-            Self::Object(object) => return object.parts_snapshot(cells, history),
-            Self::Counter(_) | Self::Hash(_) | Self::Set(_) => return None,
-            Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.snapshot(cells.clone())),
-            Self::List(list) => AnySnapshot::List(list.snapshot(cells.clone())),
+        let parts = match self.view {
+            View::Object(object) => return object.parts_snapshot(cells, history),
+            View::SortedSet(scores) => vec![AnySnapshot::SortedSet(scores.snapshot(cells.clone()))],
+            View::List(list) => vec![AnySnapshot::List(list.snapshot(cells.clone()))],
+            _ => Vec::new(),
         };
-        Some(PartsSnapshot {
-            parts: vec![part],
+
+        let time_of = |dot| self.write_by(|other| other == dot).map(|(at, _)| clock(at));
+        let sinces = if cells.start == 0 {
+            stored_sinces(&self.expiries(), time_of, history)
+        } else {
+            Vec::new()
+        };
+        (!parts.is_empty() || !sinces.is_empty()).then(|| PartsSnapshot {
+            parts,
+            sinces,
             ..PartsSnapshot::default()
         })
     }
 
-    /// Returns the estimated size of what readers see, in bytes, from at most `samples` entries.
-    pub(crate) fn memory(self, history: &History, samples: usize) -> usize {
-        match self.visible_part() {
-            Some(part) => part.memory(history, samples),
-            None => self.text(history).map_or(0, |text| text.len()),
+    /// Returns the memory outside of the key's entry, in bytes. That of collections is estimated from at most `samples`
+    /// entries.
+    pub(crate) fn memory(self, samples: usize) -> usize {
+        let mut memory = match self.view {
+            View::Counter([_]) => 0,
+            View::Counter(sums) => size_of_val(sums),
+            View::String(string) => string.memory(),
+            View::Object(object) => object.memory(samples),
+            _ => self.visible_part().map_or(0, |part| part.memory(samples)),
+        };
+
+        if self.stored_expiry.is_some() {
+            memory += SparseArray::<SingleExpiry>::BYTES_PER_VALUE;
         }
+        if self.expiry() != NEVER {
+            memory += Timeline::BYTES_PER_ENTRY;
+        }
+        if self.part().is_some_and(Fields::has_expiries) {
+            memory += FieldIndex::BYTES_PER_KEY;
+        }
+        memory
     }
 
     /// Returns the `OBJECT ENCODING` that Redis would choose with its default settings.
@@ -554,22 +375,105 @@ impl<'a> Content<'a> {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::collections::name::Name;
+/// Expiries, and the values that they hide.
+impl<'a> Content<'a> {
+    /// Returns the time from which the key is hidden, or [`NEVER`].
+    #[inline]
+    pub(crate) fn expiry(self) -> u64 {
+        match self.view {
+            View::Object(object) => object.expiry(),
+            _ => self.stored_expiry.map_or(NEVER, SingleExpiry::until),
+        }
+    }
 
-    #[test]
-    fn keys_and_counters_have_the_documented_sizes() {
-        assert_eq!(size_of::<Short>(), 17);
-        assert_eq!(size_of::<Option<(Name, Short)>>(), 38);
-        assert_eq!(size_of::<Option<[PackedSum; 2]>>(), 34);
-        let sizes = [
-            size_of::<Fields>(),
-            size_of::<Members>(),
-            size_of::<SortedSet>(),
-            size_of::<List>(),
-        ];
-        assert_eq!(sizes, [16; 4]);
+    /// Returns all expiries and marks.
+    #[inline]
+    pub(crate) fn expiries(self) -> Cow<'a, Expiries> {
+        match self.view {
+            View::Object(object) => Cow::Borrowed(&object.expiries),
+            _ => Cow::Owned(self.single_expiry().map(Expiries::from).unwrap_or_default()),
+        }
+    }
+
+    /// Returns the stored or implied expiry of a compact key.
+    #[inline]
+    pub(super) fn single_expiry(self) -> Option<SingleExpiry> {
+        match (self.stored_expiry, self.view) {
+            (None, View::String(string)) => PlainString::implied_expiry(string.dot_and_time()),
+            (stored, _) => stored.copied(),
+        }
+    }
+
+    /// Returns true for a compact key that has not expired at a time. It has no marks and no hidden values.
+    #[inline]
+    pub(crate) fn is_compact_at(self, now: u64) -> bool {
+        self.object().is_none() && self.expiry() > now
+    }
+
+    /// Iterates over this content, and then over the values that are set aside, if there are any.
+    pub(crate) fn with_expired(self) -> impl Iterator<Item = Self> {
+        let expired = self.object().and_then(|object| object.expired.as_ref());
+        std::iter::once(self).chain(expired.map(|expired| Self::from(&expired.content)))
+    }
+
+    /// Returns the expiry that hides the values that are set aside, or 0 if there are none.
+    pub(crate) fn hidden_until(self) -> u64 {
+        self.object().map_or(0, Object::hidden_until)
+    }
+
+    /// Returns the latest effective expiry up to `now`, or the one that hides the values set aside if that is later.
+    /// Returns 0 if there is neither.
+    pub(crate) fn last_passed_expiry(self, now: u64) -> u64 {
+        self.expiries().last(now).max(self.hidden_until())
+    }
+
+    /// Returns the times of the passed expiries that a change must keep, because they can still hide values. `passed`
+    /// is the [last one](Self::last_passed_expiry).
+    pub(crate) fn expiries_to_keep(self, passed: u64, history: &History) -> Vec<u64> {
+        let expiries = self.expiries();
+        let written = expiries.write_times(history);
+        expiries.kept(passed, |times| {
+            self.has(&|dot| times.contains(&written.at(dot)))
+        })
+    }
+
+    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some
+    /// incarnations the change number after which their values stay. Uses only numbers where they
+    /// suffice, because another site may have dropped the times of old changes. The time is then [`NEVER`].
+    pub(crate) fn bounds_of_hidden(
+        self,
+        until: u64,
+        history: &History,
+    ) -> (u64, BTreeMap<Incarnation, u64>) {
+        let expiries = self.expiries();
+        let written = expiries.write_times(history);
+
+        // Find each incarnation's first value that stays. `has` serves as a visitor here.
+        let bounds = RefCell::new(BTreeMap::new());
+        self.has(&|dot| {
+            if written.at(dot) >= until {
+                // Increments in the open frame get numbers after the known ones.
+                let before = history.known(dot.incarnation()).min(dot.number() - 1);
+                let mut bounds = bounds.borrow_mut();
+                let bound = bounds.entry(dot.incarnation()).or_insert(before);
+                *bound = before.min(*bound);
+            }
+            false
+        });
+        let bounds = bounds.into_inner();
+
+        let stays = |dot: Dot| {
+            bounds
+                .get(&dot.incarnation())
+                .is_some_and(|bound| dot.number() > *bound)
+        };
+        if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
+            // A clock was set back, so a hidden value comes after one that stays.
+            let marks = expiries.marks_after(until);
+            let bounds = marks.map(|mark| (mark.incarnation(), mark.number()));
+            return (until, bounds.collect());
+        }
+
+        (NEVER, bounds)
     }
 }

@@ -8,13 +8,10 @@
 //! the known changes, not on a clock. [`expiries`](crate::types::expiries) has the exact rules.
 //! In short, an expiry is *effective* unless another one has replaced or overruled it, as by extending the TTL in time.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-
 use serde_bytes::Bytes;
 
 use super::object::{Env, Object};
-use crate::causal::{Author, Dot, History, Incarnation, NEVER};
+use crate::causal::{Author, Dot, Incarnation, NEVER};
 use crate::types::string::expiry::open_increments;
 use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
 
@@ -41,60 +38,6 @@ impl Object {
         } else {
             self.expiries.first_mark()
         }
-    }
-
-    /// Returns the latest effective expiry up to `now`, or the one that hides the values set aside if that is later.
-    /// Returns 0 if there is neither.
-    pub(crate) fn last_passed_expiry(&self, now: u64) -> u64 {
-        self.expiries.last(now).max(self.hidden_until())
-    }
-
-    /// Returns the times of the passed expiries that a change must keep, because they can still hide values. `passed`
-    /// is the [last one](Self::last_passed_expiry).
-    pub(crate) fn expiries_to_keep(&self, passed: u64, history: &History) -> Vec<u64> {
-        let written = self.expiries.write_times(history);
-        self.expiries.kept(passed, |times| {
-            self.has(&|dot| times.contains(&written.at(dot)))
-        })
-    }
-
-    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some
-    /// incarnations the change number after which their values stay. Uses only numbers where they
-    /// suffice, because another site may have dropped the times of old changes. The time is then [`NEVER`].
-    pub(crate) fn bounds_of_hidden(
-        &self,
-        until: u64,
-        history: &History,
-    ) -> (u64, BTreeMap<Incarnation, u64>) {
-        let written = self.expiries.write_times(history);
-
-        // Find each incarnation's first value that stays. `has` serves as a visitor here.
-        let bounds = RefCell::new(BTreeMap::new());
-        self.has(&|dot| {
-            if written.at(dot) >= until {
-                // Increments in the open frame get numbers after the known ones.
-                let before = history.known(dot.incarnation()).min(dot.number() - 1);
-                let mut bounds = bounds.borrow_mut();
-                let bound = bounds.entry(dot.incarnation()).or_insert(before);
-                *bound = before.min(*bound);
-            }
-            false
-        });
-        let bounds = bounds.into_inner();
-
-        let stays = |dot: Dot| {
-            bounds
-                .get(&dot.incarnation())
-                .is_some_and(|bound| dot.number() > *bound)
-        };
-        if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
-            // A clock was set back, so a hidden value comes after one that stays.
-            let marks = self.expiries.marks_after(until);
-            let bounds = marks.map(|mark| (mark.incarnation(), mark.number()));
-            return (until, bounds.collect());
-        }
-
-        (NEVER, bounds)
     }
 
     /// Prepares for the write `dot`. If it follows an expiry that has passed, the older values are set aside
@@ -161,11 +104,6 @@ impl Object {
         let increments = open_increments(&counter, incarnation)?;
         let is_after_mark = increments.last.number() > self.expiries.mark_of(incarnation);
         is_after_mark.then(|| increments.clone())
-    }
-
-    /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
-    pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.strings().any(|string| string.has(test)) || self.all_parts().any(|part| part.has(test))
     }
 
     /// Iterates over this object, and then over the object with the values that are set aside, if there is one.

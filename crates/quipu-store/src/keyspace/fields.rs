@@ -19,6 +19,9 @@ pub(crate) struct FieldIndex {
 }
 
 impl FieldIndex {
+    /// The average memory for each key, in a B-tree of times and cells.
+    pub(super) const BYTES_PER_KEY: usize = 32;
+
     /// Updates the index for the key at a cell, from its `FieldTimes` before and after a change.
     pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
         self.count =

@@ -1,20 +1,24 @@
 //! Increments of counters. Most counters are *compact*, and their increments take a fast path.
 //!
-//! A compact counter has only one sum for each *writer*, which is an incarnation of a site. A counter with anything
-//! else, such as an expiry or a fraction, needs an `Object`, the general encoding of a key's content.
+//! A compact counter has only one sum for each *writer*, which is an incarnation of a site, and can have an expiry.
+//! A counter with anything else, such as a fraction, needs an `Object`, the general encoding of a key's content.
 //!
 //! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
 //! several increments of one counter become one change.
 
 use smallvec::SmallVec;
 
-use super::content::{Content, Short};
+use super::compact::follows_all_writes;
+use super::content::View;
+use super::entry::KeyEntry;
 use super::object::Env;
 use super::{Keyspace, NEVER, PREFETCHED};
 use crate::causal::{Author, Dot, History};
+use crate::collections::TableEntry;
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
+use crate::types::expiries::SingleExpiry;
 use crate::types::{Change, Target};
 
 /// Maximum number of pending counters, newest first, that a search examines.
@@ -24,7 +28,13 @@ impl Keyspace {
     /// Adds to a compact counter, or creates one, and returns its new value. Returns `None` and changes nothing if
     /// the increment needs [`Self::increment`].
     #[inline]
-    pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
+    pub(crate) fn quick_increment(
+        &mut self,
+        key: &[u8],
+        by: i64,
+        now: u64,
+        history: &History,
+    ) -> Option<i64> {
         if self.me >= INCARNATIONS {
             return None;
         }
@@ -39,13 +49,19 @@ impl Keyspace {
         };
 
         let Some(cell) = self.find(key) else {
-            let cell = self.insert(key, Short::Here(new()?));
+            let sum = new()?;
+            let cell = self.insert(key, |name| KeyEntry::OneSum(name, sum));
             self.count_of(key).alive += 1;
             self.pending.push((cell, 0));
             return Some(by);
         };
 
-        let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
+        let expiry = self.stored_expiry(cell);
+        if expiry <= now || !follows_all_writes(expiry, history) {
+            return None;
+        }
+
+        let partials = self.side.sums_mut(self.table.at_mut(cell)?)?;
         let sum = partials
             .iter()
             .map(PackedSum::total)
@@ -59,7 +75,7 @@ impl Keyspace {
             if partials.len() != 1 || !self.add_partial(cell, new()?) {
                 return None;
             }
-            self.pending.push((cell, 0));
+            self.add_pending(cell, 0, expiry);
             return Some(sum);
         };
 
@@ -67,25 +83,43 @@ impl Keyspace {
         let was_pending = own.is_pending();
         own.set(Dot::PENDING, before.checked_add(by)?)?;
         if !was_pending {
-            self.pending.push((cell, before));
+            self.add_pending(cell, before, expiry);
         }
         Some(sum)
     }
 
+    /// Returns the expiry of a compact key, or [`NEVER`].
+    #[inline]
+    fn stored_expiry(&self, cell: u32) -> u64 {
+        self.side
+            .expiries
+            .get(cell)
+            .map_or(NEVER, SingleExpiry::until)
+    }
+
+    /// Records the first increment of a counter in the open frame. `before` is this site's earlier sum.
+    #[inline]
+    fn add_pending(&mut self, cell: u32, before: i64, expiry: u64) {
+        self.pending.push((cell, before));
+        if expiry != NEVER {
+            self.written.push(cell);
+        }
+    }
+
     /// Adds a writer's sum to a compact counter. Returns false if the cell has other content.
     fn add_partial(&mut self, cell: u32, partial: PackedSum) -> bool {
-        let Some(short) = self.table.at_mut(cell) else {
+        let Some(entry) = self.table.at_mut(cell) else {
             return false;
         };
-        let Some(Content::Counter(partials)) = self.contents.get(short) else {
+        let Some(partials) = self.side.sums_mut(entry) else {
             return false;
         };
 
         let mut partials: SmallVec<[PackedSum; 4]> =
             partials.iter().copied().chain([partial]).collect();
         partials.sort_by_key(PackedSum::incarnation);
-        let new = self.contents.insert_partials(&partials);
-        self.contents.free(std::mem::replace(short, new));
+        self.side.free_sums(entry);
+        *entry = self.side.insert_sums(*entry.name(), &partials);
         true
     }
 
@@ -153,20 +187,14 @@ impl Keyspace {
                     .prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
 
-            if let Some((name, short)) = self.table.entry_mut(cell)
-                && let Some(partials) = self.contents.partials_mut(short)
-                && let Some(own) = partials
-                    .iter_mut()
-                    .find(|partial| partial.incarnation() == self.me && partial.is_pending())
-                && own.number_increments(known + 1).is_some()
+            let total = self
+                .number_compact(cell, known + 1)
+                .or_else(|| self.number_increments(cell, known + 1)?.as_integer());
+            if let Some(total) = total
+                && let Some((name, _)) = self.table.at(cell)
             {
                 known += 1;
-                writer.push(name, own.total(), before);
-            } else if let Some((name, total)) = self.number_increments(cell, known + 1)
-                && let Some(total) = total.as_integer()
-            {
-                known += 1;
-                writer.push(&name, total, before);
+                writer.push(name, total, before);
             }
         }
 
@@ -207,11 +235,11 @@ impl Keyspace {
 
     /// Returns true if the latest increments of a counter are not in a frame yet.
     fn is_pending(&self, cell: u32) -> bool {
-        match self.at(cell) {
-            Some((_, Content::Counter(partials))) => partials
+        match self.content_at(cell).map(|content| content.view) {
+            Some(View::Counter(partials)) => partials
                 .iter()
                 .any(|partial| partial.incarnation() == self.me && partial.is_pending()),
-            Some((_, Content::Object(object))) => object
+            Some(View::Object(object)) => object
                 .scalar
                 .increments_of(self.me)
                 .is_some_and(|own| own.last.number() == Dot::PENDING),
@@ -219,25 +247,27 @@ impl Keyspace {
         }
     }
 
-    /// Gives the pending increments at a cell the change number `number`. Returns the stored name and this site's
-    /// sum, or `None` if no increment is pending.
-    pub(crate) fn number_increments(
-        &mut self,
-        cell: u32,
-        number: u64,
-    ) -> Option<(Vec<u8>, Number)> {
-        let (name, short) = self.table.entry_mut(cell)?;
-        let name = name.to_vec();
-        let dot = Dot::new(self.me, number);
-
-        if let Some(object) = self.contents.object_mut(*short) {
-            return Some((name, object.scalar.number_increments(dot)?));
+    /// Gives the pending increments at a cell the change number `number`. Returns this site's sum, or `None` if no
+    /// increment is pending.
+    pub(crate) fn number_increments(&mut self, cell: u32, number: u64) -> Option<Number> {
+        if let Some(total) = self.number_compact(cell, number) {
+            return Some(total.into());
         }
 
-        let object = self.contents.expand(short)?;
-        let total = object.scalar.number_increments(dot);
-        self.contents.compact(short);
-        Some((name, total?))
+        let entry = self.table.at_mut(cell)?;
+        let object = self.side.expand(cell, entry)?;
+        let total = object.scalar.number_increments(Dot::new(self.me, number));
+        self.side.compact(cell, entry);
+        total
+    }
+
+    /// The fast path of [`Self::number_increments`].
+    #[inline]
+    fn number_compact(&mut self, cell: u32, number: u64) -> Option<i64> {
+        let mut sums = self.side.sums_mut(self.table.at_mut(cell)?)?.iter_mut();
+        let own = sums.find(|sum| sum.incarnation() == self.me && sum.is_pending())?;
+        own.number_increments(number)?;
+        Some(own.total())
     }
 
     /// Applies an increment of a counter, as [`Keyspace::apply`] does.
@@ -247,7 +277,14 @@ impl Keyspace {
         author: &Author<'_>,
         history: &History,
     ) {
-        if self.set_partial(increment, author.dot).is_some() {
+        let applied = match self.find(increment.key) {
+            None => self.create_counter(increment, author.dot),
+            Some(cell) if follows_all_writes(self.stored_expiry(cell), history) => {
+                self.set_sum(cell, increment, author.dot)
+            }
+            Some(_) => None,
+        };
+        if applied.is_some() {
             return;
         }
 
@@ -260,25 +297,22 @@ impl Keyspace {
         self.apply(&change, author, history);
     }
 
-    /// Sets one writer's sum of a counter without an object. Returns `None` if the general path is needed.
-    fn set_partial(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
-        let new = PackedSum::new(PartialSum {
-            first: dot.number(),
-            last: dot,
-            total: increment.total,
-        })?;
+    /// Creates a compact counter. Returns `None` if the general path is needed.
+    pub(super) fn create_counter(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
+        let sum = first_sum(increment, dot)?;
+        self.insert(increment.key, |name| KeyEntry::OneSum(name, sum));
+        self.count_of(increment.key).alive += 1;
+        Some(())
+    }
 
-        let Some(cell) = self.find(increment.key) else {
-            // A sum that does not start at 0 had its start removed, which needs an object.
-            if increment.before != 0 {
-                return None;
-            }
-            self.insert(increment.key, Short::Here(new));
-            self.count_of(increment.key).alive += 1;
-            return Some(());
-        };
+    /// Sets one writer's sum of a compact counter. Returns `None` if the general path is needed.
+    pub(super) fn set_sum(&mut self, cell: u32, increment: &Increment<'_>, dot: Dot) -> Option<()> {
+        // Such an incarnation could be mistaken for a folded sum.
+        if dot.incarnation() >= INCARNATIONS {
+            return None;
+        }
 
-        let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
+        let partials = self.side.sums_mut(self.table.at_mut(cell)?)?;
         match partials
             .iter_mut()
             .find(|partial| partial.incarnation() == dot.incarnation())
@@ -292,10 +326,21 @@ impl Keyspace {
                 None
             }
             Some(partial) => partial.set(dot.number(), increment.total),
-            None if increment.before == 0 => self.add_partial(cell, new).then_some(()),
-            None => None,
+            None => self
+                .add_partial(cell, first_sum(increment, dot)?)
+                .then_some(()),
         }
     }
+}
+
+/// Returns the sum that an increment begins. A sum that does not start at 0 had its start removed, which needs an object.
+fn first_sum(increment: &Increment<'_>, dot: Dot) -> Option<PackedSum> {
+    let sum = PackedSum::new(PartialSum {
+        first: dot.number(),
+        last: dot,
+        total: increment.total,
+    });
+    sum.filter(|_| increment.before == 0)
 }
 
 /// Returns the index of `cell`, searching only the newest [`MAX_SEARCHED`] entries.

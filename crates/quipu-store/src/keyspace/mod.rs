@@ -3,43 +3,44 @@
 //! A key stays in memory after it has expired or was removed, as long as a concurrent change may need its metadata. It
 //! is *alive* if it has a value, *hidden* if it is alive but has expired, and *visible* if it is alive and not hidden.
 //!
-//! - `content.rs`: the compact encodings of a key's content. `object.rs`: the general encoding.
+//! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
 //! - `expired.rs`: expired values in a key that also has newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
-//! - `increments.rs`, `plain.rs`: the fast paths of counters and of strings.
+//! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
 //! - `edited.rs`: the strings with logged edits.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
 
+mod compact;
 mod content;
 mod edited;
+mod entry;
 mod expired;
 mod fields;
 mod ids;
 mod increments;
 mod moves;
 mod object;
-pub(crate) mod plain;
 mod uses;
 
 use std::collections::BTreeSet;
 use std::hint::black_box;
-use std::ops::Bound;
 
 use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, History, INTERVAL, Incarnation};
-use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, PendingLookup, Table};
+use crate::collections::name::Name;
+use crate::collections::{
+    Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, PendingLookup, Timeline,
+};
 use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
-use crate::types::{
-    AnyChange, ApplyContext, Change, Fields, Generations, Kind, List, Members, Part, SortedSet,
-};
-pub(crate) use content::Content;
-use content::{Contents, Short, Unboxed};
+use crate::types::{AnyChange, Change, Fields, Generations};
+pub(crate) use content::{Content, View};
 pub(crate) use edited::EditConflict;
 use edited::EditedStrings;
+use entry::{KeyEntry, SideTables};
 use fields::FieldIndex;
 use ids::CountersWithIds;
 use moves::Moves;
@@ -87,11 +88,12 @@ impl Count {
     }
 }
 
+type KeyTable = EntryTable<KeyEntry, LARGE_BLOCK>;
+
 /// All keys of a store.
 pub struct Keyspace {
-    /// The stored names. Each has its content inline, or a reference into `contents`.
-    table: Table<Short, LARGE_BLOCK>,
-    contents: Contents,
+    table: KeyTable,
+    side: SideTables,
     /// The incarnation that the store writes as.
     me: Incarnation,
     /// Keys with leftovers: metadata that survived another site's concurrent removal, and that only this
@@ -111,10 +113,10 @@ pub struct Keyspace {
     /// The number of keys whose expiry has passed.
     expired: u64,
     /// The expiry and cell of each key that has an expiry.
-    expiries: BTreeSet<(u64, u32)>,
+    expiries: Timeline,
     /// The [cleanup time](Object::cleanup_time) and cell of each key that has marks, or has new values as
     /// well as expired ones.
-    cleanups: BTreeSet<(u64, u32)>,
+    cleanups: Timeline,
     /// The latest finite expiry that a concurrent "never expires" has overridden on any key.
     latest_overridden: u64,
     fields: FieldIndex,
@@ -143,8 +145,8 @@ pub struct Keyspace {
 impl Keyspace {
     pub(crate) fn new(seed: u64, me: Incarnation) -> Self {
         Self {
-            table: Table::new(seed),
-            contents: Contents::default(),
+            table: KeyTable::new(seed),
+            side: SideTables::default(),
             me,
             leftovers: Vec::new(),
             emptied_fields: Vec::new(),
@@ -154,8 +156,8 @@ impl Keyspace {
             now: 0,
             counted_until: (0, u32::MAX),
             expired: 0,
-            expiries: BTreeSet::new(),
-            cleanups: BTreeSet::new(),
+            expiries: Timeline::default(),
+            cleanups: Timeline::default(),
             latest_overridden: 0,
             fields: FieldIndex::default(),
             expired_fields: Vec::new(),
@@ -247,9 +249,7 @@ impl Keyspace {
     pub(crate) fn count_hidden(&mut self, max: usize) {
         let mut last = self.counted_until;
         let end = (self.now, u32::MAX);
-        let mut due = self
-            .expiries
-            .range((Bound::Excluded(last), Bound::Included(end)));
+        let mut due = self.expiries.after(last).take_while(|entry| *entry <= end);
 
         let mut counts = self.counts;
         let mut expired = 0;
@@ -261,7 +261,9 @@ impl Keyspace {
             last = next;
         }
 
-        self.counted_until = if due.next().is_some() { last } else { end };
+        let has_more = due.next().is_some();
+        drop(due);
+        self.counted_until = if has_more { last } else { end };
         self.counts = counts;
         self.expired += expired;
     }
@@ -281,7 +283,7 @@ impl Keyspace {
     }
 
     /// Returns the table of names, for scans.
-    pub(crate) const fn table(&self) -> &Table<Short, LARGE_BLOCK> {
+    pub(crate) const fn table(&self) -> &KeyTable {
         &self.table
     }
 
@@ -293,21 +295,30 @@ impl Keyspace {
 
     /// Returns all keys in the order of their cells, expired ones included.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Content<'_>)> {
-        self.table
-            .iter()
-            .filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
+        self.table.cells().from(0).filter_map(|cell| self.at(cell))
     }
 
     /// Returns the stored name and the content at a cell, even if the key has expired or has no value.
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
-        let (name, short) = self.table.at(cell)?;
-        Some((name, self.contents.get(short)?))
+        let (name, entry) = self.table.at(cell)?;
+        Some((name, self.side.content(cell, entry)?))
+    }
+
+    #[inline]
+    fn content_at(&self, cell: u32) -> Option<Content<'_>> {
+        self.side.content(cell, self.table.value_at(cell)?)
+    }
+
+    /// Returns the memory that a key adds to `used_memory`, in bytes. That of collections is estimated from at most
+    /// `samples` entries.
+    pub(crate) fn memory_of(name: &[u8], content: Content<'_>, samples: usize) -> usize {
+        KeyTable::entry_memory(name) + content.memory(samples)
     }
 
     /// Returns the content of a key, even if it has expired.
     #[inline]
     pub(crate) fn content(&self, key: &[u8]) -> Option<Content<'_>> {
-        self.contents.get(self.table.at(self.find(key)?)?.1)
+        self.content_at(self.find(key)?)
     }
 
     /// Returns the content of a key that has not expired at the time `now`. It may be metadata without a value.
@@ -336,15 +347,22 @@ impl Keyspace {
         let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
         let mut parts = SmallVec::<[_; PREFETCHED]>::new();
         let mut lookups = SmallVec::<[_; PREFETCHED]>::new();
+        if !self.expiries.is_empty() {
+            let expiries = cells
+                .iter()
+                .filter_map(|cell| self.side.expiries.get(*cell));
+            black_box(expiries.fold(0, |all, expiry| all ^ expiry.until()));
+        }
         for (index, cell) in cells.iter().enumerate() {
-            match self.at(*cell) {
-                None | Some((_, Content::Counter([_]))) => {}
-                Some((_, Content::Object(object))) => objects.push(object),
-                Some((_, part)) => {
-                    if let Some([_, member]) = names.get(index) {
-                        parts.push(part);
-                        lookups.push(part.begin_lookup(member));
-                    }
+            let Some(content) = self.content_at(*cell) else {
+                continue;
+            };
+            match (content.view, names.get(index)) {
+                (View::Object(object), _) => objects.push(object),
+                (View::Counter([_]), _) | (_, None) => {}
+                (_, Some([_, member])) => {
+                    parts.push(content);
+                    lookups.push(content.begin_lookup(member));
                 }
             }
         }
@@ -355,9 +373,16 @@ impl Keyspace {
                 .fold(false, |all, object| all ^ object.touch()),
         );
         black_box(objects.iter().fold(0, |all, object| {
-            all ^ object.scalar.touch() ^ object.expiries.touch()
+            let expired = object.expired.as_ref();
+            all ^ object.scalar.touch() ^ object.expiries.touch() ^ expired.map_or(0, |it| it.until)
         }));
 
+        black_box(
+            lookups
+                .iter()
+                .flatten()
+                .fold(0, |all, lookup| all ^ lookup.touch()),
+        );
         let member_cells: SmallVec<[u32; PREFETCHED]> = lookups
             .iter()
             .map(|lookup| {
@@ -375,13 +400,13 @@ impl Keyspace {
     }
 
     /// Returns the entries of an index of expiries, and prefetches their keys in batches.
-    fn prefetching<'a>(
-        &'a self,
-        mut entries: impl Iterator<Item = &'a (u64, u32)>,
+    fn prefetching(
+        &self,
+        mut entries: impl Iterator<Item = (u64, u32)>,
     ) -> impl Iterator<Item = (u64, u32)> {
         let batches = std::iter::from_fn(move || {
             let batch: SmallVec<[(u64, u32); PREFETCHED]> =
-                entries.by_ref().take(PREFETCHED).copied().collect();
+                entries.by_ref().take(PREFETCHED).collect();
             let cells: SmallVec<[u32; PREFETCHED]> = batch.iter().map(|(_, cell)| *cell).collect();
             self.table.prefetch(cells.iter().copied());
             self.prefetch(&cells, &[]);
@@ -413,55 +438,29 @@ impl Keyspace {
 
     /// Returns the cell of a key. A new key gets an empty object.
     fn find_or_insert(&mut self, key: &[u8]) -> u32 {
-        self.find(key).unwrap_or_else(|| {
-            let new = self.contents.insert_object(Object::default());
-            self.insert(key, new)
-        })
+        self.find(key)
+            .unwrap_or_else(|| self.insert(key, |name| KeyEntry::empty(name, None)))
     }
 
-    fn insert(&mut self, name: &[u8], content: Short) -> u32 {
-        let cell = self.table.insert(name, content);
+    fn insert(&mut self, name: &[u8], make: impl FnOnce(Name) -> KeyEntry) -> u32 {
+        let cell = self.table.insert_entry(name, make);
         self.cells[usize::from(namespace_of(name))].insert(cell);
         self.expected = cell;
         cell
     }
 
-    /// Applies a change to its key. Tries the fast paths of plain strings and single collections
-    /// first.
+    /// Applies a change to its key. Tries the fast paths of compact keys first.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let key = change.key();
-        let cell = if let Some(cell) = self.find(key) {
-            cell
-        } else if let Some(string) = plain::create(change, author, history) {
-            let new = self.contents.insert_object(string);
-            self.insert(key, new);
-            self.count_of(key).alive += 1;
-            return;
-        } else {
-            let new = match change.part() {
-                Some(Kind::Hash) => Fields::default().insert_into(&mut self.contents),
-                Some(Kind::Set) => Members::default().insert_into(&mut self.contents),
-                Some(Kind::SortedSet) => SortedSet::default().insert_into(&mut self.contents),
-                Some(Kind::List) => List::default().insert_into(&mut self.contents),
-                _ => self.contents.insert_object(Object::default()),
-            };
-            self.insert(key, new)
+        let cell = match self.find(key) {
+            Some(cell) => cell,
+            None if self.create_compact(change, author, history).is_some() => return,
+            None => self.insert(key, |name| KeyEntry::empty(name, change.part())),
         };
-
-        let Some((_, &short)) = self.table.at(cell) else {
-            return;
-        };
-        let applied = match self.contents.object_mut(short) {
-            Some(object) => plain::apply(object, change, author, history).map(|changed| {
-                let before = (true, changed.old_expiry);
-                self.recount(cell, namespace_of(key), before, changed.visibility());
-                if changed.new_expiry.is_none() {
-                    self.remove(cell);
-                }
-            }),
-            None => self.apply_to_part(cell, change, author, history),
-        };
-        if applied.is_none() {
+        if self
+            .apply_to_compact(cell, change, author, history)
+            .is_none()
+        {
             self.apply_to_object(cell, change, author, history);
         }
     }
@@ -500,7 +499,7 @@ impl Keyspace {
                 let passed = if history.times.latest() == 0 {
                     0
                 } else {
-                    object.last_passed_expiry(now)
+                    Content::from(&*object).last_passed_expiry(now)
                 };
                 has_leftovers = object.has_leftovers(me, passed);
                 emptied = change.named_field().filter(|field| {
@@ -508,10 +507,8 @@ impl Keyspace {
                         .part()
                         .is_some_and(|it: &Fields| it.is_emptied(field))
                 });
-            } else if author.dot.number() == history.known(me) {
-                // The change is new, not replayed.
-                is_expiring = change.can_add_value() && object.expiry() != NEVER;
             }
+            is_expiring = change.can_add_value() && object.expiry() != NEVER;
         });
         self.lazy_free = lazy_free;
 
@@ -528,8 +525,8 @@ impl Keyspace {
             self.emptied_fields
                 .push([change.key().to_vec(), field.to_vec()]);
         }
-        if is_expiring && self.written.last() != Some(&cell) {
-            self.written.push(cell);
+        if is_expiring {
+            self.record_write_with_expiry(cell, author, history);
         }
 
         if let Change::Part {
@@ -540,6 +537,15 @@ impl Keyspace {
             && content.part().is_some_and(Generations::is_disputed)
         {
             self.disputed.insert(cell);
+        }
+    }
+
+    /// Records a write to a key with an expiry, if this site has just made it. Replayed changes do not count.
+    fn record_write_with_expiry(&mut self, cell: u32, author: &Author<'_>, history: &History) {
+        let is_new =
+            author.dot.incarnation() == self.me && author.dot.number() == history.known(self.me);
+        if is_new && self.written.last() != Some(&cell) {
+            self.written.push(cell);
         }
     }
 
@@ -564,100 +570,16 @@ impl Keyspace {
         std::mem::take(&mut self.emptied_fields)
     }
 
-    /// Applies a change to a collection that is alone in its key. Returns `None` if it needs the slow path.
-    fn apply_to_part(
-        &mut self,
-        cell: u32,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        history: &History,
-    ) -> Option<()> {
-        let short = *self.table.at(cell)?.1;
-        let cx = ApplyContext {
-            author,
-            history,
-            mark: 0,
-            seed: self.seed,
-        };
-
-        let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
-            let fields = self
-                .contents
-                .part_mut::<Fields>(short)
-                .filter(|fields| !fields.has_expiries())?;
-            let was_visible = fields.is_visible();
-            fields.apply_to(field, change, &cx);
-            (was_visible, fields)
-        } else if let Change::WriteFields {
-            time,
-            fields: written,
-            ..
-        } = change
-        {
-            let fields = self
-                .contents
-                .part_mut::<Fields>(short)
-                .filter(|fields| !fields.has_expiries())?;
-            let was_visible = fields.is_visible();
-            fields.write(written, *time, author, self.seed);
-            (was_visible, fields)
-        } else if let Change::Part {
-            change: AnyChange::List(change),
-            ..
-        } = change
-        {
-            let list = self.contents.part_mut::<List>(short)?;
-            let was_visible = list.is_visible();
-            list.apply(change, &cx);
-            (was_visible, list)
-        } else if let Change::Part {
-            change: AnyChange::SortedSet(change),
-            ..
-        } = change
-        {
-            let scores = self.contents.part_mut::<SortedSet>(short)?;
-            let was_visible = scores.is_visible();
-            scores.apply(change, &cx);
-            (was_visible, scores)
-        } else {
-            let set = self.contents.part_mut::<Members>(short)?;
-            let was_visible = set.is_visible();
-            match change {
-                Change::Add { members, .. } => set.add(author, members, self.seed),
-                Change::Remove { members, .. } => set.remove(author, members),
-                _ => return None,
-            }
-            (was_visible, set)
-        };
-
-        let is_visible = part.is_visible();
-        let is_empty = part.is_empty();
-        if was_visible != is_visible {
-            let count = self.count_of(change.key());
-            count.alive = count.alive + usize::from(is_visible) - usize::from(was_visible);
-        }
-        if is_empty {
-            self.remove(cell);
-        }
-        Some(())
-    }
-
-    /// Returns true if a key has no content, or a [plain string](plain) that has not expired.
-    #[inline]
-    pub(crate) fn is_missing_or_plain(&self, key: &[u8]) -> bool {
-        let expiry = |content: Content<'_>| content.object().and_then(plain::expiry_of);
-        self.content(key)
-            .is_none_or(|content| expiry(content).is_some_and(|expiry| expiry > self.now))
-    }
-
     /// Changes the content at a cell as an object, and updates the counts and indexes. Afterwards it hides expired
     /// fields, and either compacts the content or removes the key if nothing is left.
     fn change_object(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
-        let Some((name, short)) = self.table.entry_mut(cell) else {
+        let Some(namespace) = self.table.at(cell).map(|(name, _)| namespace_of(name)) else {
             return;
         };
-        let namespace = namespace_of(name);
-        let Some(object) = self.contents.expand(short) else {
+        let Some(entry) = self.table.at_mut(cell) else {
+            return;
+        };
+        let Some(object) = self.side.expand(cell, entry) else {
             return;
         };
 
@@ -683,7 +605,9 @@ impl Keyspace {
 
         let new_cleanup_time = object.cleanup_time();
         if cleanup_time != new_cleanup_time {
-            self.cleanups.remove(&(cleanup_time, cell));
+            if cleanup_time > 0 {
+                self.cleanups.remove((cleanup_time, cell));
+            }
             if new_cleanup_time > 0 {
                 self.cleanups.insert((new_cleanup_time, cell));
             }
@@ -697,7 +621,7 @@ impl Keyspace {
         if object.is_empty() {
             self.remove(cell);
         } else {
-            self.contents.compact(short);
+            self.side.compact(cell, entry);
         }
         self.recount(cell, namespace, before, after);
     }
@@ -723,7 +647,7 @@ impl Keyspace {
         let (_, old) = before;
         let (_, new) = after;
         if old != new && old != NEVER {
-            self.expiries.remove(&(old, cell));
+            self.expiries.remove((old, cell));
         }
         if old != new && new != NEVER {
             self.expiries.insert((new, cell));
@@ -733,9 +657,10 @@ impl Keyspace {
     /// Removes the key at a cell, which another key can then reuse. The caller updates the counts and the index of
     /// expiries.
     fn remove(&mut self, cell: u32) {
-        if let Some((name, short)) = self.table.at(cell) {
+        if let Some((name, entry)) = self.table.at(cell) {
             self.cells[usize::from(namespace_of(name))].remove(cell);
-            self.contents.free(*short);
+            self.side.free_sums(entry);
+            self.side.expiries.remove(cell);
         }
         self.table.remove(cell);
         self.forget_uses(cell);
@@ -780,9 +705,9 @@ impl Keyspace {
 
     /// Makes a key's collections copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self, key: &[u8]) {
-        let has_parts = |content: Content<'_>| match content {
-            Content::Counter(_) => false,
-            Content::Object(object) => !object.parts.is_empty(),
+        let has_parts = |content: Content<'_>| match content.view {
+            View::Counter(_) | View::String(_) => false,
+            View::Object(object) => !object.parts.is_empty(),
             _ => true,
         };
 
@@ -798,10 +723,10 @@ impl Keyspace {
     /// Forgets the content of a key without a change, and frees it later if it is large.
     pub(crate) fn discard(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
-        if let Some((_, Content::Object(object))) = self.at(cell)
-            && let Some(expiry) = plain::expiry_of(object)
+        if let Some(content) = self.content_at(cell)
+            && matches!(content.view, View::Counter(_) | View::String(_))
         {
-            let before = (object.kind().is_some(), expiry);
+            let before = (true, content.expiry());
             self.recount(cell, namespace_of(key), before, (false, NEVER));
             return self.remove(cell);
         }
@@ -835,56 +760,56 @@ impl Keyspace {
 
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
     fn names_expiring_between(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
-        let due = self
-            .expiries
-            .range((since.saturating_add(1), 0)..=(until, u32::MAX));
-        let entries = due.filter_map(|(_, cell)| self.at(*cell));
+        let later = self.expiries.after((since, u32::MAX));
+        let due = later.take_while(move |(expiry, _)| *expiry <= until);
+        let entries = due.filter_map(|(_, cell)| self.at(cell));
         entries
             .filter(|(_, content)| content.is_alive())
             .map(|(name, _)| name)
     }
 
     /// Returns the keys of an index whose time is at most `until`, in order, starting after the position `after`.
-    /// Each item has the position, which is a time and a cell, the stored name, and the object.
-    pub(crate) fn objects_by_time(
+    /// Each item has the position, which is a time and a cell, the stored name, and the content.
+    pub(crate) fn by_time(
         &self,
         index: TimeIndex,
         after: (u64, u32),
         until: u64,
-    ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
+    ) -> impl Iterator<Item = ((u64, u32), &[u8], Content<'_>)> {
         let positions = match index {
             TimeIndex::Expiries => &self.expiries,
             TimeIndex::Cleanups => &self.cleanups,
         };
-        let entries = positions.range((Bound::Excluded(after), Bound::Unbounded));
+        let entries = positions.after(after);
         self.prefetching(entries.take_while(move |(expiry, _)| *expiry <= until))
             .filter_map(|entry| {
                 let (name, content) = self.at(entry.1)?;
-                Some((entry, name, content.object()?))
+                Some((entry, name, content))
             })
     }
 
     /// Returns the cells of the keys that expire more than `ahead` milliseconds from now, soonest
     /// first.
     pub(crate) fn next_to_expire(&self, ahead: u64) -> impl Iterator<Item = u32> {
-        let from = self.now.saturating_add(ahead).saturating_add(1);
-        self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
+        let later = self
+            .expiries
+            .after((self.now.saturating_add(ahead), u32::MAX));
+        later.map(|(_, cell)| cell)
     }
 
     /// Returns the (expiry, cell) entry that follows `other` in the index of expiries, or the first entry
     /// for `None`.
     pub(crate) fn expiring_after(&self, other: Option<(u64, u32)>) -> Option<(u64, u32)> {
-        let start = other.map_or(Bound::Unbounded, Bound::Excluded);
-        self.expiries
-            .range((start, Bound::Unbounded))
-            .next()
-            .copied()
+        other.map_or_else(
+            || self.expiries.first(),
+            |other| self.expiries.after(other).next(),
+        )
     }
 
     /// Returns the allocated memory that new keys can reuse: the cells of removed keys, and reserved
     /// capacity.
     pub fn spare_memory(&self) -> usize {
-        self.table.spare() + self.contents.spare()
+        self.table.spare() + self.side.spare()
     }
 
     /// Returns true if some key has an expiry, values hidden by an expiry, or an overridden expiry that
@@ -903,7 +828,7 @@ impl Keyspace {
             .first()
             .into_iter()
             .chain(self.cleanups.first());
-        first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
+        first.map(|(expiry, _)| expiry).min().unwrap_or(NEVER)
     }
 
     /// Returns the number of keys in memory. It includes expired keys, and keys of which only metadata is left.

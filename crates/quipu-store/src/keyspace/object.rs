@@ -22,12 +22,11 @@ use crate::collections::{Container, OVERHEAD};
 use crate::number::Number;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
-use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::types::hash::apply_to_field;
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields,
-    HllSketches, Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
+    HllSketches, Kind, Members, Part, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -63,7 +62,7 @@ pub(crate) struct ObjectSnapshot<'a> {
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
-/// Further content of an object in a snapshot of format 5.
+/// Further content of an object in a snapshot of format 5. Every key with a TTL has one, so the rare fields are boxed.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct PartsSnapshot<'a> {
     #[serde(borrow)]
@@ -72,19 +71,18 @@ pub(crate) struct PartsSnapshot<'a> {
     pub(crate) sinces: Vec<u64>,
     /// The values that are set aside.
     #[serde(borrow)]
-    pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>,
+    pub(crate) expired: Option<Box<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>>,
     /// The changed bits of the visible string, and of the one that is set aside.
-    pub(crate) bits: [Option<Cow<'a, Bits>>; 2],
+    pub(crate) bits: [Option<Box<Cow<'a, Bits>>>; 2],
     /// The edits of these two strings, since format 7. A chunk contains them separately.
     #[serde(skip)]
-    pub(crate) edits: [Option<Cow<'a, EditLog>>; 2],
+    pub(crate) edits: [Option<Box<Cow<'a, EditLog>>>; 2],
 }
 
 impl Object {
-    /// Creates an object that holds only a counter.
-    pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
+    pub(crate) fn of_scalar(scalar: Scalar) -> Self {
         Self {
-            scalar: Scalar::of_partials(partials),
+            scalar,
             ..Self::default()
         }
     }
@@ -93,18 +91,6 @@ impl Object {
         Self {
             parts: part.into(),
             ..Self::default()
-        }
-    }
-
-    /// Returns the sums of a counter in their compact encoding. Returns `None` if the object has anything else, or if
-    /// the sums do not fit.
-    #[inline]
-    pub(crate) fn partials(&self) -> Option<PartialSums> {
-        let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
-        if is_alone {
-            self.scalar.partials()
-        } else {
-            None
         }
     }
 
@@ -147,17 +133,15 @@ impl Object {
         }
     }
 
-    /// Returns the type of the object's only part. Returns `None` if there is another part, a string or an expiry.
-    #[inline]
-    pub(crate) fn only_part(&self) -> Option<Kind> {
-        let is_alone = self.scalar.is_empty() && self.expiries.is_empty() && self.expired.is_none();
-        if is_alone { self.parts.only() } else { None }
-    }
-
-    /// Returns true if the object has a string from a single write, and otherwise only expiries. Most keys qualify.
-    #[inline]
-    pub(crate) fn is_written_string(&self) -> bool {
-        self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
+    /// Returns the memory of the object, in bytes. That of collections is estimated from at most `samples` entries.
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let parts = self
+            .all_parts()
+            .map(|part| size_of_val(&**part) + part.memory(samples));
+        let objects = self
+            .with_expired()
+            .map(|object| size_of::<Self>() + object.scalar.memory());
+        objects.chain(parts).sum::<usize>() + self.expiries.memory()
     }
 
     #[inline]
@@ -585,9 +569,8 @@ impl Object {
         let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
 
-        let is_derived = |one: &Expiry| one.since == self.default_since(one.dot, history);
-        let sinces = if is_first && !self.expiries.iter().all(is_derived) {
-            self.expiries.iter().map(|one| one.since).collect()
+        let sinces = if is_first {
+            stored_sinces(&self.expiries, |dot| self.scalar.time_of(dot), history)
         } else {
             Vec::new()
         };
@@ -603,15 +586,15 @@ impl Object {
                 .parts
                 .iter()
                 .map(|part| part.snapshot(cells.clone()));
-            (scalar, parts.collect())
+            Box::new((scalar, parts.collect()))
         });
 
         let mut bits = [None, None];
         let mut edits = [None, None];
         if is_first {
             for (at, string) in self.strings().enumerate() {
-                bits[at] = string.bits_snapshot();
-                edits[at] = string.edits().map(Cow::Borrowed);
+                bits[at] = string.bits_snapshot().map(Box::new);
+                edits[at] = string.edits().map(Cow::Borrowed).map(Box::new);
             }
         }
 
@@ -653,15 +636,18 @@ impl Object {
             let since = sinces
                 .get(at)
                 .copied()
-                .unwrap_or_else(|| self.default_since(dot, env.history));
+                .unwrap_or_else(|| default_since(dot, self.scalar.time_of(dot), env.history));
             self.expiries.add(Expiry { dot, since, until });
         }
 
-        let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
-        let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
-        let hlls = (!hlls.is_empty()).then_some(AnySnapshot::Hll(hlls));
-        for part in fields.into_iter().chain(members).chain(hlls) {
-            self.parts.restore(part, name, env.seed);
+        if !fields.is_empty() {
+            self.parts.restore_as::<Fields>(fields, name, env.seed);
+        }
+        if !members.is_empty() {
+            self.parts.restore_as::<Members>(members, name, env.seed);
+        }
+        if !hlls.is_empty() {
+            self.parts.restore_as::<HllSketches>(hlls, name, env.seed);
         }
 
         if let Some(PartsSnapshot {
@@ -672,20 +658,21 @@ impl Object {
             ..
         }) = more
         {
-            self.scalar.restore_edits(edits, name);
-            self.scalar.restore_bits(bits, name);
+            self.scalar.restore_edits(edits.map(|edits| *edits), name);
+            self.scalar.restore_bits(bits.map(|bits| *bits), name);
             for part in parts {
                 self.parts.restore(part, name, env.seed);
             }
 
-            if let Some((scalar, parts)) = expired {
+            if let Some((scalar, parts)) = expired.map(|expired| *expired) {
                 let mut old = Self {
                     scalar: scalar.into_owned(),
                     ..Self::default()
                 };
                 old.scalar.rename(name);
-                old.scalar.restore_bits(old_bits, name);
-                old.scalar.restore_edits(old_edits, name);
+                old.scalar.restore_bits(old_bits.map(|bits| *bits), name);
+                old.scalar
+                    .restore_edits(old_edits.map(|edits| *edits), name);
                 for part in parts {
                     old.parts.restore(part, name, env.seed);
                 }
@@ -720,15 +707,28 @@ impl Object {
         self.recompute_split(env);
         self.tidy();
     }
+}
 
-    /// Returns the default start of an expiry, which snapshots omit: the time of the write that set
-    /// it.
-    fn default_since(&self, dot: Dot, history: &History) -> u64 {
-        let rounded = history.time(dot);
-        if rounded == 0 {
-            0
-        } else {
-            self.scalar.time_of(dot).unwrap_or(rounded)
-        }
+/// Returns the starts of expiries for a snapshot, or none if all are the [default](default_since). `time_of` returns the
+/// time of a change that has written the key's string.
+pub(super) fn stored_sinces(
+    expiries: &Expiries,
+    time_of: impl Fn(Dot) -> Option<u64>,
+    history: &History,
+) -> Vec<u64> {
+    let is_default = |one: &Expiry| one.since == default_since(one.dot, time_of(one.dot), history);
+    if expiries.iter().all(is_default) {
+        Vec::new()
+    } else {
+        expiries.iter().map(|one| one.since).collect()
+    }
+}
+
+/// Returns the default start of an expiry: the time at which its change has `written` the string, or else the rounded
+/// time of that change.
+fn default_since(dot: Dot, written: Option<u64>, history: &History) -> u64 {
+    match history.time(dot) {
+        0 => 0,
+        rounded => written.unwrap_or(rounded),
     }
 }

@@ -3,7 +3,7 @@
 use super::args::{Args, OptionParser, saturating_usize};
 use super::error::{ErrorReply, Result};
 use super::glob::glob_matches;
-use crate::collections::{Cells, Table};
+use crate::collections::{Cells, EntryTable, TableEntry};
 
 /// The number of entries beyond `COUNT` that one page may examine, to skip invisible ones such as expired keys.
 const MAX_SKIPPED: usize = 10_000;
@@ -101,9 +101,9 @@ impl<'a> Scan<'a> {
 
     /// Returns the next cursor, which is 0 at the end, and the matches among the next `count` visible entries. The page
     /// ends earlier once it has examined `count + MAX_SKIPPED` entries.
-    pub(crate) fn page<'b, V: Clone, const BLOCK: usize>(
+    pub(crate) fn page<'b, V, E: TableEntry<Value = V>, const BLOCK: usize>(
         &self,
-        table: &'b Table<V, BLOCK>,
+        table: &'b EntryTable<E, BLOCK>,
         cells: &Cells,
         is_visible: impl Fn(&[u8], &V) -> bool,
     ) -> (usize, Vec<(&'b [u8], &'b V)>) {

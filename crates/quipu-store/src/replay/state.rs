@@ -80,14 +80,9 @@ impl Replay {
         let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
         let mut due = Vec::new();
         let mut examined = 0;
-        for (position, name, object) in keys
-            .objects_by_time(TimeIndex::Expiries, after, NEVER)
-            .take(max)
-        {
-            let mut held = object
-                .expiries
-                .iter()
-                .filter(|expiry| expiry.until == position.0);
+        for (position, name, content) in keys.by_time(TimeIndex::Expiries, after, NEVER).take(max) {
+            let expiries = content.expiries();
+            let mut held = expiries.iter().filter(|expiry| expiry.until == position.0);
             if held.all(|expiry| may_release(expiry.dot)) {
                 due.push((name.to_vec(), real_expiry(position.0)));
             }

@@ -10,8 +10,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use smallvec::SmallVec;
+
 use crate::causal::History;
-use crate::keyspace::{Expiry, Keyspace, Object, TimeIndex};
+use crate::keyspace::{Content, Expiry, Keyspace, TimeIndex};
 use crate::types::hash::ScheduleEntry;
 use crate::types::{Fields, Scalar};
 
@@ -31,7 +33,7 @@ pub(super) struct ExpirySweep {
 impl ExpirySweep {
     /// Returns at most `max` keys whose expiry or cleanup time is after `since` and up to `until`, and that `is_due`
     /// accepts with that time. If `since` is above 0, the search stops at the first rejected key of each index, and
-    /// the next call with the same `since` resumes there. After its [cleanup time](Object::cleanup_time), a key may no
+    /// the next call with the same `since` resumes there. After its cleanup time, a key may no
     /// longer need its marks or its hidden values.
     pub(super) fn find(
         &mut self,
@@ -39,8 +41,8 @@ impl ExpirySweep {
         since: u64,
         until: u64,
         max: usize,
-        is_due: impl Fn(u64, &Object) -> bool,
-    ) -> Vec<Vec<u8>> {
+        is_due: impl Fn(u64, Content<'_>) -> bool,
+    ) -> Vec<SmallVec<[u8; 56]>> {
         let is_new = since == 0 || self.since != since;
         let mut positions = if is_new {
             [(since, u32::MAX); 2]
@@ -51,12 +53,12 @@ impl ExpirySweep {
         let mut due = Vec::new();
         for (index, last) in TimeIndex::ALL.into_iter().zip(&mut positions) {
             let mut misses = 0;
-            for (position, name, object) in keys.objects_by_time(index, *last, until) {
+            for (position, name, content) in keys.by_time(index, *last, until) {
                 if due.len() == max || misses == MAX_MISSES.saturating_mul(max) {
                     break;
                 }
-                if is_due(position.0, object) {
-                    due.push(name.to_vec());
+                if is_due(position.0, content) {
+                    due.push(SmallVec::from_slice(name));
                 } else if since > 0 {
                     break;
                 } else {
@@ -156,26 +158,26 @@ pub(super) struct FieldSweeps {
 /// Returns the times of the expiries that must stay when the values written from `since` on and expired by `until`
 /// are removed. Returns `None` if nothing can be removed, or if the key has a mark from after `until`.
 pub(super) fn kept_expiries(
-    object: &Object,
+    content: Content<'_>,
     history: &History,
     since: u64,
     until: u64,
 ) -> Option<Vec<u64>> {
-    let written = object.expiries.write_times(history);
-    let passed = object.last_passed_expiry(until);
+    let expiries = content.expiries();
+    let written = expiries.write_times(history);
+    let passed = content.last_passed_expiry(until);
     let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
     let is_removed = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
 
     let has_work =
-        object.expiries.iter().any(is_removed) || object.has(&|dot| is_hidden(dot) && is_new(dot));
-    if !has_work || object.expiries.marks_after(until + 1).next().is_some() {
+        expiries.iter().any(is_removed) || content.has(&|dot| is_hidden(dot) && is_new(dot));
+    if !has_work || expiries.marks_after(until + 1).next().is_some() {
         return None;
     }
 
-    let hides_more = since > 0 && object.has(&|dot| is_hidden(dot) && !is_new(dot));
-    let kept = object
-        .expiries
+    let hides_more = since > 0 && content.has(&|dot| is_hidden(dot) && !is_new(dot));
+    let kept = expiries
         .in_force()
         .filter(|expiry| !is_removed(expiry))
         .map(|expiry| expiry.until);

@@ -20,7 +20,6 @@ use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
 use crate::database::{RESERVED, key_at};
 use crate::format::{SERIES, SUSPENSIONS};
-use crate::keyspace::Content;
 use crate::mode::Mode;
 use crate::types::raft_group::{ELECTED, RaftGroup};
 use crate::types::string::value::CLOCK_BITS;
@@ -685,9 +684,6 @@ impl Store {
 
     /// Returns the home's epoch and the dot of the string under a key, if a decision has written it.
     fn decision_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key)
-            .and_then(Content::object)?
-            .scalar
-            .decision(&self.history)
+        self.get(key)?.scalar().decision(&self.history)
     }
 }

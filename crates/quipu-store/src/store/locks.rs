@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::Store;
 use crate::causal::real_expiry;
-use crate::keyspace::{Content, NEVER, Object, TimeIndex};
+use crate::keyspace::{Content, NEVER, TimeIndex};
 use crate::mode::Mode;
 use crate::types::raft_group::ELECTED;
 
@@ -38,11 +38,11 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
     let site = home.id().node;
 
     let needs_extension =
-        |store: &Store, expiry: u64, name: &[u8], object: &Object| match likelihood(
+        |store: &Store, expiry: u64, name: &[u8], content: Content<'_>| match likelihood(
             store,
             site.as_str(),
             name,
-            object,
+            content,
         ) {
             Some(LockLikelihood::Likely) => true,
             Some(LockLikelihood::Possible) => expiry <= slewed,
@@ -51,12 +51,12 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
     let expiring_until = |until: u64| {
         let mut names = Vec::new();
         for store in stores {
-            for ((expiry, _), name, object) in
+            for ((expiry, _), name, content) in
                 store
                     .keys
-                    .objects_by_time(TimeIndex::Expiries, (home.now, u32::MAX), until)
+                    .by_time(TimeIndex::Expiries, (home.now, u32::MAX), until)
             {
-                if needs_extension(store, expiry, name, object) {
+                if needs_extension(store, expiry, name, content) {
                     names.push(name);
                 }
                 if names.len() > MAX_PROLONGED {
@@ -80,12 +80,17 @@ enum LockLikelihood {
 }
 
 /// Returns how likely a key is a lock of the home `site`, or `None` if it cannot be one.
-fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option<LockLikelihood> {
+fn likelihood(
+    store: &Store,
+    site: &str,
+    name: &[u8],
+    content: Content<'_>,
+) -> Option<LockLikelihood> {
     let (_, home) = store.homes.home_of(name)?;
     if home.site != site || store.homes.mode_of(name) == Mode::Local {
         return None;
     }
-    if object.scalar.decision(&store.history).is_some() {
+    if content.scalar().decision(&store.history).is_some() {
         return Some(LockLikelihood::Likely);
     }
 
@@ -97,7 +102,10 @@ fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option
             || author.as_str() == site
             || store.history.time(dot) <= home.time
     };
-    let is_possible =
-        !object.is_written_string() && object.expiries.iter().any(|expiry| is_decided(expiry.dot));
+    let is_possible = !content.is_written_string()
+        && content
+            .expiries()
+            .iter()
+            .any(|expiry| is_decided(expiry.dot));
     is_possible.then_some(LockLikelihood::Possible)
 }

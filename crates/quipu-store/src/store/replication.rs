@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::Store;
 use super::events::{EventOrigin, FILTER_FIELD, class};
@@ -24,7 +25,7 @@ use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::{BASELINES, EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
-use crate::keyspace::{Content, Object, PREFETCHED, TimeIndex};
+use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::{Change, EditLog, Scalar, Target};
@@ -83,7 +84,10 @@ impl Store {
     /// Puts the pending increments of a counter into the open frame. `before` is the earlier sum.
     fn number_increments(&mut self, cell: u32, before: &Number) {
         let number = self.last_number() + 1;
-        if let Some((key, total)) = self.keys.number_increments(cell, number) {
+        if let Some(total) = self.keys.number_increments(cell, number)
+            && let Some((name, _)) = self.keys.table().at(cell)
+        {
+            let key = SmallVec::<[u8; 64]>::from_slice(name);
             let by = total.minus(before);
             self.append(&Change::Increment {
                 at: Target::key(&key),
@@ -122,14 +126,14 @@ impl Store {
         let open = self.open_changes();
         let mut key = Vec::new();
         for cell in written {
-            let Some((name, Content::Object(object))) = self.keys.at(cell) else {
+            let Some((name, content)) = self.keys.at(cell) else {
                 continue;
             };
-            let retained = object.expiries.to_retain(object.hidden_until(), &open);
+            let retained = content.expiries().to_retain(content.hidden_until(), &open);
             let Some((since, until)) = retained else {
                 continue;
             };
-            if !object.has_value() {
+            if content.object().is_some_and(|object| !object.has_value()) {
                 continue;
             }
 
@@ -644,13 +648,11 @@ impl Store {
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
         let keys = TimeIndex::ALL
             .into_iter()
-            .flat_map(|index| self.keys.objects_by_time(index, (0, 0), self.now));
-        let expiry = |(_, name, object): (_, &[u8], &Object)| {
-            let passed = object.last_passed_expiry(self.now);
-            let expiry = object
-                .expiries
-                .iter()
-                .find(|expiry| expiry.until == passed)?;
+            .flat_map(|index| self.keys.by_time(index, (0, 0), self.now));
+        let expiry = |(_, name, content): (_, &[u8], Content<'_>)| {
+            let passed = content.last_passed_expiry(self.now);
+            let expiries = content.expiries();
+            let expiry = expiries.iter().find(|expiry| expiry.until == passed)?;
             Some((name.to_vec(), expiry.start(), passed))
         };
         keys.filter_map(expiry).collect()

@@ -32,7 +32,7 @@ use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
 use crate::format::{BASELINES, SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
-use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PartsSnapshot};
+use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PREFETCHED, PartsSnapshot};
 use crate::types::{Change, EditLog};
 
 /// The position at which a chunk of a snapshot begins. The default is that of the first chunk.
@@ -121,7 +121,7 @@ type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
 /// The edits of strings, each with its index in the [`ChunkExtension`]. If there are any, they are encoded
 /// after the extension. Since format 7.
-type ChunkEdits<'a> = Vec<(usize, [Option<Cow<'a, EditLog>>; 2])>;
+type ChunkEdits<'a> = Vec<(usize, [Option<Box<Cow<'a, EditLog>>>; 2])>;
 
 /// The approximate size of a chunk, in bytes.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
@@ -374,10 +374,16 @@ impl Store {
 
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
+        let keys: Vec<_> = chunk.keys.iter().map(|(key, _)| [&key[..], &[]]).collect();
         for (index, (key, snapshot)) in chunk.keys.into_iter().enumerate() {
+            if index.is_multiple_of(PREFETCHED) {
+                self.keys
+                    .prefetch_keys(&keys[index..keys.len().min(index + PREFETCHED)]);
+            }
+
             let more = more.next_if(|(at, _)| *at == index).map(|(_, more)| more);
             self.keys.restore(key, |object| {
-                if index > 0 || !chunk.continues {
+                if (index > 0 || !chunk.continues) && !object.is_empty() {
                     *object = Object::default();
                 }
                 let env = Env {

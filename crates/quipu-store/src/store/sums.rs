@@ -12,7 +12,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::causal::{Dot, History, Incarnation};
-use crate::keyspace::{Content, Object};
+use crate::keyspace::{Content, View};
 use crate::number::Number;
 use crate::types::{Fields, FreedIncrements, Scalar, SeenSum, SeenSums, SortedSet, Target};
 
@@ -51,9 +51,9 @@ impl<'a> SumReader<'a> {
 
     /// Returns the sums in the string and all fields of a key. An incarnation's latest sum comes first.
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
-        match content {
-            Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
-            Content::Counter(partials) => {
+        match content.view {
+            View::String(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Vec::new(),
+            View::Counter(partials) => {
                 let others = partials
                     .iter()
                     .filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
@@ -61,9 +61,8 @@ impl<'a> SumReader<'a> {
                     .map(|sum| (None, self.wire_sum(sum.incarnation(), sum.total().into())))
                     .collect()
             }
-            Content::Hash(fields) => self.seen_sums(counters(fields)),
-            Content::Object(object) if object.is_written_string() => Vec::new(),
-            Content::Object(object) => self.seen_sums(scalars(object)),
+            View::Object(_) if content.is_written_string() => Vec::new(),
+            View::Hash(_) | View::Object(_) => self.seen_sums(scalars(content)),
         }
     }
 
@@ -76,9 +75,13 @@ impl<'a> SumReader<'a> {
         self.seen_sums(scalars.map(|scalar| (None, scalar)))
     }
 
-    /// Returns the sums in the string and fields of an object whose last increment passes `test`.
-    pub(super) fn in_object(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
-        self.matching_sums(scalars(object), test)
+    /// Returns the sums in the string and fields of a key whose last increment passes `test`.
+    pub(super) fn in_scalars(
+        &self,
+        content: Content<'_>,
+        test: impl Fn(Dot) -> bool,
+    ) -> OwnedIncrements {
+        self.matching_sums(scalars(content), test)
     }
 
     /// Returns the sums in all scores under a key, if `test` is true for their last increment.
@@ -206,18 +209,16 @@ pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
 
 /// Returns the sorted set of a key, and the one that an expiry has set aside.
 fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
-    let expired = content.object().and_then(|object| object.expired.as_ref());
-    content
-        .part()
-        .into_iter()
-        .chain(expired.and_then(|expired| expired.content.part()))
+    content.with_expired().filter_map(Content::part)
 }
 
 /// Returns the string and the fields with sums, also those that are set aside.
-fn scalars(object: &Object) -> impl Iterator<Item = NamedScalar<'_>> {
-    object.with_expired().flat_map(|part| {
-        std::iter::once((None, Cow::Borrowed(&part.scalar)))
-            .chain(part.part().into_iter().flat_map(counters))
+fn scalars(content: Content<'_>) -> impl Iterator<Item = NamedScalar<'_>> {
+    content.with_expired().flat_map(|half| {
+        let string = half.has_sums().then(|| (None, half.scalar()));
+        string
+            .into_iter()
+            .chain(half.part().into_iter().flat_map(counters))
     })
 }
 

@@ -16,7 +16,7 @@ use super::{class, fields};
 use crate::causal::{Dot, HELD, Version};
 use crate::database::{Databases, RESERVED};
 use crate::format::{RANKED_EXPIRIES, TIMED};
-use crate::keyspace::{Content, Expiry, NEVER, Object, PREFETCHED, plain};
+use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::expiries::NewExpiry;
@@ -67,21 +67,21 @@ impl Store {
         let Some(content) = self.keys.content(key) else {
             return;
         };
-        let Some(object) = content.object() else {
+        if content.is_compact_at(self.now) {
             return;
-        };
+        }
 
-        let expiry = object.expiry();
-        let passed = self.last_passed_expiry_of(object);
+        let expiry = content.expiry();
+        let passed = self.last_passed_expiry_of(content);
         if passed == 0 && (expiry <= self.now || expiry != NEVER && !content.is_alive()) {
             return self.clear(key);
         }
 
         let is_visible = || self.has(key);
-        let kept = || object.expiries_to_keep(passed, &self.history);
+        let kept = || content.expiries_to_keep(passed, &self.history);
         if self.format >= TIMED
-            && let Some(mark) = object
-                .expiries
+            && let Some(mark) = content
+                .expiries()
                 .new_mark(self.me, self.now, passed, is_visible, kept)
         {
             let NewExpiry {
@@ -103,18 +103,18 @@ impl Store {
     pub(crate) fn last_passed_expiry(&self, key: &[u8]) -> u64 {
         if self.keys.has_expiries() {
             self.keys
-                .object(key)
+                .content(key)
                 .map_or(0, |it| self.last_passed_expiry_of(it))
         } else {
             0
         }
     }
 
-    fn last_passed_expiry_of(&self, object: &Object) -> u64 {
-        if self.format < TIMED {
+    fn last_passed_expiry_of(&self, content: Content<'_>) -> u64 {
+        if self.format < TIMED || content.is_compact_at(self.now) {
             0
         } else {
-            object.last_passed_expiry(self.now)
+            content.last_passed_expiry(self.now)
         }
     }
 
@@ -131,11 +131,11 @@ impl Store {
 
         self.free_all_scores(key);
         // An expiry that has passed still hides older values.
-        let Some(object) = self.keys.object(key) else {
+        let Some(content) = self.keys.content(key) else {
             return;
         };
-        let keeps = object.expiries_to_keep(passed, &self.history);
-        let increments = self.sums().in_object(object, |_| true);
+        let keeps = content.expiries_to_keep(passed, &self.history);
+        let increments = self.sums().in_scalars(content, |_| true);
         let increments = freed(&increments);
         let key = Bytes::new(key);
         self.change(&Change::Free {
@@ -234,13 +234,13 @@ impl Store {
             since,
             until,
             keeps,
-        } = match self.keys.object(key) {
-            Some(object) => {
-                let passed = self.last_passed_expiry_of(object);
-                let rank = self.expiry_rank(object, passed, is_of_write);
-                let kept = object.expiries_to_keep(passed, &self.history);
-                object
-                    .expiries
+        } = match self.keys.content(key) {
+            Some(content) => {
+                let passed = self.last_passed_expiry_of(content);
+                let rank = self.expiry_rank(content, passed, is_of_write);
+                let kept = content.expiries_to_keep(passed, &self.history);
+                content
+                    .expiries()
                     .new_expiry(self.now, passed, until, rank, kept)
             }
             None => NewExpiry {
@@ -259,21 +259,21 @@ impl Store {
 
     /// Returns the *rank* of a new expiry: the time of the write to which it belongs, so that both win or lose together
     /// against concurrent ones. Returns `None` if there is no such write, or the format has no ranks.
-    fn expiry_rank(&self, object: &Object, passed: u64, is_of_write: bool) -> Option<u64> {
+    fn expiry_rank(&self, content: Content<'_>, passed: u64, is_of_write: bool) -> Option<u64> {
         if self.format < RANKED_EXPIRIES {
             return None;
         }
         if is_of_write {
-            let (time, _) = object.scalar.write_by(|dot| dot.incarnation() == self.me)?;
+            let (time, _) = content.write_by(|dot| dot.incarnation() == self.me)?;
             return Some(time);
         }
 
         let has_write = || {
-            object
-                .strings()
-                .any(|string| string.write_by(|_| true).is_some())
+            content
+                .with_expired()
+                .any(|half| half.write_by(|_| true).is_some())
         };
-        object.expiries.rank_to_inherit(passed, has_write)
+        content.expiries().rank_to_inherit(passed, has_write)
     }
 
     /// Removes the expiry of a key. Returns false if there is none.
@@ -310,17 +310,15 @@ impl Store {
             |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
         let due = self
             .sweep
-            .find(&self.keys, since, until, max, |time, object| {
+            .find(&self.keys, since, until, max, |time, content| {
+                let expiries = content.expiries();
                 let is_own =
                     |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
                 // Only one site needs to remove the key. The other sites take over after a delay.
                 let is_due = self.format < TIMED
                     || time + TAKEOVER_DELAY <= until
-                    || object.expiries.iter().any(is_own);
-                let mut passed = object
-                    .expiries
-                    .iter()
-                    .filter(|expiry| expiry.until <= until);
+                    || expiries.iter().any(is_own);
+                let mut passed = expiries.iter().filter(|expiry| expiry.until <= until);
                 is_due && passed.all(|expiry| is_known(expiry.dot))
             });
 
@@ -354,11 +352,18 @@ impl Store {
     /// Removes the values of a key that were written from `since` on and have expired by `until`, and the expiries
     /// that hide nothing else. Leaves a key with a stock alone while a member is unlinked (`since` is not 0).
     fn free_expired(&mut self, key: &[u8], since: u64, until: u64) {
-        let Some(object) = self.keys.object(key) else {
+        let Some(content) = self.keys.content(key) else {
             return;
         };
-        if since == 0 && plain::has_expired(object, until, &self.history) {
-            // Nothing stays, so there are no bounds to compute.
+        let expiry = content.expiry();
+        let is_hidden = |dot| expiry <= until && self.history.time(dot) < expiry;
+        let is_one_hidden_value = match content.view {
+            View::String(string) => is_hidden(string.dot_and_time().0),
+            View::Counter([sum]) => sum.incarnation() == self.me && is_hidden(sum.last()),
+            _ => false,
+        };
+        if since == 0 && is_one_hidden_value {
+            // Nothing stays, and there are no bounds or sums to compute.
             return self.change(&Change::Free {
                 key: Bytes::new(key),
                 from: 0,
@@ -371,22 +376,27 @@ impl Store {
 
         // Keep a stock whole: an unlinked member could extend its TTL, and revive the older units without the newer
         // sales.
-        if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
+        if since > 0
+            && content
+                .with_expired()
+                .filter_map(Content::part)
+                .any(is_stock)
+        {
             return;
         }
-        let Some(keeps) = kept_expiries(object, &self.history, since, until) else {
+        let Some(keeps) = kept_expiries(content, &self.history, since, until) else {
             return;
         };
 
-        let until = object.last_passed_expiry(until);
+        let until = content.last_passed_expiry(until);
         let (increments, scores) = {
-            let written = object.expiries.write_times(&self.history);
+            let written = content.expiries().write_times(&self.history);
             let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
-            let increments = self.sums().in_object(object, is_old);
-            let scores = self.sums().in_scores(Content::Object(object), is_old);
+            let increments = self.sums().in_scalars(content, is_old);
+            let scores = self.sums().in_scores(content, is_old);
             (increments, scores)
         };
-        let (until, marks) = object.bounds_of_hidden(until, &self.history);
+        let (until, marks) = content.bounds_of_hidden(until, &self.history);
         let marks = marks
             .into_iter()
             .map(|(incarnation, last)| (self.history.id(incarnation), last))
@@ -433,12 +443,14 @@ impl Store {
         self.notify(key);
     }
 
-    /// Adds to a counter in the compact encoding ([`Content::Counter`]), or creates one, and returns its new value.
+    /// Adds to a counter in the compact encoding ([`View::Counter`]), or creates one, and returns its new value.
     /// Returns `None` if the key needs [`Self::increment`], or on overflow.
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
-        let sum = self.keys.quick_increment(key, by)?;
+        let sum = self
+            .keys
+            .quick_increment(key, by, self.now, &self.history)?;
         self.replay.track_increment(key, || by.into());
         if self.is_observed() {
             self.notify(key);
@@ -450,32 +462,30 @@ impl Store {
     /// earlier incarnations into one, if that is possible.
     pub(crate) fn fold_sums(&mut self, at: Target<'_>) {
         self.before_change(at.key);
-        let content = self.keys.content(at.key);
-        let scalar = match content {
-            None | Some(Content::Counter([_])) => return,
-            // An expired counter is not worth folding.
-            Some(content) if content.expiry() <= self.now => return,
-            Some(Content::Object(object)) if object.expired.is_some() => return,
+        // An expired counter is not worth folding.
+        let Some(content) = self.keys.get(at.key, self.now) else {
+            return;
+        };
+        let ids = content.object().and_then(|object| object.ids());
+        let scalar = match content.view {
+            View::Counter([_]) => return,
+            View::Object(object) if object.expired.is_some() => return,
             // Duplicate increments with one idempotency id are excluded. A folded sum would hide which it contains.
-            Some(Content::Object(object)) if object.ids().is_some_and(Ids::has_exclusions) => {
-                return;
-            }
-            Some(Content::Hash(fields))
+            View::Object(_) if ids.is_some_and(Ids::has_exclusions) => return,
+            View::Hash(fields)
                 if at
                     .field
                     .is_some_and(|field| !fields.has_several_sums(field)) =>
             {
                 return;
             }
-            Some(content) => content.counter_at(&at),
+            _ => content.counter_at(&at),
         };
 
         let is_whole = |scalar: &Scalar| {
             timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now)
         };
-        let has_ids = content
-            .and_then(|content| content.object()?.ids())
-            .is_some();
+        let has_ids = ids.is_some();
         let folded = scalar
             .filter(|scalar| is_whole(scalar))
             .filter(|scalar| !(has_ids && self.may_be_duplicated(scalar)))

@@ -26,9 +26,10 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, HELD, History, Incarnation, NEVER, interval, real_expiry};
+use crate::collections::memory;
 use crate::types::string::value::clock;
 
-/// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every string key.
+/// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every key with a TTL.
 const RETAINED: u64 = 1 << 63;
 
 /// The bit of [`Expiry::since`] that is set in a ranked expiry, which also has the epoch of its write. The time
@@ -58,7 +59,15 @@ pub(crate) struct NewExpiry {
 
 /// All expiries of a key that no later one has replaced.
 #[derive(Clone, Default)]
-pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
+pub(crate) struct Expiries(SmallVec<[Expiry; 2]>);
+
+/// The usual expiries of a key: one that is no mark and ends after time 0, and at most one retained copy of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SingleExpiry {
+    expiry: Expiry,
+    /// The change that has retained it.
+    retained: Option<Dot>,
+}
 
 /// The times at which the values of one key were written.
 pub(crate) struct WriteTimes<'a> {
@@ -142,6 +151,50 @@ impl Expiry {
     }
 }
 
+impl SingleExpiry {
+    /// Returns `None` for a mark, and for an expiry that ends at time 0.
+    #[inline]
+    pub(crate) fn new(expiry: Expiry) -> Option<Self> {
+        (expiry.until > 0 && !expiry.is_mark()).then_some(Self {
+            expiry,
+            retained: None,
+        })
+    }
+
+    /// Returns the time from which the key is hidden, or [`NEVER`].
+    pub(crate) const fn until(&self) -> u64 {
+        self.expiry.until
+    }
+
+    /// Returns true if a change of this author replaces both the expiry and its copy.
+    #[inline]
+    pub(crate) fn is_seen_by(&self, author: &Author<'_>) -> bool {
+        author.has_seen(self.expiry.dot) && self.retained.is_none_or(|dot| author.has_seen(dot))
+    }
+
+    /// Does what [`Expiries::add_retained`] does. Returns `None` and changes nothing if the result is no single expiry.
+    pub(crate) fn retain(&mut self, author: &Author<'_>, since: u64, until: u64) -> Option<()> {
+        let fits = self.copy(author.dot) == Expiry::retained(author.dot, since, until)
+            && !self.expiry.is_retained()
+            && self.retained.is_none_or(|dot| author.has_seen(dot));
+        fits.then(|| self.retained = Some(author.dot))
+    }
+
+    const fn copy(&self, dot: Dot) -> Expiry {
+        Expiry::retained(dot, self.expiry.start(), self.expiry.until)
+    }
+}
+
+impl From<SingleExpiry> for Expiries {
+    #[inline]
+    fn from(single: SingleExpiry) -> Self {
+        Self(match single.retained {
+            Some(dot) => SmallVec::from_buf([single.expiry, single.copy(dot)]),
+            None => SmallVec::from_buf_and_len([single.expiry; 2], 1),
+        })
+    }
+}
+
 impl Expiries {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -157,23 +210,22 @@ impl Expiries {
         self.0.last().map_or(0, |expiry| expiry.until)
     }
 
-    /// Returns the expiry, if there is exactly one, and it is no mark and ends after time 0. It can be `NEVER`.
-    #[inline]
-    pub(crate) fn only(&self) -> Option<&Expiry> {
-        match &self.0[..] {
-            [one] if one.until > 0 && !one.is_mark() => Some(one),
-            _ => None,
-        }
+    /// Returns the memory outside of this value, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        memory::of_small_vec(&self.0)
     }
 
-    /// Returns the expiry, if there is exactly one. Unlike [`Self::only`], it can be a mark.
+    /// Returns the compact encoding of these expiries, if they have one.
     #[inline]
-    pub(crate) fn only_mut(&mut self) -> Option<&mut Expiry> {
-        if let [one] = &mut self.0[..] {
-            Some(one)
-        } else {
-            None
+    pub(crate) fn single(&self) -> Option<SingleExpiry> {
+        let (first, rest) = self.0.split_first()?;
+        let mut single = SingleExpiry::new(*first)?;
+        match rest {
+            [] => {}
+            [copy] if *copy == single.copy(copy.dot) => single.retained = Some(copy.dot),
+            _ => return None,
         }
+        Some(single)
     }
 
     /// Returns the first effective expiry after `time`, or [`NEVER`].
@@ -197,6 +249,12 @@ impl Expiries {
     pub(crate) fn last(&self, time: u64) -> u64 {
         if self.0.iter().all(|expiry| expiry.until > time) {
             return 0;
+        }
+        if let [one] = &self.0[..]
+            && !one.is_mark()
+            && one.until != NEVER
+        {
+            return one.until;
         }
         self.effective()
             .filter(|until| *until <= time)
@@ -261,6 +319,11 @@ impl Expiries {
     pub(crate) fn kept(&self, passed: u64, has_value_in: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
         if passed == 0 && self.0.iter().all(|expiry| expiry.until > 0) {
             return Vec::new();
+        }
+
+        // Usually, only one expiry has passed.
+        if self.0.iter().all(|expiry| expiry.until >= passed) && passed > 0 {
+            return vec![passed];
         }
 
         let has_passed = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
@@ -382,7 +445,10 @@ impl Expiries {
             // During a replay, the expiry that this very change adds can already be there.
             expiry.dot != author.dot && (is_kept || !author.has_seen(expiry.dot))
         });
-        self.0.shrink_to_fit();
+        // Another expiry usually follows.
+        if self.0.len() < self.0.inline_size() {
+            self.0.shrink_to_fit();
+        }
     }
 
     /// Adds a retained expiry. It replaces the retained ones that the author had seen and that end after `since`.

@@ -69,7 +69,7 @@ pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
 pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
-pub(crate) use string::{Bits, EditLog, Increments, PartialSums, Scalar, Text, Visible};
+pub(crate) use string::{Bits, EditLog, Increments, PlainString, Scalar, Text, Visible};
 #[cfg(test)]
 pub(crate) use tests::Notes;
 pub(crate) use zset::SortedSet;
@@ -120,14 +120,6 @@ fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
     } else {
         all
     }
-}
-
-/// Returns the estimated size of `len` entries, from the sizes of some of them.
-fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
-    let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| {
-        (samples + 1, sum + size as u128)
-    });
-    usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
 }
 
 /// Appends a count and that many strings, as RDB.
@@ -268,8 +260,8 @@ pub(crate) trait Part: Container {
         type_byte::STRING
     }
 
-    /// Returns the estimated size in memory, from the names and values of at most `samples` entries.
-    fn memory(&self, history: &History, samples: usize) -> usize;
+    /// Returns the memory outside of this value, in bytes. It is estimated from at most `samples` entries or chunks.
+    fn memory(&self, samples: usize) -> usize;
 
     /// Returns the content without site-specific data: equal for sites that know the same changes.
     #[cfg(test)]

@@ -35,10 +35,10 @@ impl Parts {
         self.0.is_empty()
     }
 
-    /// Returns the type of the only part, or `None` if there is not exactly one.
-    pub(crate) fn only(&self) -> Option<Kind> {
-        if let [part] = &self.0[..] {
-            Some(part.kind())
+    /// Returns the only part, or `None` if there is not exactly one.
+    pub(crate) fn only_mut(&mut self) -> Option<&mut AnyPart> {
+        if let [part] = &mut self.0[..] {
+            Some(part)
         } else {
             None
         }
@@ -113,6 +113,18 @@ impl Parts {
                 Err(at) => self.0.insert(at, part),
             }
         }
+    }
+
+    /// Adds the entries of a snapshot to the part of their type. See [`Self::restore`].
+    pub(crate) fn restore_as<T: Typed>(
+        &mut self,
+        snapshot: T::Snapshot<'_>,
+        name: &impl Fn(Dot) -> Dot,
+        seed: u64,
+    ) {
+        let part = self.get_mut::<T>(seed);
+        part.restore(snapshot, name, seed);
+        part.compact();
     }
 
     /// Drops empty parts.
@@ -245,12 +257,7 @@ macro_rules! types {
             /// Adds the entries of a snapshot. `name` translates their dots to the incarnation indexes of this store.
             pub(crate) fn restore(&mut self, snapshot: AnySnapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
                 match snapshot {
-                    $($(#[$only])* AnySnapshot::$kind(snapshot) => {
-                        let part = self.get_mut::<$content>(seed);
-                        part.expand(seed);
-                        part.restore(snapshot, name);
-                        part.compact();
-                    })*
+                    $($(#[$only])* AnySnapshot::$kind(snapshot) => self.restore_as::<$content>(snapshot, name, seed),)*
                 }
             }
         }

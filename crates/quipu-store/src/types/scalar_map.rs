@@ -242,12 +242,9 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn compact(&mut self) {
-        let scalars = self
-            .iter()
-            .map(|(name, scalar)| (name, scalar.into_owned()));
         if let Some(block) = self
             .table()
-            .and_then(|table| Block::of(table.len(), scalars))
+            .and_then(|table| Block::of(table.len(), self.iter()))
         {
             *self = Self::Small(block);
         }
@@ -275,10 +272,21 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         }
     }
 
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
-        let large = self.large_mut(0);
-        for (key, mut scalar) in snapshot {
+    fn restore(&mut self, mut snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
+        for (_, scalar) in &mut snapshot {
             scalar.to_mut().rename(name);
+        }
+
+        let entries = snapshot.iter().map(|(key, scalar)| (&key[..], &**scalar));
+        if self.is_empty()
+            && let Some(block) = Block::of(snapshot.len(), entries)
+        {
+            *self = Self::Small(block);
+            return;
+        }
+
+        let large = self.large_mut(seed);
+        for (key, scalar) in snapshot {
             large.change(key, |slot| *slot = scalar.into_owned());
         }
     }

@@ -15,6 +15,7 @@ use super::change::{Change, FieldSum};
 use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD, Slab};
+use crate::keyspace::Object;
 use crate::store::Portable;
 use crate::testing::{id, pass, say, store};
 use crate::{Receipt, Reply, Store};
@@ -119,9 +120,10 @@ fn generic_commands_work_on_a_new_type() {
         say(&mut store, "OBJECT ENCODING k"),
         Reply::Bulk("slab".into())
     );
+    let size = 49 + size_of::<Object>() + size_of::<Notes>() + 2 * (ENTRY + 3);
     assert_eq!(
         say(&mut store, "MEMORY USAGE k"),
-        Reply::Integer(40 + 1 + 2 * (40 + 3))
+        Reply::Integer(size.try_into().unwrap())
     );
     assert_eq!(say(&mut store, "COPY k l"), Reply::Integer(1));
     say(&mut store, "RENAME l m");
@@ -172,7 +174,7 @@ impl Part for Notes {
         "slab"
     }
 
-    fn memory(&self, _: &History, _: usize) -> usize {
+    fn memory(&self, _: usize) -> usize {
         self.iter().map(|(_, note)| ENTRY + note.len()).sum()
     }
 
@@ -232,7 +234,7 @@ impl Container for Notes {
         notes.map(|(dot, note)| (*dot, Bytes::new(note))).collect()
     }
 
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot, _: u64) {
         for (dot, note) in snapshot {
             self.add(name(dot), note);
         }

@@ -176,11 +176,21 @@ fn memory_usage_extrapolates_from_samples() {
     let mut store = store();
     call(
         &mut store,
-        &format!("RPUSH l {} {}", "x ".repeat(1000), "y".repeat(50_000)),
+        &format!("RPUSH l {} {}", "x ".repeat(10_000), "y".repeat(500_000)),
     );
     let usage = ["", "SAMPLES 2000", "SAMPLES 0"]
         .map(|args| call(&mut store, &format!("MEMORY USAGE l {args}")));
-    assert_eq!(usage, [41_082, 91_081, 91_081].map(Reply::Integer));
+    let [
+        Reply::Integer(few),
+        Reply::Integer(many),
+        Reply::Integer(all),
+    ] = usage
+    else {
+        panic!("{usage:?}");
+    };
+    assert!((10_000..100_000).contains(&few), "{few}");
+    assert!((510_000..600_000).contains(&all), "{all}");
+    assert_eq!(many, all);
 }
 
 #[test]

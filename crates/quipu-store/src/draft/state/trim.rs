@@ -10,9 +10,8 @@ use super::{apply, copy, enter, leave, load, rebuild};
 use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::RESERVED;
 use crate::frame::Parsed;
-use crate::keyspace::{Content, Object};
+use crate::keyspace::{Content, Keyspace, Object};
 use crate::store::Store;
-use crate::types::ENTRY;
 
 /// Estimated size from which a key is worth keeping between uses, in bytes.
 const LARGE_KEY_BYTES: usize = 4 << 10;
@@ -84,7 +83,7 @@ pub fn memory(draft: &Store) -> (usize, usize) {
     keys.fold((0, 0), |(keys, bytes), (name, content)| {
         (
             keys + 1,
-            bytes + ENTRY + name.len() + content.memory(&draft.history, MAX_PACKED_ENTRIES),
+            bytes + Keyspace::memory_of(name, content, MAX_PACKED_ENTRIES),
         )
     })
 }
@@ -123,7 +122,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     let mut outdated = BTreeSet::new();
     source.draft_sync.retain(&mut |name, hold: &mut Hold| {
         let content = draft.keys.content(name);
-        let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE_KEY_BYTES;
+        let is_large = |content: Content<'_>| content.memory(1) >= LARGE_KEY_BYTES;
         let is_used = std::mem::take(&mut hold.is_used)
             || draft.watches.has(name)
             || draft.watches.is_swapped();
@@ -188,10 +187,10 @@ fn sweep(draft: &mut Store, source: &mut Store) {
         && let Some(cell) = cells.next()
     {
         let has_leftovers = |object: &Object| {
-            !object.is_written_string() && object.has_leftovers(me, object.last_passed_expiry(now))
+            object.has_leftovers(me, Content::from(object).last_passed_expiry(now))
         };
         match source.keys.at(cell) {
-            Some((name, Content::Object(object))) if has_leftovers(object) => {
+            Some((name, content)) if content.object().is_some_and(has_leftovers) => {
                 found.push(name.to_vec());
             }
             _ => misses += 1,

@@ -143,6 +143,9 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
         ];
         let [reply, expected] = if line.starts_with('?') {
             replies.map(sorted)
+        } else if line.starts_with("MEMORY") {
+            // Copies of a key differ in their spare capacity.
+            replies.map(|reply| Reply::Integer(matches!(reply, Reply::Integer(1..)).into()))
         } else {
             replies
         };

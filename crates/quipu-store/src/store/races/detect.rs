@@ -331,8 +331,8 @@ impl<'a> Unseen<'a> {
         time: u64,
         value: Option<&[u8]>,
     ) -> Option<Found<'static>> {
-        let object = self.content(name).and_then(Content::object);
-        let own = object.and_then(|object| object.scalar.write_by(|dot| self.is_unseen(dot)));
+        let content = self.content(name);
+        let own = content.and_then(|content| content.write_by(|dot| self.is_unseen(dot)));
         // The time of a decision has its home's epoch in the high bits. If only one of the writes is a decision, the
         // other one is a plain `SET`, so the two did not both promise to create the key.
         let is_decided = |time: u64| clock(time) != time;

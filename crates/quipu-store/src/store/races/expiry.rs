@@ -2,9 +2,9 @@
 
 use crate::causal::{Dot, History, INTERVAL, Incarnation};
 use crate::keyspace::Content;
+use crate::types::Scalar;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::types::string::expiry::TimedField;
-use crate::types::{Scalar, Target};
 
 /// A received expiry, and the writes of this site that its author had not seen.
 pub(super) struct LateExpiry<'a> {
@@ -19,9 +19,8 @@ pub(super) struct LateExpiry<'a> {
 impl LateExpiry<'_> {
     /// Returns true if the expiry brings expired content of a key back, or can hide a later write.
     pub(super) fn races_with_key(&self, content: Content<'_>) -> bool {
-        let none = Expiries::default();
-        let known = content.object().map_or(&none, |object| &object.expiries);
-        if self.undoes_expiry(known) {
+        let known = content.expiries();
+        if self.undoes_expiry(&known) {
             return true;
         }
         if !self.has_passed() {
@@ -29,8 +28,9 @@ impl LateExpiry<'_> {
         }
 
         let may_hide = |dot| self.may_hide(dot, self.history.time(dot).max(known.marked(dot)));
-        let counter = content.counter_at(&Target::key(&[]));
-        counter.is_some_and(|counter| self.splits_sum(&counter) || counter.has(&may_hide))
+        let scalar = content.scalar();
+        self.splits_sum(&scalar)
+            || scalar.has(&may_hide)
             || content
                 .visible_part()
                 .is_some_and(|part| part.has(&may_hide))

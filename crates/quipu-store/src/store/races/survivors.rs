@@ -11,7 +11,6 @@ use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::RESERVED;
 use crate::frame::{Parsed, keys_of};
-use crate::keyspace::Content;
 use crate::store::Store;
 use crate::types::stock::has_legacy_transfer;
 use crate::types::{Change, Fields, Scalar};
@@ -109,7 +108,7 @@ fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[
             .and_then(|fields| fields.scalar(field))
             .is_some_and(|scalar| is_written(&scalar));
     }
-    Content::object(content).is_some_and(|object| is_written(&object.scalar))
+    is_written(&content.scalar())
         || fields.is_some_and(|fields| fields.iter().any(|(_, scalar)| is_written(&scalar)))
         || fields
             .is_some_and(|fields| has_legacy_transfer(fields, store.id().node.as_str(), survives))

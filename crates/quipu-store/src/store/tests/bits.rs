@@ -4,7 +4,7 @@ use super::*;
 
 /// Returns the approximate size in bytes of the string `k` in a snapshot, including the dots of its bits.
 fn size_of_bits(store: &Store) -> usize {
-    store.get(b"k").unwrap().object().unwrap().scalar.size()
+    store.get(b"k").unwrap().scalar().size()
 }
 
 #[test]

@@ -311,7 +311,7 @@ fn the_logged_edits_have_a_limit() {
     for _ in 0..100 {
         call(&mut paris, &[b"SETRANGE", b"k", b"0", &part]);
         paris.take_frames().for_each(drop);
-        assert!(paris.get(b"k").unwrap().object().unwrap().scalar.size() < 70 << 20);
+        assert!(paris.get(b"k").unwrap().scalar().size() < 70 << 20);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Sites that start again: each start is a new incarnation.
 
 use super::*;
+use crate::keyspace::View;
 use crate::types::SortedSet;
 
 #[test]
@@ -83,7 +84,7 @@ fn restarts_do_not_make_counters_grow() {
         assert_eq!(say(&mut store, "GET n"), bulk(&incarnation.to_string()));
         assert_eq!(say(&mut store, "HGET h f"), bulk(&incarnation.to_string()));
         wal.extend(store.take_frames());
-        let Some(Content::Counter(partials)) = store.keys.content(b"n") else {
+        let Some(View::Counter(partials)) = store.keys.content(b"n").map(|it| it.view) else {
             panic!("a large counter")
         };
         assert!(partials.len() <= 2, "incarnation {incarnation}");
@@ -143,7 +144,7 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     }
     let mut store = restart("s", 21, &wal);
     assert!(
-        matches!(store.keys.content(b"n"), Some(Content::Counter(partials)) if partials.len() == 20)
+        matches!(store.keys.content(b"n").map(|it| it.view), Some(View::Counter(partials)) if partials.len() == 20)
     );
     assert_eq!(say(&mut store, "INCR n"), Reply::Integer(41));
     say(&mut store, "DEL n");

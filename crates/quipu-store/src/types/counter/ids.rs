@@ -21,11 +21,12 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
+use crate::collections::memory;
 use crate::collections::{Container, OVERHEAD, Table};
 use crate::number::Number;
 use crate::types::change::FieldSum;
 use crate::types::string::record_latest;
-use crate::types::{ApplyContext, ENTRY, Part};
+use crate::types::{ApplyContext, Part};
 
 /// Maximum number of ids of a key that are examined at a time.
 const MAX_EXAMINED: u32 = 10_000;
@@ -307,8 +308,10 @@ impl Part for Ids {
         "int"
     }
 
-    fn memory(&self, _: &History, _: usize) -> usize {
-        (ENTRY + size_of::<Digest>()) * self.table.len()
+    fn memory(&self, samples: usize) -> usize {
+        self.table.memory(samples, memory::of_small_vec)
+            + memory::of_btree::<(Incarnation, Number)>(self.totals.len())
+            + memory::of_btree::<(Dot, i64)>(self.excluded.len())
     }
 
     #[cfg(test)]
@@ -417,7 +420,7 @@ impl Container for Ids {
         }
     }
 
-    fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot, _: u64) {
         for IdSnapshot { id, mut increments } in snapshot.ids {
             for increment in &mut increments {
                 increment.dot = name(increment.dot);

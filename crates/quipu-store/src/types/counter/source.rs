@@ -59,7 +59,7 @@ impl Part for SourceMarks {
         "embstr"
     }
 
-    fn memory(&self, _: &History, _: usize) -> usize {
+    fn memory(&self, _: usize) -> usize {
         ENTRY
     }
 
@@ -121,7 +121,7 @@ impl Container for SourceMarks {
         }
     }
 
-    fn restore(&mut self, snapshot: Vec<Dot>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Vec<Dot>, name: &impl Fn(Dot) -> Dot, _: u64) {
         self.add(snapshot.into_iter().map(name));
     }
 }

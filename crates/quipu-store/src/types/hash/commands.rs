@@ -12,7 +12,7 @@ use serde_bytes::Bytes;
 use super::Fields;
 use crate::causal::{NEVER, real_expiry};
 use crate::format::FIELD_BATCHES;
-use crate::keyspace::Content;
+use crate::keyspace::View;
 use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply,
@@ -85,8 +85,8 @@ fn new_plain_fields<'a>(
     pairs: &[[&'a [u8]; 2]],
 ) -> Result<Option<Few<&'a [u8]>>> {
     let fields = store.part::<Fields>(key)?;
-    let has_no_hidden = match store.keys.content(key) {
-        Some(Content::Object(object)) => fields.is_some() && object.expired.is_none(),
+    let has_no_hidden = match store.keys.content(key).map(|content| content.view) {
+        Some(View::Object(object)) => fields.is_some() && object.expired.is_none(),
         content => fields.is_some() || content.is_none(),
     };
     let size: usize = pairs.as_flattened().iter().map(|text| text.len()).sum();

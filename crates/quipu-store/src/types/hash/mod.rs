@@ -24,7 +24,7 @@ use super::string::expiry::{
     Timing, mark_of, open_increments, timing, update_annotations, visible_value,
 };
 use super::string::{Increments, Scalar, packed};
-use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
+use super::{ApplyContext, NoChange, Part};
 use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
 use crate::collections::{Block, Cells, Container, Either, OVERHEAD, Table};
 use crate::types::string::Visible;
@@ -164,7 +164,7 @@ impl Fields {
     /// Returns true if a field may have several sums. Always true for a table.
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
         if let Self::Small(block) = self {
-            packed::sums_in(block, field) > 1
+            packed::has_several_sums(block, field)
         } else {
             true
         }
@@ -494,11 +494,16 @@ impl Part for Fields {
         self.put_pairs(bytes, &self.pairs(history).collect::<Vec<_>>())
     }
 
-    fn memory(&self, history: &History, samples: usize) -> usize {
-        let sizes = self
-            .pairs(history)
-            .map(|(name, value)| 2 * ENTRY + name.len() + value.len());
-        extrapolate(self.len(), sizes.take(samples))
+    fn memory(&self, samples: usize) -> usize {
+        let large = match self {
+            Self::Small(block) => return block.size(),
+            Self::Large(large) => large,
+        };
+        let schedule = self.schedule().map_or(0, Schedule::memory);
+        size_of::<FieldTable>()
+            + large.table.memory(samples, Scalar::memory)
+            + large.alive.memory()
+            + schedule
     }
 
     #[cfg(test)]

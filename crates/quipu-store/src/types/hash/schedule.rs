@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::causal::{HELD, NEVER};
 use crate::collections::Cells;
+use crate::collections::memory;
 use crate::types::string::expiry::Timing;
 
 /// The expiry of a field, and its cell. A field with marks to free, or with hidden values beside newer ones, also has
@@ -42,6 +43,10 @@ impl FieldTimes {
 }
 
 impl Schedule {
+    pub(super) fn memory(&self) -> usize {
+        size_of::<Self>() + memory::of_btree::<ScheduleEntry>(self.entries.len())
+    }
+
     /// Records that the expiry of the field at a cell has changed.
     pub(super) fn replace(&mut self, cell: u32, old: Option<Timing>, new: Option<Timing>) {
         let entries_of = |timing: Timing| {

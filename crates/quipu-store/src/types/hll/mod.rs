@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use quipu_crdt::{HyperLogLog, Lattice, wire};
+use quipu_crdt::{HyperLogLog, Lattice};
 use quipu_rdb::{put_text, type_byte, write_hll};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,7 @@ use super::change::FieldSum;
 use super::{ApplyContext, NoChange, Part, is_behind, overlap};
 use crate::causal::{Author, Dot, History, Incarnation, Known, Sides};
 use crate::collections::Container;
+use crate::collections::memory;
 
 /// The HLL of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Hll = HyperLogLog<14>;
@@ -204,8 +205,16 @@ impl Part for HllSketches {
         type_byte::STRING
     }
 
-    fn memory(&self, _: &History, _: usize) -> usize {
-        wire::encode(&self.union()).len()
+    fn memory(&self, _: usize) -> usize {
+        // The library keeps a few registers inline, more in a hash table of three sizes, and then 6 bits for each.
+        let of_sketch = |sketch: &HllSketch| match sketch.registers.value() {
+            0..=8 => 0,
+            9..=128 => 1 << 10,
+            129..=512 => 4 << 10,
+            513..=1050 => 8 << 10,
+            _ => 12 << 10,
+        };
+        memory::of_vec(&self.sketches) + self.sketches.iter().map(of_sketch).sum::<usize>()
     }
 
     #[cfg(test)]
@@ -282,7 +291,7 @@ impl Container for HllSketches {
         })
     }
 
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot, _: u64) {
         let renamed = |sketch: HllSketch| HllSketch {
             last: name(sketch.last),
             ..sketch

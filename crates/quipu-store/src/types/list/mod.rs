@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate, put_texts};
+use super::{ApplyContext, Few, Older, Part, put_texts};
 use crate::causal::{Author, History};
 use crate::collections::{Element, Sequence, Write};
 use position::{ListPosition, Step, author_hash};
@@ -220,11 +220,8 @@ impl Part for List {
         type_byte::LIST
     }
 
-    fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(
-            self.len(),
-            self.range(0..samples).map(|value| ENTRY + value.len()),
-        )
+    fn memory(&self, samples: usize) -> usize {
+        self.chunk_memory(samples)
     }
 
     #[cfg(test)]

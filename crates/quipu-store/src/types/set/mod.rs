@@ -12,8 +12,9 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate, put_texts};
+use super::{ApplyContext, NoChange, Part, put_texts};
 use crate::causal::{Author, Dot, History, Sides};
+use crate::collections::memory;
 use crate::collections::{
     Block, Container, Either, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed, Table,
 };
@@ -53,7 +54,7 @@ pub(crate) struct Member<'a> {
 }
 
 /// A member's additions in a [block](Block). Dots are stored relative to the block's [`Origin`]. Encoding 0 is a single
-/// addition by the incarnation of that origin, and encoding 1 a list.
+/// addition by the incarnation of that origin, and encoding 1 a list. The origin's own dot takes no bytes.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
         Origin {
@@ -68,6 +69,7 @@ impl Packed for Additions {
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
         match self[..] {
+            [dot] if dot == origin.dot => Some(0),
             [dot] if dot.incarnation() == origin.dot.incarnation() => {
                 origin.pack_number(dot, bytes);
                 Some(0)
@@ -399,11 +401,14 @@ impl Part for Members {
         type_byte::SET
     }
 
-    fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(
-            self.len(),
-            self.names().take(samples).map(|name| ENTRY + name.len()),
-        )
+    fn memory(&self, samples: usize) -> usize {
+        match self {
+            Self::Small(block) => block.size(),
+            Self::Large(large) => {
+                let more = memory::of_btree::<(u32, Dot)>(large.more.len());
+                size_of::<MemberTable>() + large.table.memory(samples, |_| 0) + more
+            }
+        }
     }
 
     #[cfg(test)]
@@ -498,10 +503,24 @@ impl Container for Members {
         }
     }
 
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
-        let large = self.large_mut(0);
+    fn restore(&mut self, mut snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
+        for dot in snapshot.iter_mut().flat_map(|member| &mut member.additions) {
+            *dot = name(*dot);
+        }
+
+        let entries = snapshot
+            .iter()
+            .map(|member| (&member.name[..], &member.additions));
+        if self.is_empty()
+            && let Some(block) = Block::of(snapshot.len(), entries)
+        {
+            *self = Self::Small(block);
+            return;
+        }
+
+        let large = self.large_mut(seed);
         for member in snapshot {
-            let mut additions = member.additions.into_iter().map(name);
+            let mut additions = member.additions.into_iter();
             if let Some(first) = additions.next() {
                 let cell = large.table.find_or_insert(member.name, || first.to_bytes());
                 large.more.extend(additions.map(|dot| (cell, dot)));

@@ -269,7 +269,7 @@ impl Part for Generations {
         type_byte::STRING
     }
 
-    fn memory(&self, _: &History, _: usize) -> usize {
+    fn memory(&self, _: usize) -> usize {
         let copies = self
             .all
             .iter()
@@ -345,7 +345,7 @@ impl Container for Generations {
         Cow::Borrowed(if cells.contains(&0) { &self.all } else { &[] })
     }
 
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot, _: u64) {
         let renamed = |old: Generation| Generation {
             created: name(old.created),
             ..old

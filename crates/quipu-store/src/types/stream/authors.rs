@@ -12,6 +12,7 @@ use super::id::{Added, Id};
 use super::id_set::IdSet;
 use super::{Stream, first_write};
 use crate::causal::{Dot, Incarnation};
+use crate::collections::memory;
 use crate::collections::{Element, Sequence, Write};
 
 /// Maximum number of entries walked to find a group's lag. A stream whose groups keep up needs no index.
@@ -114,6 +115,14 @@ impl Authors {
         self.spans
             .iter()
             .all(|span| span.numbers.1 <= group.delivered_of(span.incarnation))
+    }
+
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let index = self
+            .index
+            .get()
+            .map_or(0, |index| index.dots.memory(samples));
+        memory::of_vec(&self.spans) + index
     }
 }
 

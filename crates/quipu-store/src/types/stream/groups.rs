@@ -20,6 +20,7 @@ use super::id::{Added, Arrival, Id};
 use super::pending::PendingList;
 use super::{Stream, first_write};
 use crate::causal::{Author, Dot, History, Incarnation};
+use crate::collections::memory;
 use crate::collections::{Container, Element};
 
 /// Maximum number of entries, besides the delivered ones, that a group's `next` advances over when
@@ -367,6 +368,23 @@ impl Groups {
             }
         }
         taken
+    }
+
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let of_group = |group: &Group| {
+            let consumers = memory::of_btree::<(Vec<u8>, GroupConsumer)>(group.consumers.len());
+            2 * group.name.len()
+                + memory::of_vec(&group.delivered)
+                + consumers
+                + group.pending.memory(samples)
+        };
+        let of_name = |groups: &Vec<Group>| {
+            memory::of_vec(groups) + groups.iter().map(of_group).sum::<usize>()
+        };
+
+        let names = self.by_name.len();
+        let groups = memory::extrapolate(names, self.by_name.values().take(samples).map(of_name));
+        memory::of_btree::<(Vec<u8>, Vec<Group>)>(names) + groups
     }
 }
 

@@ -48,6 +48,10 @@ impl IdSet {
     pub(super) fn count(&self, from: Id, until: Id) -> usize {
         self.0.count(&from, &until, usize::MAX)
     }
+
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        self.0.chunk_memory(samples)
+    }
 }
 
 /// A flag of an id's encoding: the time differs from that of the previous id. The difference follows.

@@ -29,7 +29,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::FieldSum;
-use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
+use super::{ApplyContext, Older, Part};
 use crate::causal::{Author, Dot, History};
 use crate::collections::{Container, Element, Sequence, SimplePosition, Write};
 use crate::varint::{take, write};
@@ -470,14 +470,9 @@ impl Part for Stream {
         type_byte::STREAM_2
     }
 
-    fn memory(&self, _: &History, samples: usize) -> usize {
-        let size = |entry: StreamEntry<'_>| {
-            ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>()
-        };
-        extrapolate(
-            self.len(),
-            self.range(Id::MIN, Id::MAX).take(samples).map(size),
-        )
+    fn memory(&self, samples: usize) -> usize {
+        let entries = self.entries.chunk_memory(samples) + self.late.chunk_memory(samples);
+        entries + self.names.memory() + self.authors.memory(samples) + self.groups.memory(samples)
     }
 
     #[cfg(test)]

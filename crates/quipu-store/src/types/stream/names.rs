@@ -2,6 +2,7 @@
 
 use serde_bytes::Bytes;
 
+use crate::collections::memory;
 use crate::varint::{read, write};
 
 /// Maximum number of lists of names in a stream. Entries with other lists contain their names.
@@ -78,6 +79,10 @@ impl Names {
                 .skip(known)
                 .map(|names| Box::from(&names[..])),
         );
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        memory::of_vec(&self.0) + self.0.iter().map(|names| names.len()).sum::<usize>()
     }
 }
 

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 use super::id::{Added, Id};
 use super::id_set::IdSet;
 use crate::causal::{Author, Dot};
+use crate::collections::memory;
 use crate::collections::{Container, Element, Sequence, Write};
 use crate::varint::{take, write};
 
@@ -91,6 +92,17 @@ impl PendingList {
     /// Returns the entries as they are stored.
     pub(super) const fn stored(&self) -> &Sequence<Added> {
         &self.entries
+    }
+
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let consumers = self.by_consumer.len();
+        let ids = self
+            .by_consumer
+            .iter()
+            .map(|(name, ids)| name.len() + ids.memory(samples));
+        self.entries.chunk_memory(samples)
+            + memory::of_btree::<(Vec<u8>, IdSet)>(consumers)
+            + memory::extrapolate(consumers, ids.take(samples))
     }
 }
 

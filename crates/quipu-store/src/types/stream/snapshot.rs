@@ -273,7 +273,7 @@ impl Container for Stream {
         }
     }
 
-    fn restore(&mut self, snapshot: StreamSnapshot<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: StreamSnapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
         self.names.restore(&snapshot.names);
         for chunk in snapshot.entries {
             let entries = Sequence::translated_elements(chunk, name);
@@ -281,7 +281,7 @@ impl Container for Stream {
             self.entries.add(&entries);
         }
 
-        self.late.restore(snapshot.late, name);
+        self.late.restore(snapshot.late, name, seed);
         for GroupSnapshot {
             name: group,
             birth,

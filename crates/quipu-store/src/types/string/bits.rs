@@ -20,6 +20,7 @@ use super::field::BitField;
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, History, Known, Sides, Stable};
+use crate::collections::memory;
 use crate::types::Change;
 
 /// The value that a `SETBIT` writes.
@@ -148,6 +149,14 @@ impl Bits {
     /// Returns the approximate size in a snapshot.
     pub(super) fn size(&self) -> usize {
         self.old.len() + 16 * (self.recent() + self.zeros.len())
+    }
+
+    /// Returns the memory of these bits, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        let sets = [self.ones.len(), self.ends.len(), self.zeros.len()];
+        let sets: usize = sets.into_iter().map(memory::of_btree::<(u32, Dot)>).sum();
+        let dots = memory::of_vec(&self.marks) + memory::of_vec(&self.latest);
+        size_of::<Self>() + self.old.capacity() + sets + dots
     }
 
     /// Returns the length of the string that results from applying these bits to `write`.

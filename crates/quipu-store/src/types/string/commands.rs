@@ -20,7 +20,7 @@ use super::writes::{
     write_string,
 };
 use crate::database::Database;
-use crate::keyspace::Content;
+use crate::keyspace::View;
 use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
     choice, index_range, integer, is, reply, unsigned,
@@ -29,7 +29,7 @@ use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::{HllSketches, Target, Visible};
+use crate::types::{HllSketches, Target};
 use conditions::Comparison;
 
 /// Returns a key's string, or a `HyperLogLog` in Redis's string encoding, which tools copy with `GET` and `SET`.
@@ -52,17 +52,13 @@ fn text_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
 
 /// Replies with the string under a key, or null. A compactly encoded counter is formatted without allocating.
 fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
-    match store.get(key) {
+    match store.get(key).map(|content| content.view) {
         None => out.null(),
-        Some(Content::Counter(partials)) => {
+        Some(View::String(string)) => out.bulk(string.bytes()),
+        Some(View::Counter(partials)) => {
             // Each partial sum is below 2^39, so the total cannot overflow.
             let sum: i64 = partials.iter().map(PackedSum::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
-        }
-        Some(Content::Object(object))
-            if let Visible::Bytes(bytes) = object.scalar.visible(&store.history) =>
-        {
-            out.bulk(bytes);
         }
         Some(_) => string_or_hll(store, key)?.write_to(out),
     }

@@ -118,6 +118,15 @@ impl EditLog {
         self.bytes + self.text.as_ref().map_or(0, |text| text.len())
     }
 
+    /// Returns the memory of the log and of its text, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        let slots = (self.applied.capacity() + self.undone.capacity()) * size_of::<LoggedEdit>();
+        // The backlog counts the bytes of each edit twice, but most edits append, and need no copy to be undone.
+        let count = self.applied.len() + self.undone.len();
+        let edits = self.bytes.saturating_sub(count * LOGGED_EDIT_SIZE) / 2;
+        size_of::<Self>() + slots + edits + self.text.as_ref().map_or(0, |text| text.capacity())
+    }
+
     /// Returns the changes that are involved in conflicts.
     pub(crate) fn conflicts(&self) -> &[Dot] {
         &self.conflicts

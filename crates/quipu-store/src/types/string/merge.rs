@@ -74,9 +74,19 @@ impl Scalar {
         Self::of(all)
     }
 
+    /// Returns true if there is at most one whole value, and nothing else.
+    fn is_empty_or_plain(&self) -> bool {
+        self.more.is_none() && self.write.iter().all(|write| write.value.state().is_none())
+    }
+
     /// Removes and returns the content whose dots satisfy `is_old`, such as that which an expiry hides. A sum has the
     /// dot of its last increment.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
+        if self.is_empty_or_plain() {
+            let write = self.write.take_if(|write| is_old(write.dot));
+            return Self { write, more: None };
+        }
+
         let Self { write, more } = std::mem::take(self);
         let More {
             writes,
@@ -115,6 +125,9 @@ impl Scalar {
     pub(crate) fn join(&mut self, other: Self) {
         if self.is_empty() {
             *self = other;
+            return;
+        }
+        if other.is_empty() && self.is_empty_or_plain() {
             return;
         }
 

@@ -32,6 +32,7 @@
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
+//! - `plain.rs`: the encoding of a key that has only a written value.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
@@ -43,6 +44,7 @@ pub(crate) mod expiry;
 pub(crate) mod field;
 mod merge;
 pub(super) mod packed;
+mod plain;
 mod score;
 pub(crate) mod value;
 pub(crate) mod writes;
@@ -56,9 +58,11 @@ use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::partial_sum::{PackedSum, PartialSum};
 use super::expiries::RANKED;
 use crate::causal::{Author, Dot, History, Incarnation};
+use crate::collections::memory;
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, record_latest};
 pub(crate) use edit_log::EditLog;
+pub(crate) use plain::PlainString;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
@@ -169,18 +173,17 @@ impl Scalar {
 
     /// Creates a counter from its compact encoding.
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
-        let (folded, increments): (PartialSums, PartialSums) =
-            partials.iter().copied().partition(PackedSum::is_folded);
-        let folded = folded.iter().map(|sum| Folded {
-            last: sum.last(),
-            total: sum.total().into(),
-        });
-        let increments = increments.iter().map(|partial| partial.partial().into());
-        let more = More {
-            increments: increments.collect(),
-            folded: folded.collect(),
-            ..More::default()
-        };
+        let mut more = More::default();
+        for sum in partials {
+            if sum.is_folded() {
+                more.folded.push(Folded {
+                    last: sum.last(),
+                    total: sum.total().into(),
+                });
+            } else {
+                more.increments.push(sum.partial().into());
+            }
+        }
         Self {
             write: None,
             more: Some(Box::new(more)),
@@ -256,6 +259,18 @@ impl Scalar {
             .sum();
         let changes = self.bits().map_or(0, Bits::size) + self.edits().map_or(0, EditLog::size);
         values + PART_SIZE * (self.increments().len() + self.folded().len()) + changes
+    }
+
+    /// Returns the memory outside of this value, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let values = self.writes().map(|write| write.value.memory()).sum();
+        let Some(more) = &self.more else {
+            return values;
+        };
+
+        let sums = memory::of_small_vec(&more.increments) + memory::of_vec(&more.folded);
+        let changes = self.bits().map_or(0, Bits::memory) + self.edits().map_or(0, EditLog::memory);
+        values + size_of::<More>() + memory::of_vec(&more.writes) + sums + changes
     }
 
     /// Returns true if there are increments of a counter, folded or not.
@@ -775,14 +790,6 @@ impl Scalar {
     /// Returns true if the scalar is a single write and nothing else. Its value can be missing.
     pub(crate) const fn is_one_write(&self) -> bool {
         self.write.is_some() && self.more.is_none()
-    }
-
-    /// Returns the inline write, if its value has no [`ValueState`]: some frame contains it in full.
-    #[inline]
-    pub(crate) fn whole_mut(&mut self) -> Option<&mut ScalarWrite> {
-        self.write
-            .as_mut()
-            .filter(|write| write.value.state().is_none())
     }
 
     /// Returns true if `test` is true for one of the changes that wrote the content. Of each sum, only the last

@@ -7,10 +7,11 @@
 //! |---|---|---|
 //! | 0 | a value with the incarnation and time of the origin | number, value |
 //! | 1 | any value | number, incarnation, time, value |
-//! | 2 | sums of a counter | count, sums |
-//! | 3 | sums on top of a written value | count, sums, and a value in encoding 1 |
-//! | 2 | a field with [annotations](super::expiry) | 0, expiry, their length, annotations, encoding of the rest, rest |
+//! | 2 | sums of a counter | sums |
+//! | 3 | sums on top of a written value | sums, and a value in encoding 1 |
+//! | 2 | a field with [annotations](super::expiry) | marker, expiry, their length, annotations, encoding of the rest, rest |
 //!
+//! A sum has a header, its incarnation unless that is the origin's, the number of its first change, and its total.
 //! An *annotation* is metadata about a field's expiry, which the scalar stores among its writes.
 //!
 //! Concurrent values, which are rare and short-lived, have no encoding: the block then becomes a table. The common
@@ -24,13 +25,15 @@ use super::expiry::{annotation_of, timing};
 use super::value::{ScalarWrite, Value, ValueState};
 use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
+use crate::collections::block::take_incarnation;
 use crate::collections::{Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};
 
-// The flags in the three low bits of an encoded sum's header. The other bits hold the distance from its first
+// The flags in the low bits of an encoded sum's header. The other bits hold the distance from its first
 // change number to its last.
+const FLAG_BITS: u32 = 5;
 
 /// The sum is folded.
 const FOLDED: u64 = 1;
@@ -38,9 +41,16 @@ const FOLDED: u64 = 1;
 const REMOVED: u64 = 2;
 /// The total is an `i64`.
 const INTEGER: u64 = 4;
+/// The incarnation is not that of the origin.
+const FOREIGN: u64 = 8;
+/// Another sum follows.
+const MORE: u64 = 16;
 
-/// The encoding of an annotated field. A count of 0 distinguishes it from the sums of a counter.
+/// The encoding of an annotated field, and the marker with which it begins. No header of a sum equals it, because a
+/// folded sum has no removed part.
 const ANNOTATED: u8 = 2;
+const MARKER: u8 = 3;
+const _: () = assert!(MARKER as u64 == FOLDED | REMOVED);
 
 /// The encoding of the rest of an annotated field that has no value.
 const NO_VALUE: u8 = 4;
@@ -77,18 +87,25 @@ impl Packed for Scalar {
             .as_ref()
             .map(|write| (write.dot, write.at, write.value.bytes()));
         match (&self.more, written) {
-            (None, written) => pack_value(written?, true, origin, bytes).into(),
             (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
-            (Some(more), written) => {
-                write(bytes, (more.increments.len() + more.folded.len()) as u64);
+            (Some(more), written) if self.has_sums() => {
+                let mut left = more.increments.len() + more.folded.len();
+                let mut pack = |sum: &Increments, flags| {
+                    left -= 1;
+                    sum.pack(if left > 0 { flags | MORE } else { flags }, origin, bytes);
+                };
                 for sum in &more.increments {
-                    sum.pack(false, origin, bytes);
+                    pack(sum, 0);
                 }
                 for Folded { last, total } in &more.folded {
-                    Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
+                    pack(
+                        &Increments::new(last.number(), *last, total.clone()),
+                        FOLDED,
+                    );
                 }
                 Some(2 + written.map_or(0, |written| pack_value(written, false, origin, bytes)))
             }
+            (_, written) => Some(pack_value(written?, true, origin, bytes)),
         }
     }
 
@@ -99,12 +116,12 @@ impl Packed for Scalar {
 
         let more = (encoding > 1).then(|| {
             let mut more = Box::<More>::default();
-            for _ in 0..take(&mut bytes) {
-                match Increments::unpack(origin, &mut bytes) {
-                    (false, increments) => more.increments.push(increments),
-                    (true, Increments { last, total, .. }) => {
-                        more.folded.push(Folded { last, total });
-                    }
+            for (flags, sum) in take_sums(origin, &mut bytes) {
+                if flags & FOLDED == 0 {
+                    more.increments.push(sum);
+                } else {
+                    let Increments { last, total, .. } = sum;
+                    more.folded.push(Folded { last, total });
                 }
             }
             more
@@ -139,7 +156,7 @@ impl<'a> Annotated<'a> {
             return None;
         }
 
-        let mut bytes = bytes.strip_prefix(&[0])?;
+        let mut bytes = bytes.strip_prefix(&[MARKER])?;
         let until = take(&mut bytes);
         let length = usize::try_from(take(&mut bytes)).ok()?;
         let (annotations, rest) = bytes.split_at_checked(length)?;
@@ -194,7 +211,7 @@ fn pack_annotated(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Optio
     rest.tidy();
 
     let needs_table = timing.cleanup > 0 || (HELD..NEVER).contains(&timing.until);
-    bytes.push(0);
+    bytes.push(MARKER);
     write(bytes, if needs_table { 0 } else { timing.until });
     write(bytes, annotations.len() as u64);
     bytes.extend_from_slice(&annotations);
@@ -222,11 +239,11 @@ fn without_annotations(encoding: u8, value: &[u8]) -> (u8, &[u8]) {
     })
 }
 
-/// Returns the number of a field's sums, and the bytes that begin with them.
-fn sums_of<'a>(block: &'a Block<Scalar>, field: &[u8]) -> Option<(u64, &'a [u8])> {
+/// Returns the bytes that begin with a field's sums, if it has any.
+fn sums_of<'a>(block: &'a Block<Scalar>, field: &[u8]) -> Option<&'a [u8]> {
     let entry = block.find(field).ok()?;
-    let (encoding, mut bytes) = without_annotations(entry.encoding, entry.value);
-    matches!(encoding, 2 | 3).then(|| (take(&mut bytes), bytes))
+    let (encoding, bytes) = without_annotations(entry.encoding, entry.value);
+    matches!(encoding, 2 | 3).then_some(bytes)
 }
 
 /// Appends a value with its dot and time, and returns the encoding: 0 if `may_be_short` and the value has the
@@ -260,25 +277,31 @@ fn take_change(encoding: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
 }
 
 impl Increments {
-    fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
+    /// Appends the sum. The caller sets the flags [`FOLDED`] and [`MORE`].
+    fn pack(&self, mut flags: u64, origin: &Origin, bytes: &mut Vec<u8>) {
         let integer = self.total.as_integer();
         let is_removed = self.removed.0 > 0;
-        let flags = [
-            (is_folded, FOLDED),
+        let is_foreign = self.last.incarnation() != origin.dot.incarnation();
+        for (is_set, flag) in [
             (is_removed, REMOVED),
             (integer.is_some(), INTEGER),
-        ];
-        let flags: u64 = flags
-            .iter()
-            .filter(|(is_set, _)| *is_set)
-            .map(|(_, flag)| flag)
-            .sum();
+            (is_foreign, FOREIGN),
+        ] {
+            flags |= if is_set { flag } else { 0 };
+        }
 
-        origin.pack(self.last, bytes);
         write(
             bytes,
-            self.last.number().wrapping_sub(self.first) << 3 | flags,
+            self.last.number().wrapping_sub(self.first) << FLAG_BITS | flags,
         );
+        if is_foreign {
+            write(bytes, self.last.incarnation().into());
+        }
+        write(
+            bytes,
+            zigzag(self.first.wrapping_sub(origin.dot.number()).cast_signed()),
+        );
+
         match integer {
             Some(integer) => write(bytes, zigzag(integer)),
             None => self.total.pack(bytes),
@@ -289,33 +312,58 @@ impl Increments {
         }
     }
 
-    /// Decodes and consumes a sum. The flag in the result is true if it is folded.
-    fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (bool, Self) {
-        let last = origin.take(bytes);
-        let (first, total, removed) = take_sum(bytes);
-        let increments = Self {
-            removed,
-            ..Self::new(last.number().wrapping_sub(first >> 3), last, total)
+    /// Decodes and consumes a sum. Returns it with its header, which has the flags.
+    #[inline]
+    fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (u64, Self) {
+        let header = take(bytes);
+        let incarnation = if header & FOREIGN > 0 {
+            take_incarnation(bytes)
+        } else {
+            origin.dot.incarnation()
         };
-        (first & FOLDED > 0, increments)
+        let first = origin
+            .dot
+            .number()
+            .wrapping_add_signed(unzigzag(take(bytes)));
+        let last = Dot::new(incarnation, first.wrapping_add(header >> FLAG_BITS));
+
+        let (total, removed) = take_totals(header, bytes);
+        (
+            header,
+            Self {
+                first,
+                last,
+                total,
+                removed,
+            },
+        )
     }
 }
 
-/// Decodes the rest of a sum after its last change: the distance to the first change with the flag
-/// bits, the total, and the removed prefix.
-fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
-    let first = take(bytes);
-    let total = if first & INTEGER > 0 {
+/// Decodes and consumes the sums of a counter, each with its header.
+fn take_sums(origin: &Origin, bytes: &mut &[u8]) -> impl Iterator<Item = (u64, Increments)> {
+    let mut has_more = true;
+    std::iter::from_fn(move || {
+        let (header, sum) = has_more.then(|| Increments::unpack(origin, bytes))?;
+        has_more = header & MORE > 0;
+        Some((header, sum))
+    })
+}
+
+/// Decodes the end of a sum: its total, and the removed prefix.
+#[inline]
+fn take_totals(header: u64, bytes: &mut &[u8]) -> (Number, (u64, Number)) {
+    let total = if header & INTEGER > 0 {
         unzigzag(take(bytes)).into()
     } else {
         Number::unpack(bytes)
     };
-    let removed = if first & REMOVED > 0 {
+    let removed = if header & REMOVED > 0 {
         (take(bytes), Number::unpack(bytes))
     } else {
         (0, Number::ZERO)
     };
-    (first, total, removed)
+    (total, removed)
 }
 
 /// Returns the field of a hash as readers see it.
@@ -367,11 +415,15 @@ pub(super) fn decode(encoding: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<N
     let mut sum = None;
     if encoding > 1 {
         let mut all = Number::ZERO;
-        for _ in 0..take(&mut bytes) {
-            // Skip the dot of the last change.
+        let mut header = MORE;
+        while header & MORE > 0 {
+            header = take(&mut bytes);
+            // Skip the incarnation and the first change.
+            if header & FOREIGN > 0 {
+                take(&mut bytes);
+            }
             take(&mut bytes);
-            take(&mut bytes);
-            let (_, total, removed) = take_sum(&mut bytes);
+            let (total, removed) = take_totals(header, &mut bytes);
             all = all.plus(&total).minus(&removed.1);
         }
         sum = Some(all);
@@ -382,9 +434,9 @@ pub(super) fn decode(encoding: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<N
     (Some(written(encoding, bytes)), sum)
 }
 
-/// Returns the number of sums of a counter in a field.
-pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {
-    sums_of(block, field).map_or(0, |(count, _)| count)
+/// Returns true if the counter in a field has more than one sum.
+pub(crate) fn has_several_sums(block: &Block<Scalar>, field: &[u8]) -> bool {
+    sums_of(block, field).is_some_and(|mut bytes| take(&mut bytes) & MORE > 0)
 }
 
 /// Returns the latest sum of an incarnation in a field.
@@ -393,10 +445,11 @@ pub(crate) fn increments_of(
     field: &[u8],
     incarnation: Incarnation,
 ) -> Option<Increments> {
-    let (count, mut bytes) = sums_of(block, field)?;
+    let mut bytes = sums_of(block, field)?;
     let origin = block.origin();
-    let sums = (0..count).map(|_| Increments::unpack(&origin, &mut bytes));
-    let own = sums.filter(|(is_folded, sum)| !is_folded && sum.last.incarnation() == incarnation);
+    let sums = take_sums(&origin, &mut bytes);
+    let own =
+        sums.filter(|(flags, sum)| flags & FOLDED == 0 && sum.last.incarnation() == incarnation);
     own.last().map(|(_, sum)| sum)
 }
 
@@ -503,8 +556,8 @@ fn is_seen_value(encoding: u8, mut value: &[u8], origin: &Origin, author: &Autho
     }
 }
 
-/// Applies an increment in place. Returns `None` and changes nothing unless it continues the field's only sum, and
-/// the encoded sum keeps its length.
+/// Applies an increment to the encoded bytes. Returns `None` and changes nothing unless it creates the field or continues
+/// its only sum.
 pub(crate) fn increment(
     block: &mut Block<Scalar>,
     field: &[u8],
@@ -512,28 +565,41 @@ pub(crate) fn increment(
     by: &Number,
     dot: Dot,
 ) -> Option<()> {
-    let mut entry = block.find(field).ok().filter(|entry| entry.encoding > 1)?;
-    let origin = block.origin();
-    let end = entry.span.end;
-
-    // An annotated field has the count 0.
-    if take(&mut entry.value) != 1 {
-        return None;
-    }
-    let from = end - entry.value.len();
-    let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
-    let until = end - entry.value.len();
-
-    let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
-    if is_folded || !is_next || increments.is_closed(total, by, 0) {
-        return None;
-    }
-
-    increments.last = dot;
-    increments.total = total.clone();
+    let origin = if block.is_empty() {
+        Origin { dot, time: 0 }
+    } else {
+        block.origin()
+    };
     let mut bytes = Vec::with_capacity(32);
-    increments.pack(false, &origin, &mut bytes);
-    block.overwrite(from..until, &bytes).then_some(())
+
+    let (span, encoding, old_len) = match block.find(field) {
+        Err(count) if count < MAX_PACKED_ENTRIES && total == by => {
+            Increments::new(dot.number(), dot, total.clone()).pack(0, &origin, &mut bytes);
+            (block.size()..block.size(), 2, 0)
+        }
+        Ok(entry) if entry.encoding > 1 && !entry.value.starts_with(&[MARKER]) => {
+            let mut rest = entry.value;
+            let (flags, mut sum) = Increments::unpack(&origin, &mut rest);
+            let is_next = sum.last.incarnation() == dot.incarnation() && sum.last < dot;
+            if flags & (FOLDED | MORE) > 0 || !is_next || sum.is_closed(total, by, 0) {
+                return None;
+            }
+
+            (sum.last, sum.total) = (dot, total.clone());
+            sum.pack(0, &origin, &mut bytes);
+            bytes.extend_from_slice(rest);
+            (entry.span, entry.encoding, entry.value.len())
+        }
+        _ => return None,
+    };
+
+    let pack = |value: &mut Vec<u8>| {
+        value.extend_from_slice(&bytes);
+        Some(encoding)
+    };
+    let is_stored = block.overwrite(span.end - old_len..span.end, &bytes)
+        || block.put_with(span, field, &origin, MAX_PACKED_BYTES, pack);
+    is_stored.then_some(())
 }
 
 /// Makes `change`, which wrote the last field, the origin of the block if it wrote the first field

@@ -181,6 +181,17 @@ impl Value {
         }
     }
 
+    /// Returns the memory outside of this value, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        match self {
+            Self::Whole(bytes) => bytes.len(),
+            Self::Other(other) => match &**other {
+                OtherValue::Large(bytes) => size_of::<OtherValue>() + bytes.len(),
+                OtherValue::InState(_, bytes) => size_of::<OtherValue>() + bytes.capacity(),
+            },
+        }
+    }
+
     /// Replaces the value with a whole one.
     #[inline]
     pub(crate) fn set(&mut self, value: &[u8]) {

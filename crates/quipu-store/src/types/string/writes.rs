@@ -12,7 +12,7 @@ use super::edit::Edit;
 use super::field::BitField;
 use super::value::MAX_GAP;
 use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
-use crate::keyspace::{Content, NEVER, Object};
+use crate::keyspace::{Content, NEVER};
 use crate::protocol::Result;
 use crate::store::class::STRING;
 use crate::store::{Store, borrowed};
@@ -34,7 +34,8 @@ pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
 /// Replaces the content of a key with a string, and removes the TTL unless `keeps_expiry`. Raises no event.
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     // One lookup shows for most keys that they have neither hidden values nor increments.
-    let is_plain = store.keys.is_missing_or_plain(key);
+    let old = store.keys.content(key);
+    let is_plain = old.is_none_or(|old| old.is_plain_string_at(store.now()));
     let has_expired = !is_plain && store.last_passed_expiry(key) > 0;
 
     // The high bits of the write's time: the home's epoch during a decision, and 0 otherwise.
@@ -75,9 +76,8 @@ pub(crate) fn set_bit(
 ) -> bool {
     let byte = (at / 8) as usize;
     // A read applies sums and edits after the single bits, so they would hide this one.
-    let is_covered = store.get(key).is_some_and(|content| match content {
-        Content::Object(object) => object.scalar.has_sums() || object.scalar.is_edited(),
-        _ => true,
+    let is_covered = store.get(key).is_some_and(|content| {
+        content.has_sums() || content.object().is_some_and(|it| it.scalar.is_edited())
     });
 
     let is_changed = old != is_one || byte >= length;
@@ -117,10 +117,13 @@ pub(crate) fn set_bit(
 /// Removes an expired string. All its bits count as written at the time of the latest bit, so setting a new
 /// bit would revive them.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
-    let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
+    let has_string = |content: Content<'_>| match content.object() {
+        Some(object) => object.strings().any(|string| !string.is_empty()),
+        None => content.kind() == Some(Kind::String),
+    };
     if store.last_passed_expiry(key) > 0
         && store.get(key).is_none()
-        && store.keys.object(key).is_some_and(has_string)
+        && store.keys.content(key).is_some_and(has_string)
     {
         store.clear(key);
     }
@@ -147,12 +150,7 @@ pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
     store.open_for_write(key);
 
-    let has_sums = |content: Content<'_>| {
-        content
-            .object()
-            .is_none_or(|object| object.scalar.has_sums())
-    };
-    if store.get(key).is_some_and(has_sums) {
+    if store.get(key).is_some_and(Content::has_sums) {
         // A read applies increments after edits, so the number becomes a written value first.
         let number = store
             .string(key)
@@ -237,7 +235,7 @@ fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     let Some(content) = store.get(key) else {
         return Some(Base::Empty);
     };
-    let dot = content.object()?.scalar.base(&store.history)?;
+    let dot = content.scalar().base(&store.history)?;
     Some(match dot.incarnation() {
         incarnation if incarnation == store.me() => Base::Own(dot.number()),
         incarnation => Base::Other(store.history.id(incarnation), dot.number()),

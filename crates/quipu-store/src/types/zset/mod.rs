@@ -23,7 +23,7 @@ use smallvec::SmallVec;
 use super::change::{FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
-use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate};
+use super::{ApplyContext, Few, Older, Part};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Block, Container, Either, MAX_PACKED_ENTRIES};
 use crate::number::Number;
@@ -177,7 +177,7 @@ impl SortedSet {
     /// Returns true if a member may have several sums of increments, as when several incarnations have added to it.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
-            Self::Small(block) => packed::sums_in(block, member) > 1,
+            Self::Small(block) => packed::has_several_sums(block, member),
             Self::Large(large) => large.is_other(member),
         }
     }
@@ -411,12 +411,11 @@ impl Part for SortedSet {
         type_byte::SCORES
     }
 
-    fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(
-            self.len(),
-            self.range(0..samples)
-                .map(|(name, _)| 2 * ENTRY + name.len()),
-        )
+    fn memory(&self, samples: usize) -> usize {
+        match self {
+            Self::Small(block) => block.size(),
+            Self::Large(large) => large.memory(samples),
+        }
     }
 
     #[cfg(test)]

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::order::{Order, Scores};
-use crate::collections::{OVERHEAD, Table};
+use crate::collections::{OVERHEAD, Table, memory};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
 use crate::types::scalar_map::ScalarTable;
@@ -147,6 +147,14 @@ impl Scores for Table<ScoreEntry> {
 
 /// Reading.
 impl ScoreTable {
+    /// Returns the memory of the table, estimated from at most `samples` members.
+    pub(super) fn memory(&self, samples: usize) -> usize {
+        let scalars = self.others.values().take(samples).map(Scalar::memory);
+        let others = memory::of_btree::<(u32, Scalar)>(self.others.len())
+            + memory::extrapolate(self.others.len(), scalars);
+        size_of::<Self>() + self.table.memory(samples, |_| 0) + self.order.memory() + others
+    }
+
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
         self.table.get(member).and_then(ScoreEntry::score)
     }

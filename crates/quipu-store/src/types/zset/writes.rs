@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 
 use super::{ScoreChange, SortedSet};
 use crate::format::SCORES;
-use crate::keyspace::Content;
+use crate::keyspace::{Content, View};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::store::{FoldedSum, Portable, Store};
@@ -115,7 +115,7 @@ fn remove_foreign_increments<'a>(
     let Some(content) = store.keys.content(key) else {
         return;
     };
-    if matches!(content, Content::SortedSet(set) if !set.may_have_increments()) {
+    if matches!(content.view, View::SortedSet(set) if !set.may_have_increments()) {
         return;
     }
 
