@@ -35,6 +35,22 @@ const WINDOW: usize = 4 << 20;
 /// Maximum number of frames that one call reads, so that the caller can do other work.
 const MAX_READS: usize = 1000;
 
+/// A frame that is read from a file counts as one more for each this many bytes.
+const BYTES_PER_READ: u64 = 4 << 10;
+
+/// Returns the part of [`MAX_READS`] that the entry at a position uses.
+fn cost_of(position: WalOffset, entry: &Entry<'_>) -> usize {
+    // Only the frames in memory have a time.
+    if entry.since != MonotonicTime::ZERO {
+        return 1;
+    }
+    let bytes = entry
+        .next
+        .since(position)
+        .max(entry.frame.bytes.len() as u64);
+    usize::try_from(1 + bytes / BYTES_PER_READ).unwrap_or(MAX_READS)
+}
+
 /// The site that sends frames to a peer.
 #[derive(Clone, Copy)]
 pub(crate) struct Sender<'a> {
@@ -240,7 +256,7 @@ impl FrameProgress {
         self.confirmed = self.confirmed.max(wal.begin());
         let mut reads_left = MAX_READS;
         while reads_left > 0
-            && let Some(after) = self.after_confirmed(wal)?
+            && let Some((after, cost)) = self.after_confirmed(wal)?
         {
             assert!(
                 after > self.confirmed,
@@ -248,7 +264,7 @@ impl FrameProgress {
                 self.confirmed
             );
             self.confirmed = after;
-            reads_left -= 1;
+            reads_left = reads_left.saturating_sub(cost);
         }
 
         // `WAIT` counts on this position, and the WAL is deleted up to it.
@@ -278,8 +294,9 @@ impl FrameProgress {
                 break;
             };
 
-            *reads_left -= 1;
-            let Entry { frame, since, next } = wal.skim(at).ok_or(UnreadableFrame)?;
+            let entry = wal.skim(at).ok_or(UnreadableFrame)?;
+            *reads_left = reads_left.saturating_sub(cost_of(at, &entry));
+            let Entry { frame, since, next } = entry;
             let author = frame.incarnation.node;
             let is_missing = self.lacks(&(frame.incarnation, frame.last));
 
@@ -305,8 +322,12 @@ impl FrameProgress {
         Ok(None)
     }
 
-    /// Returns the position after the frame at `confirmed`, if the peer has that frame. Otherwise caches its header.
-    fn after_confirmed(&mut self, wal: &mut dyn Wal) -> Result<Option<WalOffset>, UnreadableFrame> {
+    /// Returns the position after the frame at `confirmed` and its [cost](cost_of), if the peer has that frame.
+    /// Otherwise caches its header.
+    fn after_confirmed(
+        &mut self,
+        wal: &mut dyn Wal,
+    ) -> Result<Option<(WalOffset, usize)>, UnreadableFrame> {
         let position = self.confirmed;
         if position >= wal.end() {
             return Ok(None);
@@ -315,12 +336,12 @@ impl FrameProgress {
         if let Some(first_missing) = &self.first_missing
             && first_missing.position == position
         {
-            return Ok((!self.lacks(&first_missing.last)).then_some(first_missing.next));
+            return Ok((!self.lacks(&first_missing.last)).then_some((first_missing.next, 1)));
         }
 
-        let Entry { frame, since, next } = wal.skim(position).ok_or(UnreadableFrame)?;
+        let entry @ Entry { frame, since, next } = wal.skim(position).ok_or(UnreadableFrame)?;
         if !self.lacks(&(frame.incarnation, frame.last)) {
-            return Ok(Some(next));
+            return Ok(Some((next, cost_of(position, &entry))));
         }
 
         // The WAL holds only valid frames.
@@ -462,6 +483,21 @@ mod tests {
         }
         assert_eq!((link.peer.confirmed_offset(), calls), (link.wal.end(), 4));
         assert!(link.wal.reads < 4 * MAX_READS, "{} reads", link.wal.reads);
+    }
+
+    #[test]
+    fn one_call_reads_only_a_few_megabytes_of_large_frames() {
+        let mut link = Link::default();
+        let mut store = store("paris", 1);
+        let command = format!("SET k {}", "v".repeat(1 << 20));
+        for _ in 0..10 {
+            link.wal
+                .append(write(&mut store, &command).remove(0), MonotonicTime::ZERO);
+        }
+
+        link.receive_report(10, 0, 1);
+        assert_eq!((link.send(1), link.wal.reads), (0, 4));
+        assert!(link.peer.is_reading());
     }
 
     #[test]
