@@ -81,7 +81,13 @@ impl CausalBuffer {
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
     pub fn replay(&mut self, store: &mut Store, bytes: Rope) -> Result<(), FrameError> {
-        let mut learned = self.receive(store, bytes)?;
+        // A segment can begin long before the snapshot. Those frames need no decoding.
+        let frame = Frame::from_bytes(bytes)?;
+        if store.knows_change((frame.incarnation, frame.last)) {
+            return Ok(());
+        }
+
+        let mut learned = self.receive(store, frame.bytes)?;
         learned.retain(|frame| frame.incarnation == store.id());
         store.pending_frames.put_back(learned);
         Ok(())
