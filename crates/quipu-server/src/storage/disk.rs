@@ -49,6 +49,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Interval of syncs with `--fsync everysec`.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The time after a sync from which a WAL without further records counts as idle.
+const IDLE_AFTER: Duration = Duration::from_millis(200);
+
 /// Number of unsynced bytes at which a sync begins in any case. They are kept in memory.
 const SYNC_AFTER: u64 = 8 << 20;
 
@@ -486,6 +489,10 @@ impl WalThread {
             }
             Fsync::Everysec if unsynced > 0 && since >= SYNC_INTERVAL => self.sync_in_background(),
             _ if unsynced >= SYNC_AFTER => self.sync_in_background(),
+            // The buffer still has the size of the last burst of writes.
+            _ if unsynced == 0 && since >= IDLE_AFTER => {
+                self.state.with_writer(WalWriter::release_memory)
+            }
             _ => {}
         }
 

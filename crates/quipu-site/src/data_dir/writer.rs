@@ -108,6 +108,11 @@ impl<F: Files> WalWriter<F> {
         self.tail.unsynced.memory()
     }
 
+    /// Frees the memory that is kept for the next records.
+    pub fn release_memory(&mut self) {
+        self.tail.unsynced.shrink_to(0);
+    }
+
     /// Returns true if the next [`write`](Self::write) only appends to a file, and needs no fsync.
     pub fn is_quick(&self) -> bool {
         self.file.is_some() && !self.is_torn && !self.is_file_full()

@@ -13,7 +13,10 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: Cap<MiMalloc> = Cap::new(MiMalloc, usize::MAX);
 
 /// Interval at which unused memory is returned to the system.
-const PURGE_INTERVAL: Duration = Duration::from_secs(1);
+const PURGE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The difference in bytes below which two readings of the allocated memory count as equal.
+const NOISE: u64 = 64 << 10;
 
 /// Returns the allocated memory, in bytes.
 pub(crate) fn allocated() -> u64 {
@@ -27,9 +30,16 @@ pub(crate) fn allocated() -> u64 {
 )]
 pub(crate) fn spawn_purger() {
     std::thread::spawn(|| {
+        let mut previous = allocated();
+        let mut was_busy = false;
         loop {
             std::thread::sleep(PURGE_INTERVAL);
-            mimalloc::collect(false);
+            let current = allocated();
+            let is_busy = current.abs_diff(previous) > NOISE;
+
+            // The allocator keeps freed memory for some seconds, to reuse it. After a burst, there is no reason to wait.
+            mimalloc::collect(was_busy && !is_busy);
+            (previous, was_busy) = (current, is_busy);
         }
     });
 }
