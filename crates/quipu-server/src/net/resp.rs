@@ -157,7 +157,8 @@ enum ParsedNumber {
 }
 
 /// Reads the number between the type byte at `at`, such as `*` or `$`, and the end of its line.
-#[inline]
+#[expect(clippy::inline_always, reason = "each argument passes here")]
+#[inline(always)]
 fn parse_number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
     parse_short_number(line).map_or_else(
