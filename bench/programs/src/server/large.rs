@@ -132,7 +132,9 @@ pub(super) fn wait_until_idle(server: &Server) -> Result<()> {
     server.wait_until("becomes idle", || {
         let before = server.cpu_seconds()?;
         sleep(Duration::from_secs(1));
-        Ok(server.cpu_seconds()? - before < 0.03 && server.info("aof_rewrite_in_progress")? == 0.0)
+        let rewrites =
+            server.info("aof_rewrite_scheduled")? + server.info("aof_rewrite_in_progress")?;
+        Ok(server.cpu_seconds()? - before < 0.03 && rewrites == 0.0)
     })
 }
 

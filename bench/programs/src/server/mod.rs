@@ -4,9 +4,9 @@
 //! servers in turn, and results are compared within a round, so that a temporary slowdown of the machine affects both.
 //! Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table
-//!   of `docs/benchmarks.md`.
-//! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
+//! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the
+//!   parts, each with a table of `docs/benchmarks.md`.
+//! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 
 mod client;
 mod election;
@@ -14,14 +14,17 @@ mod home;
 mod large;
 mod latency;
 mod lua;
+mod memory;
 mod redis;
+mod scale;
 mod servers;
+mod shapes;
 mod valkey;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
-use quipu_testkit::scratch_dir;
+use quipu_testkit::{scratch_dir, tool};
 
 pub(crate) use client::Client;
 pub(crate) use servers::{Server, start_quipu, start_redis};
@@ -33,9 +36,11 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benc
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 30 minutes):
-  redis      INCR beside Redis without persistence; the memory of small keys; the bytes between sites
-  valkey     18 workloads beside Valkey, both with a replica and a sync each second
+Parts (default: all, about 40 minutes):
+  redis      INCR beside Redis without persistence; the bytes between sites
+  valkey     21 workloads beside Valkey, both with a replica and a sync each second
+  memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
+  scale      Filling, restart and join with one and ten million keys, beside Valkey; needs 4 GB of memory
   latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during snapshots of a million keys
   lua        CPU time of Lua programs that call no command, beside Redis
   large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
@@ -46,7 +51,7 @@ Parts (default: all, about 30 minutes):
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey and decisions, 9 for home and plain, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey, scale and decisions, 9 for home and plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --rate N         Requests per second for latency (default: 20000)
@@ -65,9 +70,11 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 8] = [
+const PARTS: [(&str, Part); 10] = [
     ("redis", redis::measure),
     ("valkey", valkey::measure),
+    ("memory", memory::measure),
+    ("scale", scale::measure),
     ("latency", latency::measure),
     ("lua", lua::measure),
     ("large", large::measure),
@@ -132,7 +139,7 @@ impl Options {
             needs.push("release-build");
         }
         if self.valkey.is_none()
-            && ["valkey", "latency", "large"]
+            && ["valkey", "memory", "scale", "latency", "large"]
                 .iter()
                 .any(|part| self.has_part(part))
         {
@@ -153,6 +160,12 @@ impl Options {
         self.program
             .clone()
             .unwrap_or_else(|| self.root.join("target/release/quipu"))
+    }
+
+    /// Returns the path of `valkey-server`, without links, so that Valkey's other programs are beside it.
+    fn valkey(&self) -> PathBuf {
+        let path = self.valkey.clone().unwrap_or_else(|| tool("valkey-server"));
+        path.canonicalize().unwrap_or(path)
     }
 
     /// Removes the data of previous servers, which must have stopped, and returns the directory for new data.

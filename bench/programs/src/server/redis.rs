@@ -1,8 +1,4 @@
-//! The benchmark `redis`: `INCR` compared with Redis without persistence, the memory of small keys, and replication
-//! traffic.
-
-use std::thread;
-use std::time::Duration;
+//! The benchmark `redis`: `INCR` compared with Redis without persistence, and replication traffic.
 
 use anyhow::Result;
 
@@ -22,7 +18,7 @@ const INCR: [&str; 2] = ["incr", "key:__rand_int__"];
 /// Runs the benchmark, prints its table, and returns the names of the rows that miss their targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let mut rows = throughput(options)?;
-    rows.extend(sizes(options)?);
+    rows.extend(traffic(options)?);
     print!("\nBeside Redis without persistence:\n\n{}", table(&rows));
     Ok(rows
         .into_iter()
@@ -111,121 +107,22 @@ fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64)> {
     Ok((program + kernel, kernel))
 }
 
-/// Small keys whose fields and members have 8 bytes: a label, the command that creates one, and its target size in
-/// bytes.
-const SMALL_KEYS: [(&str, &str, f64); 2] = [
-    (
-        "a hash of 4 fields",
-        "hset hash:__rand_int__ field--1 value--1 field--2 value--2 field--3 value--3 field--4 value--4",
-        171.0,
-    ),
-    (
-        "a set of 4 members",
-        "sadd set:__rand_int__ member-1 member-2 member-3 member-4",
-        180.0,
-    ),
-];
-
-/// Measures the memory per counter, small hash, small set and set member, and the replication traffic per increment.
-fn sizes(options: &Options) -> Result<Vec<Row>> {
-    const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
-    const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
-    let directory = options.clean_directory();
-    let redis = start_redis(&directory, "redis", "no")?;
-    let [one, other] = start_quipu_pair(options, &directory, "everysec")?;
-    let fill = Load {
-        keyspace: options.scaled(1_000_000),
-        ..Load::new(64, options.scaled(3_000_000))
-    };
+/// Measures the replication traffic per increment.
+fn traffic(options: &Options) -> Result<Vec<Row>> {
+    let [one, _other] = start_quipu_pair(options, &options.clean_directory(), "everysec")?;
+    let load = Load::new(16, options.scaled(1_000_000));
 
     let mut rows = Vec::new();
-    let mut row = |label: &str, value: f64, target| {
+    for (keys, key, max) in [
+        ("random keys", "counter:__rand_int__", 21.0),
+        ("one key", "hot", 1.0),
+    ] {
+        let label = format!("sent to a peer per INCR of {keys}");
         eprintln!("redis: {label}");
-        rows.push(Row::new(label.into(), &[value], "bytes", target));
-    };
-
-    row(
-        "memory of a counter key: Redis",
-        bytes_per_item(&redis, fill, &COUNTERS)?,
-        Target::None,
-    );
-    row(
-        "memory of a counter key: quipu serve, one writer",
-        bytes_per_item(&one, fill, &COUNTERS)?,
-        Target::AtMost(48.0),
-    );
-
-    let before = used_memory(&one)?;
-    let keys = one.number(&["DBSIZE"])?;
-    other.benchmark(fill, &COUNTERS)?;
-    other.wait_for_replica()?;
-    row(
-        "the same: added by a second writer",
-        (used_memory(&one)? - before) / keys,
-        Target::AtMost(16.0),
-    );
-
-    for (label, line, max_bytes) in SMALL_KEYS {
-        let args: Vec<_> = line.split(' ').collect();
-        row(
-            &format!("memory of {label}: Redis"),
-            bytes_per_item(&redis, fill, &args)?,
-            Target::None,
-        );
-        row(
-            &format!("memory of {label}: quipu serve"),
-            bytes_per_item(&one, fill, &args)?,
-            Target::AtMost(max_bytes),
-        );
+        let bytes = bytes_sent_per_request(&one, load, &["incr", key])?;
+        rows.push(Row::new(label, &[bytes], "bytes", Target::AtMost(max)));
     }
-
-    row(
-        "memory of a set member: Redis",
-        bytes_per_item(&redis, fill, &MEMBERS)?,
-        Target::None,
-    );
-    row(
-        "memory of a set member: quipu serve",
-        bytes_per_item(&one, fill, &MEMBERS)?,
-        Target::AtMost(40.0),
-    );
-
-    let load = Load::new(16, options.scaled(1_000_000));
-    row(
-        "sent to a peer per INCR of random keys",
-        bytes_sent_per_request(&one, load, &COUNTERS)?,
-        Target::AtMost(21.0),
-    );
-    row(
-        "sent to a peer per INCR of one key",
-        bytes_sent_per_request(&one, load, &["incr", "hot"])?,
-        Target::AtMost(1.0),
-    );
     Ok(rows)
-}
-
-/// Returns `used_memory` from `INFO`, after sleeping for over two seconds.
-///
-/// It makes two small writes first, because the log keeps the buffer of a large sync until the next small one.
-fn used_memory(server: &Server) -> Result<f64> {
-    for _ in 0..2 {
-        server.query(&["INCR", "small"])?;
-        thread::sleep(Duration::from_millis(1200));
-    }
-    server.info("used_memory")
-}
-
-/// Runs a command under `load`, and returns the memory that each new key or set member takes.
-fn bytes_per_item(server: &Server, load: Load, args: &[&str]) -> Result<f64> {
-    let size = || match args {
-        ["sadd", set, _] => server.number(&["SCARD", set]),
-        _ => server.number(&["DBSIZE"]),
-    };
-
-    let used = used_memory(server)?;
-    let before = size()?;
-    server.benchmark(load, args)?;
-    Ok((used_memory(server)? - used) / (size()? - before))
 }
 
 /// Runs a command under `load`, and returns the bytes that the site sends to its peer for each request.

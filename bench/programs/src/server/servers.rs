@@ -1,7 +1,7 @@
 //! Starts the servers under test, queries them, and runs `redis-benchmark` against them.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::client::Client;
 use crate::measurement::cpu_times;
 
 /// The timeout of each wait for a server.
-const TIMEOUT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// The timeout of one run of `redis-benchmark`, also against a server under Valgrind.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(20);
@@ -59,6 +59,10 @@ impl Server {
         let mut server = Self { inner, port };
         server.wait_until_loaded()?;
         Ok(server)
+    }
+
+    pub(super) fn kill(&self) {
+        self.inner.process.kill();
     }
 
     /// Kills the server, starts it again, and waits until it has loaded its data.
@@ -112,28 +116,45 @@ impl Server {
         self.cpu_times().map(|[user, system]| user + system)
     }
 
+    /// Returns the resident set size in bytes.
+    pub(super) fn resident(&self) -> Result<f64> {
+        self.status_bytes("VmRSS:")
+    }
+
     /// Returns the peak resident set size in bytes, and resets it.
     pub(super) fn take_peak(&self) -> Result<f64> {
-        let directory = PathBuf::from(format!("/proc/{}", self.inner.process.id()));
-        let status = fs::read_to_string(directory.join("status")).unwrap_or_default();
-        let peak = status
-            .lines()
-            .find_map(|line| parse_number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
-
+        let peak = self.status_bytes("VmHWM:")?;
         // Writing 5 makes Linux reset `VmHWM` to the current size.
-        fs::write(directory.join("clear_refs"), "5").context("cannot reset the peak")?;
-        peak.map(|kilobytes| kilobytes * 1024.0)
-            .context("the server has ended")
+        let file = format!("/proc/{}/clear_refs", self.inner.process.id());
+        fs::write(file, "5").context("cannot reset the peak")?;
+        Ok(peak)
+    }
+
+    fn status_bytes(&self, field: &str) -> Result<f64> {
+        let file = format!("/proc/{}/status", self.inner.process.id());
+        let status = fs::read_to_string(file).unwrap_or_default();
+        let kilobytes = status
+            .lines()
+            .find_map(|line| parse_number(line.strip_prefix(field)?.strip_suffix("kB")?));
+        Ok(1024.0 * kilobytes.context("the server has ended")?)
     }
 
     /// Runs a command with `redis-benchmark`, and returns the requests per second. Fails unless the server has executed
     /// every request without an error.
     pub(super) fn benchmark(&self, load: Load, args: &[&str]) -> Result<f64> {
+        self.benchmark_with(Path::new("redis-benchmark"), load, args)
+    }
+
+    /// Like [`Self::benchmark`], with a compatible program.
+    pub(super) fn benchmark_with(&self, program: &Path, load: Load, args: &[&str]) -> Result<f64> {
         let commands_before = self.info("total_commands_processed")?;
         let errors_before = self.info("total_error_replies")?;
 
         let mut command = Command::new("taskset");
-        command.args(["--cpu-list", load.cores, "redis-benchmark", "--csv"]);
+        command
+            .args(["--cpu-list", load.cores])
+            .arg(program)
+            .arg("--csv");
         let Load {
             connections,
             pipeline,
@@ -263,10 +284,7 @@ pub(super) fn start_valkey(
     cores: &str,
     extra_args: &[&str],
 ) -> Result<Server> {
-    let program = options
-        .valkey
-        .as_deref()
-        .unwrap_or(Path::new("valkey-server"));
+    let program = options.valkey();
     let data = create_data_dir(directory, name)?;
     let args = [
         &*program.to_string_lossy(),

@@ -18,7 +18,7 @@ use crate::measurement::children_cpu_seconds;
 /// The target throughput of each workload at pipeline depths 1 and 16, as a multiple of Valkey's.
 const MIN_SPEEDS: [f64; 2] = [1.0, 1.1];
 /// The target for the geometric mean of all workloads at pipeline depth 16.
-const MIN_MEAN_SPEED: f64 = 1.5;
+const MIN_MEAN_SPEED: f64 = 1.8;
 
 /// The maximum number of requests of a run at pipeline 1.
 const SINGLE_REQUESTS: u32 = 40_000;
@@ -36,7 +36,8 @@ const JOB: &str = "local t=cjson.decode(ARGV[1]) local id=redis.call('incr',KEYS
     local j=redis.call('rpop',KEYS[2]) redis.call('xadd',KEYS[3],'maxlen','~',1000,'*','id',j) \
     redis.call('del','job:'..j) return id";
 
-/// A workload. In its commands, `#` is a random number, and [`expand`] replaces the names in capitals.
+/// A workload. In its commands, `#` is a random number, and [`expand`] replaces the names in capitals. Commands that
+/// a semicolon separates are sent in turn, with the same number.
 struct Workload {
     name: &'static str,
     /// The commands that fill the server before each run. Each is sent as often as the measured one.
@@ -69,8 +70,14 @@ impl Workload {
     }
 }
 
-const WORKLOADS: [Workload; 18] = [
+const WORKLOADS: [Workload; 21] = [
     workload("`INCR`", "incr c:#", "get c:#", 800_000),
+    workload(
+        "`INCR` with `EXPIRE`",
+        "incr t:# ; expire t:# 600",
+        "get t:#",
+        400_000,
+    ),
     workload("`SET`", "set k:# value", "get k:#", 800_000),
     workload("`GET`", "get k:#", "get k:#", 800_000).prepared_by(&["set k:# value"]),
     workload(
@@ -81,8 +88,25 @@ const WORKLOADS: [Workload; 18] = [
     ),
     workload("`SET NX PX`", "set l:# me nx px 50", "get l:#", 400_000),
     workload("`HSET`", "hset h:# a 1 b 2", "hmget h:# a b", 400_000),
+    workload(
+        "`HINCRBY` on carts",
+        "hincrby cart:# sku1 1 ; hincrby cart:# sku2 1",
+        "hvals cart:#",
+        400_000,
+    ),
     workload("`HGETALL`", "hgetall h:#", "hgetall h:#", 400_000).prepared_by(&["hset h:# a 1 b 2"]),
-    workload("`SADD`", "sadd s m:#", "sismember s m:#", 800_000),
+    workload(
+        "`SADD` of existing members",
+        "sadd s m:#",
+        "sismember s m:#",
+        800_000,
+    ),
+    workload(
+        "`SADD` of new members",
+        "sadd n:# m:#",
+        "scard n:#",
+        400_000,
+    ),
     workload("`ZADD`", "zadd z # m:#", "zcard z", 300_000),
     workload("`ZINCRBY`", "zincrby zi 1 m:#", "zscore zi m:#", 300_000),
     workload(
@@ -231,8 +255,8 @@ fn ratios(
     let mut rounds = Vec::new();
     for _ in 0..options.rounds(3) {
         rounds.push([
-            run(&pairs[0], workload, load)?,
-            run(&pairs[1], workload, load)?,
+            run(options, &pairs[0], workload, load)?,
+            run(options, &pairs[1], workload, load)?,
         ]);
     }
 
@@ -269,10 +293,28 @@ fn ratios(
 }
 
 /// Prepares a server's data, and measures one run of a workload.
-fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run> {
-    let benchmark = |load, line| {
-        let args = expand(line, "__rand_int__");
-        server.benchmark(load, &args.iter().map(String::as_str).collect::<Vec<_>>())
+fn run(
+    options: &Options,
+    [server, replica]: &[Server; 2],
+    workload: &Workload,
+    load: Load,
+) -> Result<Run> {
+    let benchmark = |load, line: &str| {
+        // Only Valkey's version of the program can send a sequence of commands.
+        let (program, number) = if line.contains(" ; ") {
+            (
+                options.valkey().with_file_name("valkey-benchmark"),
+                "__rand_1st__",
+            )
+        } else {
+            ("redis-benchmark".into(), "__rand_int__")
+        };
+        let args = expand(line, number);
+        server.benchmark_with(
+            &program,
+            load,
+            &args.iter().map(String::as_str).collect::<Vec<_>>(),
+        )
     };
     for line in workload.prepare {
         benchmark(
