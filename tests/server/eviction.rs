@@ -25,7 +25,7 @@ fn a_cache_evicts_old_keys_and_rejects_no_write() {
     )]);
     client.expect(&[("SET hot 1", "+OK")]);
 
-    for round in 0..8 {
+    for round in 0..9 {
         let lines: Vec<String> = (0..3000)
             .map(|key| format!("SET {round}:{key} {small}"))
             .collect();

@@ -15,7 +15,7 @@ use crate::collections::{Container, OVERHEAD, PendingLookup, SparseArray, Timeli
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, SingleExpiry};
-use crate::types::string::value::clock;
+use crate::types::string::value::{CLOCK_BITS, clock};
 use crate::types::{
     AnySnapshot, Fields, Increments, Kind, List, Members, Part, PlainString, Scalar, SortedSet,
     Target, Text, Typed, Visible,
@@ -189,6 +189,16 @@ impl<'a> Content<'a> {
         };
         let (dot, at) = string.dot_and_time();
         test(dot).then(|| (at, string.bytes()))
+    }
+
+    /// Returns the home's epoch and the dot of the key's string, if a home has decided its write.
+    pub(crate) fn decision(self, history: &History) -> Option<(u64, Dot)> {
+        let View::String(string) = self.view else {
+            return self.object()?.scalar.decision(history);
+        };
+        let (dot, at) = string.dot_and_time();
+        let epoch = at >> CLOCK_BITS;
+        (epoch > 0).then_some((epoch, dot))
     }
 
     /// Returns true if the key's string has increments.

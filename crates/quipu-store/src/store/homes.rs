@@ -684,6 +684,6 @@ impl Store {
 
     /// Returns the home's epoch and the dot of the string under a key, if a decision has written it.
     fn decision_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key)?.scalar().decision(&self.history)
+        self.get(key)?.decision(&self.history)
     }
 }

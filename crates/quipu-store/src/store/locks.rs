@@ -90,7 +90,7 @@ fn likelihood(
     if home.site != site || store.homes.mode_of(name) == Mode::Local {
         return None;
     }
-    if content.scalar().decision(&store.history).is_some() {
+    if content.decision(&store.history).is_some() {
         return Some(LockLikelihood::Likely);
     }
 

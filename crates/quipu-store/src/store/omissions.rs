@@ -63,7 +63,7 @@ impl Omissions {
             self.add("the right to sell stocks", key);
         } else if is_of_outbox(name) || content.part::<SourceMarks>().is_some() {
             self.add("the protection of positions of sources and outboxes", key);
-        } else if object.is_some_and(|object| object.scalar.decision(history).is_some()) {
+        } else if content.decision(history).is_some() {
             self.add("fencing tokens", key);
         }
     }
