@@ -190,15 +190,20 @@ impl<S: SimplePosition> ChunkList<S> {
         chunk + 1 == self.order.len()
     }
 
-    /// Returns the memory of the list, estimated from at most `samples` chunks.
+    /// Returns the memory of the list, estimated from the chunks of about `samples` elements or more.
     pub(super) fn memory(&self, samples: usize) -> usize {
+        /// A low estimate, so that a partly filled first chunk has little weight.
+        const ELEMENTS_PER_CHUNK: usize = 4;
+
         let chunks = self
             .order
             .iter()
             .filter_map(|(cell, _)| self.cells.get(*cell));
         let chunks = memory::extrapolate(
             self.order.len(),
-            chunks.take(samples).map(ChunkBytes::memory),
+            chunks
+                .take(samples.div_ceil(ELEMENTS_PER_CHUNK))
+                .map(ChunkBytes::memory),
         );
         size_of::<Self>()
             + self.cells.memory()
