@@ -111,6 +111,15 @@ fn a_ttl_adds_at_most_50_bytes_to_a_key() {
 }
 
 #[test]
+fn a_counter_that_begins_with_a_written_value_is_compact() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    for (write, max) in [("SET KEY 100", 115), ("SET KEY 0 EX 3600 NX", 165)] {
+        let size = size_of_key(&[write, "INCR KEY", "INCR KEY"]);
+        assert!(size <= max, "{write}: {size} bytes");
+    }
+}
+
+#[test]
 fn memory_usage_adds_up_to_the_allocated_memory() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let mut misses = Vec::new();

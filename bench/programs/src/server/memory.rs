@@ -28,7 +28,7 @@ const TOLERANCE: f64 = 0.1;
 const SETTLING: Duration = Duration::from_secs(3);
 
 /// Further keys, which do not count towards the mean.
-const MORE_SHAPES: [Shape; 2] = [
+const MORE_SHAPES: [Shape; 3] = [
     Shape {
         name: "counter with a name of 40 bytes",
         create: "INCR likes:0b9c6f1e-52d7-4a83-9c1f-77ab#",
@@ -38,6 +38,11 @@ const MORE_SHAPES: [Shape; 2] = [
         name: "counter that began with `SET`",
         create: "SET seats:# 100",
         update: "INCR seats:#",
+    },
+    Shape {
+        name: "counter with a fraction",
+        create: "INCRBYFLOAT spent:# 1.25",
+        update: "INCRBYFLOAT spent:# 1.25",
     },
 ];
 

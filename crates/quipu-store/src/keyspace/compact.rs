@@ -100,8 +100,8 @@ impl Keyspace {
         };
         let has_seen_expiry = match content.stored_expiry {
             Some(expiry) => expiry.is_seen_by(author),
-            // An implied expiry has the dot of its string.
-            None => has_seen_value || !matches!(content.view, View::String(_)),
+            // An implied expiry has the dot of the written value.
+            None => has_seen_value || content.view.written().is_none(),
         };
         if !has_seen_expiry {
             return None;

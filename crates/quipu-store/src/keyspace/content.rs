@@ -18,7 +18,7 @@ use crate::types::expiries::{Expiries, SingleExpiry};
 use crate::types::string::value::{CLOCK_BITS, clock};
 use crate::types::{
     AnySnapshot, Fields, Increments, Kind, List, Members, Part, PlainString, Scalar, SortedSet,
-    Target, Text, Typed, Visible,
+    Target, Text, Typed, Visible, WrittenCounter,
 };
 
 /// The borrowed content of a key.
@@ -34,12 +34,35 @@ pub(crate) struct Content<'a> {
 pub(crate) enum View<'a> {
     /// A counter: the sum of each writer.
     Counter(&'a [PackedSum]),
+    WrittenCounter(&'a WrittenCounter),
     String(&'a PlainString),
     Hash(&'a Fields),
     Set(&'a Members),
     SortedSet(&'a SortedSet),
     List(&'a List),
     Object(&'a Object),
+}
+
+impl<'a> View<'a> {
+    /// Returns the sums of a compact counter. Other keys have none.
+    #[inline]
+    pub(crate) fn sums(self) -> &'a [PackedSum] {
+        match self {
+            Self::Counter(sums) => sums,
+            Self::WrittenCounter(counter) => &counter.sums,
+            _ => &[],
+        }
+    }
+
+    /// Returns the written value of a compact key, without the increments on top of it.
+    #[inline]
+    pub(super) const fn written(self) -> Option<&'a PlainString> {
+        match self {
+            Self::WrittenCounter(counter) => Some(counter.written()),
+            Self::String(string) => Some(string),
+            _ => None,
+        }
+    }
 }
 
 impl<'a> From<&'a Object> for Content<'a> {
@@ -90,7 +113,7 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn kind(self) -> Option<Kind> {
         match self.view {
-            View::Counter(_) | View::String(_) => Some(Kind::String),
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => Some(Kind::String),
             View::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
             View::Set(members) => members.is_visible().then_some(Kind::Set),
             View::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
@@ -103,7 +126,7 @@ impl<'a> Content<'a> {
     /// even if it has no visible entry.
     pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
         match self.view {
-            View::Counter(_) | View::String(_) => None,
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => None,
             View::Hash(fields) => Some(fields),
             View::Set(members) => Some(members),
             View::SortedSet(scores) => Some(scores),
@@ -140,7 +163,7 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
         match self.view {
-            View::Counter(_) | View::String(_) => None,
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => None,
             View::Hash(fields) => (fields as &dyn Any).downcast_ref(),
             View::Set(members) => (members as &dyn Any).downcast_ref(),
             View::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
@@ -152,7 +175,9 @@ impl<'a> Content<'a> {
     /// Returns the key's scalar, or that of the hash field which `at` names. A field without increments may yield `None`.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self.view {
-            View::Counter(_) | View::String(_) => at.field.is_none().then(|| self.scalar()),
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => {
+                at.field.is_none().then(|| self.scalar())
+            }
             View::Hash(fields) => fields.counter(at.field?),
             View::Set(_) | View::SortedSet(_) | View::List(_) => None,
             View::Object(object) => object.counter_at(at),
@@ -176,6 +201,7 @@ impl<'a> Content<'a> {
     pub(crate) fn scalar(self) -> Cow<'a, Scalar> {
         match self.view {
             View::Counter(sums) => Cow::Owned(Scalar::of_partials(sums)),
+            View::WrittenCounter(counter) => Cow::Owned(counter.to_scalar()),
             View::String(string) => string.scalar(),
             View::Object(object) => Cow::Borrowed(&object.scalar),
             _ => Cow::default(),
@@ -184,7 +210,7 @@ impl<'a> Content<'a> {
 
     /// Returns the time and the value of a write of the key's string whose dot passes a test, even if another has won.
     pub(crate) fn write_by(self, test: impl Fn(Dot) -> bool) -> Option<(u64, &'a [u8])> {
-        let View::String(string) = self.view else {
+        let Some(string) = self.view.written() else {
             return self.object()?.scalar.write_by(test);
         };
         let (dot, at) = string.dot_and_time();
@@ -193,7 +219,7 @@ impl<'a> Content<'a> {
 
     /// Returns the home's epoch and the dot of the key's string, if a home has decided its write.
     pub(crate) fn decision(self, history: &History) -> Option<(u64, Dot)> {
-        let View::String(string) = self.view else {
+        let Some(string) = self.view.written() else {
             return self.object()?.scalar.decision(history);
         };
         let (dot, at) = string.dot_and_time();
@@ -203,14 +229,17 @@ impl<'a> Content<'a> {
 
     /// Returns true if the key's string has increments.
     pub(crate) fn has_sums(self) -> bool {
-        matches!(self.view, View::Counter(_))
-            || self.object().is_some_and(|object| object.scalar.has_sums())
+        !self.view.sums().is_empty() || self.object().is_some_and(|object| object.scalar.has_sums())
     }
 
     /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
     pub(crate) fn has(self, test: &dyn Fn(Dot) -> bool) -> bool {
         match self.view {
             View::Counter(sums) => sums.iter().any(|sum| test(sum.last())),
+            View::WrittenCounter(counter) => {
+                test(counter.written().dot_and_time().0)
+                    || counter.sums.iter().any(|sum| test(sum.last()))
+            }
             View::String(string) => test(string.dot_and_time().0),
             View::Object(object) => {
                 object.strings().any(|string| string.has(test))
@@ -237,6 +266,7 @@ impl<'a> Content<'a> {
     pub(crate) fn touch(self, cell: u32) -> u64 {
         match self.view {
             View::Counter([_, .., last]) => last.total().cast_unsigned(),
+            View::WrittenCounter(counter) => counter.written().touch(),
             View::String(string) => string.touch(),
             View::Hash(fields) => fields.touch(cell, Scalar::touch),
             View::Set(members) => members.touch(cell),
@@ -253,6 +283,7 @@ impl<'a> Content<'a> {
             View::Counter(sums) => {
                 Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>()))
             }
+            View::WrittenCounter(counter) => Visible::Sum(counter.value().into()),
             View::String(string) => Visible::Bytes(string.bytes()),
             View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Visible::Nothing,
             View::Object(object) => object.visible(history),
@@ -279,7 +310,9 @@ impl<'a> Content<'a> {
     /// Returns the content as an object. A compact encoding is cloned into a new one.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         let values = match self.view {
-            View::Counter(_) | View::String(_) => Object::of_scalar(self.scalar().into_owned()),
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => {
+                Object::of_scalar(self.scalar().into_owned())
+            }
             View::Hash(fields) => Object::of_part(fields.clone()),
             View::Set(members) => Object::of_part(members.clone()),
             View::SortedSet(scores) => Object::of_part(scores.clone()),
@@ -294,6 +327,7 @@ impl<'a> Content<'a> {
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self.view {
             View::Object(object) => object.chunk(from, room),
+            View::WrittenCounter(counter) => (None, (3 + counter.sums.len()) * OVERHEAD),
             View::String(string) => (None, 3 * OVERHEAD + string.bytes().len()),
             _ => chunk_of(&self.visible_part().into_iter(), OVERHEAD, from, room),
         }
@@ -353,6 +387,7 @@ impl<'a> Content<'a> {
         let mut memory = match self.view {
             View::Counter([_]) => 0,
             View::Counter(sums) => size_of_val(sums),
+            View::WrittenCounter(counter) => size_of_val(counter) + counter.memory(),
             View::String(string) => string.memory(),
             View::Object(object) => object.memory(samples),
             _ => self.visible_part().map_or(0, |part| part.memory(samples)),
@@ -408,8 +443,8 @@ impl<'a> Content<'a> {
     /// Returns the stored or implied expiry of a compact key.
     #[inline]
     pub(super) fn single_expiry(self) -> Option<SingleExpiry> {
-        match (self.stored_expiry, self.view) {
-            (None, View::String(string)) => PlainString::implied_expiry(string.dot_and_time()),
+        match (self.stored_expiry, self.view.written()) {
+            (None, Some(string)) => PlainString::implied_expiry(string.dot_and_time()),
             (stored, _) => stored.copied(),
         }
     }

@@ -5,12 +5,13 @@
 //! | counter with one writer | none |
 //! | counter with several writers | 17 bytes for each writer |
 //! | [plain string](PlainString) | the value, and about 12 bytes |
+//! | [counter with a written value](WrittenCounter) | about 64 bytes, and 17 for each of several writers |
 //! | hash, set, sorted set or list, and nothing else | a [block](crate::collections::Block), a chunk or a table |
 //! | any of these with a [single expiry](SingleExpiry) | 32 more bytes, in an array beside the table |
 //! | everything else | an [`Object`], and what that allocates |
 //!
 //! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs
-//! an object if it has a written value, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
+//! an object if it has concurrent writes, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
 //!
 //! The compact encodings are lossless: each [expands](SideTables::expand) to the object that it was made from. So they
 //! change no merge result and no stored format. A key is compacted again after each change, which makes it small as
@@ -24,7 +25,7 @@ use crate::collections::name::Name;
 use crate::collections::{Slab, SparseArray, TableEntry};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::SingleExpiry;
-use crate::types::{AnyPart, Fields, Kind, List, Members, PlainString, SortedSet};
+use crate::types::{AnyPart, Fields, Kind, List, Members, PlainString, SortedSet, WrittenCounter};
 
 /// A key in the table: its stored name, and its content.
 #[derive(Clone)]
@@ -38,6 +39,7 @@ pub(crate) enum KeyEntry {
     ThreeSums(Name, u32),
     FourSums(Name, u32),
     ManySums(Name, Box<[PackedSum]>),
+    WrittenCounter(Name, Box<WrittenCounter>),
     String(Name, PlainString),
     Hash(Name, Fields),
     Set(Name, Members),
@@ -74,6 +76,7 @@ impl TableEntry for KeyEntry {
             | Self::ThreeSums(name, _)
             | Self::FourSums(name, _)
             | Self::ManySums(name, _)
+            | Self::WrittenCounter(name, _)
             | Self::String(name, _)
             | Self::Hash(name, _)
             | Self::Set(name, _)
@@ -98,8 +101,8 @@ pub(super) struct SideTables {
     two: Slab<Option<[PackedSum; 2]>>,
     three: Slab<Option<[PackedSum; 3]>>,
     four: Slab<Option<[PackedSum; 4]>>,
-    /// The expiries, by the cell of their key. Each of these keys has a value. A string without an entry has the
-    /// [implied](PlainString::implied_expiry) expiry, and any other key has none.
+    /// The expiries, by the cell of their key. Each of these keys has a value. A written value without an entry
+    /// has the [implied](PlainString::implied_expiry) expiry, and any other key has none.
     pub(super) expiries: SparseArray<SingleExpiry>,
 }
 
@@ -113,6 +116,7 @@ impl SideTables {
             KeyEntry::ThreeSums(_, at) => View::Counter(self.three.get(*at)?.as_ref()?),
             KeyEntry::FourSums(_, at) => View::Counter(self.four.get(*at)?.as_ref()?),
             KeyEntry::ManySums(_, sums) => View::Counter(sums),
+            KeyEntry::WrittenCounter(_, counter) => View::WrittenCounter(counter),
             KeyEntry::String(_, string) => View::String(string),
             KeyEntry::Hash(_, fields) => View::Hash(fields),
             KeyEntry::Set(_, members) => View::Set(members),
@@ -139,12 +143,23 @@ impl SideTables {
             KeyEntry::ThreeSums(_, at) => Some(self.three.get_mut(*at)?.as_mut()?),
             KeyEntry::FourSums(_, at) => Some(self.four.get_mut(*at)?.as_mut()?),
             KeyEntry::ManySums(_, sums) => Some(sums),
+            KeyEntry::WrittenCounter(_, counter) => Some(&mut counter.sums),
             _ => None,
         }
     }
 
+    /// Replaces the sums of a compact counter.
+    pub(super) fn replace_sums(&mut self, entry: &mut KeyEntry, sums: &[PackedSum]) {
+        if let KeyEntry::WrittenCounter(_, counter) = entry {
+            counter.sums = sums.into();
+        } else {
+            self.free_sums(entry);
+            *entry = self.insert_sums(*entry.name(), sums);
+        }
+    }
+
     /// Stores a compact counter, in the smallest encoding for its number of writers.
-    pub(super) fn insert_sums(&mut self, name: Name, sums: &[PackedSum]) -> KeyEntry {
+    fn insert_sums(&mut self, name: Name, sums: &[PackedSum]) -> KeyEntry {
         match *sums {
             [one] => KeyEntry::OneSum(name, one),
             [a, b] => KeyEntry::TwoSums(name, self.two.insert(Some([a, b]))),
@@ -247,13 +262,19 @@ impl SideTables {
         } else if let Some(sums) = object.scalar.partials() {
             Some((self.insert_sums(name, &sums), expiry))
         } else {
-            // Without any expiry, a plain string would get the implied one.
-            let string = expiry.and_then(|_| PlainString::take_from(&mut object.scalar))?;
-            let is_implied = expiry == PlainString::implied_expiry(string.dot_and_time());
-            Some((
-                KeyEntry::String(name, string),
-                expiry.filter(|_| !is_implied),
-            ))
+            // Without any expiry, a written value would get the implied one.
+            let expiry = expiry?;
+            let (write, entry) = if let Some(string) = PlainString::take_from(&mut object.scalar) {
+                (string.dot_and_time(), KeyEntry::String(name, string))
+            } else {
+                let counter = Box::new(WrittenCounter::of(&object.scalar)?);
+                (
+                    counter.written().dot_and_time(),
+                    KeyEntry::WrittenCounter(name, counter),
+                )
+            };
+            let is_implied = PlainString::implied_expiry(write) == Some(expiry);
+            Some((entry, (!is_implied).then_some(expiry)))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Increments of counters. Most counters are *compact*, and their increments take a fast path.
 //!
-//! A compact counter has only one sum for each *writer*, which is an incarnation of a site, and can have an expiry.
-//! A counter with anything else, such as a fraction, needs an `Object`, the general encoding of a key's content.
+//! A compact counter has only one sum for each *writer*, which is an incarnation of a site, and can have an expiry and
+//! a written integer. A counter with anything else, such as a fraction, needs an `Object`, the general encoding.
 //!
 //! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
 //! several increments of one counter become one change.
@@ -14,7 +14,6 @@ use super::entry::KeyEntry;
 use super::object::Env;
 use super::{Keyspace, NEVER, PREFETCHED};
 use crate::causal::{Author, Dot, History};
-use crate::collections::TableEntry;
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
@@ -61,12 +60,13 @@ impl Keyspace {
             return None;
         }
 
-        let partials = self.side.sums_mut(self.table.at_mut(cell)?)?;
-        let sum = partials
-            .iter()
-            .map(PackedSum::total)
-            .sum::<i64>()
-            .checked_add(by)?;
+        let entry = self.table.at_mut(cell)?;
+        let base = match entry {
+            KeyEntry::WrittenCounter(_, counter) => counter.base(),
+            _ => 0,
+        };
+        let partials = self.side.sums_mut(entry)?;
+        let sum = (base + partials.iter().map(PackedSum::total).sum::<i64>()).checked_add(by)?;
         let Some(own) = partials
             .iter_mut()
             .find(|partial| partial.incarnation() == self.me)
@@ -118,8 +118,7 @@ impl Keyspace {
         let mut partials: SmallVec<[PackedSum; 4]> =
             partials.iter().copied().chain([partial]).collect();
         partials.sort_by_key(PackedSum::incarnation);
-        self.side.free_sums(entry);
-        *entry = self.side.insert_sums(*entry.name(), &partials);
+        self.side.replace_sums(entry, &partials);
         true
     }
 
@@ -235,16 +234,17 @@ impl Keyspace {
 
     /// Returns true if the latest increments of a counter are not in a frame yet.
     fn is_pending(&self, cell: u32) -> bool {
-        match self.content_at(cell).map(|content| content.view) {
-            Some(View::Counter(partials)) => partials
-                .iter()
-                .any(|partial| partial.incarnation() == self.me && partial.is_pending()),
-            Some(View::Object(object)) => object
-                .scalar
-                .increments_of(self.me)
-                .is_some_and(|own| own.last.number() == Dot::PENDING),
-            _ => false,
-        }
+        self.content_at(cell)
+            .is_some_and(|content| match content.view {
+                View::Object(object) => object
+                    .scalar
+                    .increments_of(self.me)
+                    .is_some_and(|own| own.last.number() == Dot::PENDING),
+                view => view
+                    .sums()
+                    .iter()
+                    .any(|sum| sum.incarnation() == self.me && sum.is_pending()),
+            })
     }
 
     /// Gives the pending increments at a cell the change number `number`. Returns this site's sum, or `None` if no

@@ -706,7 +706,7 @@ impl Keyspace {
     /// Makes a key's collections copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self, key: &[u8]) {
         let has_parts = |content: Content<'_>| match content.view {
-            View::Counter(_) | View::String(_) => false,
+            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => false,
             View::Object(object) => !object.parts.is_empty(),
             _ => true,
         };
@@ -724,7 +724,10 @@ impl Keyspace {
     pub(crate) fn discard(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
         if let Some(content) = self.content_at(cell)
-            && matches!(content.view, View::Counter(_) | View::String(_))
+            && matches!(
+                content.view,
+                View::Counter(_) | View::WrittenCounter(_) | View::String(_)
+            )
         {
             let before = (true, content.expiry());
             self.recount(cell, namespace_of(key), before, (false, NEVER));

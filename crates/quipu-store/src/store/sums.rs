@@ -53,8 +53,10 @@ impl<'a> SumReader<'a> {
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content.view {
             View::String(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Vec::new(),
-            View::Counter(partials) => {
-                let others = partials
+            View::Counter(_) | View::WrittenCounter(_) => {
+                let others = content
+                    .view
+                    .sums()
                     .iter()
                     .filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
                 others

@@ -69,7 +69,9 @@ pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
 pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
-pub(crate) use string::{Bits, EditLog, Increments, PlainString, Scalar, Text, Visible};
+pub(crate) use string::{
+    Bits, EditLog, Increments, PlainString, Scalar, Text, Visible, WrittenCounter,
+};
 #[cfg(test)]
 pub(crate) use tests::Notes;
 pub(crate) use zset::SortedSet;

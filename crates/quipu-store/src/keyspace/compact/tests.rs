@@ -11,8 +11,9 @@ use crate::{FORMAT, Frame, OLDEST, Receipt, Store};
 const START: u64 = 1_000_000;
 
 /// The commands of each type. `#` is a random number, and `LONG` a long value.
-const TYPES: [&str; 6] = [
+const TYPES: [&str; 7] = [
     "INCR k; INCR k; INCRBY k #; DECR k; GET k",
+    "SET k 0 NX PX #; SET k # KEEPTTL; SET k 9223372036854775500 NX; INCR k; INCRBY k #; DECR k; DECR k; GET k; APPEND k 1",
     "SET k #; SET k LONG; SET k v PX #; SET k v NX PX #; SET k v XX; SET k w KEEPTTL; GET k; APPEND k x; SETBIT k 9 1",
     "HINCRBY k a 1; HSET k b #; HDEL k a b; HGET k a; HPEXPIRE k # FIELDS 1 a",
     "SADD k a; SADD k b c; SREM k a b c; SCARD k",
@@ -79,7 +80,7 @@ impl TwoSites {
 #[test]
 fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
     let mut compact_with_ttl = [0; TYPES.len()];
-    for seed in 0..600 {
+    for seed in 0..1000 {
         let mut rng = Rng::with_seed(seed);
         let kind = rng.usize(..TYPES.len());
         let lines = [TYPES[kind], TYPES[kind], GENERIC].join("; ");
@@ -123,7 +124,13 @@ fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
 
 #[test]
 fn a_key_becomes_compact_again_once_its_concurrent_and_expired_parts_are_gone() {
-    for write in ["INCR k", "HINCRBY k a 1", "SADD k a", "SET k v KEEPTTL"] {
+    for write in [
+        "INCR k",
+        "HINCRBY k a 1",
+        "SADD k a",
+        "SET k v KEEPTTL",
+        "SET k 5 KEEPTTL; INCR k",
+    ] {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
         let is_compact = |store: &Store| store.has(b"k") && store.keys.object(b"k").is_none();
         for site in [&mut paris, &mut tokyo] {

@@ -32,7 +32,7 @@
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
-//! - `plain.rs`: the encoding of a key that has only a written value.
+//! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
@@ -48,6 +48,7 @@ mod plain;
 mod score;
 pub(crate) mod value;
 pub(crate) mod writes;
+mod written_counter;
 
 use std::borrow::Cow;
 
@@ -65,6 +66,7 @@ pub(crate) use edit_log::EditLog;
 pub(crate) use plain::PlainString;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
+pub(crate) use written_counter::WrittenCounter;
 
 /// The approximate size in a snapshot of a write without its value, or of one sum, in bytes.
 const PART_SIZE: usize = 32;
@@ -193,6 +195,11 @@ impl Scalar {
     /// Returns the compact encoding of a counter. Returns `None` unless the scalar has nothing but small integer
     /// sums, at most one for each incarnation, and none with a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
+        self.write.is_none().then(|| self.packed_sums())?
+    }
+
+    /// Like [`Self::partials`], but allows one written value.
+    fn packed_sums(&self) -> Option<PartialSums> {
         let More {
             writes,
             increments,
@@ -200,7 +207,7 @@ impl Scalar {
             bits,
             edits,
         } = self.more.as_deref()?;
-        if self.write.is_some() || bits.is_some() || edits.is_some() {
+        if bits.is_some() || edits.is_some() {
             return None;
         }
 
