@@ -44,6 +44,36 @@ fn a_move_survives_changed_flags_a_lost_disk_and_a_replaced_machine() {
 
 #[test]
 #[ignore = "needs nats-server"]
+fn stocks_and_homes_go_to_the_target_of_a_drain_and_stay_in_the_region_at_a_stop() {
+    let nats = Nats::start();
+    let [ann, mut bob, cem, _zoe] = ["ann", "bob", "cem", "zoe --region asia"].map(|site| {
+        let machine = Machine::start(&format!("--ranges 1 --site {site} {}", nats.option()));
+        until_field(&machine, "ranges_caught_up", "0");
+        machine
+    });
+    for machine in [&ann, &bob] {
+        until_reply(machine.port, "QUIPU.MEMBERS", |reply| {
+            reply.matches("linked").count() == 3
+        });
+    }
+    let expect_owner = |machine: &Machine, name: &str| {
+        until_reply(machine.port, "QUIPU.STOCK SHOW seats", |reply| {
+            reply.contains("\"here\" :100")
+        });
+        until_reply(machine.port, "QUIPU.HOME", |reply| reply.contains(name));
+    };
+
+    assert_eq!(cluster_call(ann.port, "QUIPU.STOCK ADD seats 100"), ":100");
+    expect_exit(&ann, "drain", 254, "--server");
+    drain(&ann, &format!("--to 127.0.0.1:{}", bob.port));
+    expect_owner(&bob, "bob");
+
+    bob.stop();
+    expect_owner(&cem, "cem");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
 fn a_start_without_nats_gets_its_ranges() {
     let mut nats = Nats::start();
     let [mut ann, bob] = after_move(&nats);

@@ -168,6 +168,8 @@ fn sites_are_split_only_with_the_same_writes() {
         sites[0].restart_with(&format!("--site ann {sharded}"));
         for site in &sites {
             ledger.check(site.port);
+            let log = site.process.log();
+            assert!(!log.contains("link to 127.0.0.1"), "{log}");
         }
     }
 }

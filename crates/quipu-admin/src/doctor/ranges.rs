@@ -26,6 +26,10 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
     let ranges = site.text("ranges_unserved");
     let summary = format!("{slots} slots have no server: the ranges {ranges}");
     let cure = match site.text("machines_missing") {
+        _ if site.info.contains_key("shared_log_problem") => {
+            "Repair its connection to NATS first, through which it finds the other servers"
+                .to_owned()
+        }
         "" => format!("Start a server with --hold {ranges}"),
         names => format!(
             "They are assigned to {names}. Start that server, or a new one with the same --site"

@@ -89,6 +89,7 @@ pub fn move_range(
 
     let has_lost_copy = !target.wanted.insert(range);
     target.acquire(range, progress)?;
+    source.name_successor(range, &target)?;
     let member = source.member_address();
     source.release(range, progress)?;
 
@@ -266,7 +267,10 @@ impl RangeHolder {
         self.set_hold()?;
         poll(MOVE_TIMEOUT, || {
             let address = self.access.address();
-            progress(format!("{address} is receiving range {range}"));
+            progress(format!(
+                "{address} is receiving range {range}{}",
+                self.obstacle()
+            ));
 
             let state = Self::fetch(&self.access)?;
             let refused = AdminError::RangeRefused { address, range };
@@ -279,6 +283,37 @@ impl RangeHolder {
                 .then_some(())
                 .ok_or(refused))
         })
+    }
+
+    /// Asks the process to pass the home and the stocks of a range to `target`, rather than to any other holder.
+    fn name_successor(&self, range: u16, target: &Self) -> Result<(), AdminError> {
+        // Releases up to 0.1.4 lack the command.
+        if self.machine.is_none() {
+            return Ok(());
+        }
+
+        // The target refuses to list members while it loads any range.
+        let address = poll(MOVE_TIMEOUT, || {
+            Self::fetch(&target.access)?;
+            Ok(target.member_address())
+        })?;
+        self.access
+            .execute(&["QUIPU.SUCCESSOR", &range.to_string(), &address])
+            .map(drop)
+    }
+
+    /// Returns a remark for a line of progress if the process cannot use the shared log, or else an empty string.
+    fn obstacle(&self) -> String {
+        let info = self
+            .access
+            .execute(&["INFO", "replication"])
+            .unwrap_or_default()
+            .concat();
+        parse_info_fields(&info)
+            .iter()
+            .find(|(name, _)| *name == "shared_log_problem")
+            .map(|(_, problem)| format!(", and waits for NATS: {problem}"))
+            .unwrap_or_default()
     }
 
     /// Waits until the process has given up a range that was removed from its wanted ones.

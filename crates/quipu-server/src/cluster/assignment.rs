@@ -1,6 +1,6 @@
 //! This process's part of the stored [`Layout`], and the ranges that no server serves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Ranges;
 use super::holders::Holder;
@@ -15,6 +15,8 @@ pub(crate) struct Assignment {
     pub(crate) problem: Option<String>,
     /// The members that an operator has removed from a range, until the layout shows that.
     pub(crate) forgotten: BTreeSet<(String, u16)>,
+    /// The address of the process to which an operator is moving each range.
+    pub(crate) successors: BTreeMap<u16, String>,
     pub(crate) drain: DrainStage,
 }
 
@@ -65,6 +67,17 @@ impl Ranges {
 
     pub(crate) fn is_drained(&self) -> bool {
         self.assignment.drain == DrainStage::Done
+    }
+
+    /// Returns true if the process at an address should get the home and the stocks of a range from this one. That is the
+    /// target of a move, or else any holder in this region.
+    pub(crate) fn is_successor(&self, address: &str, range: u16) -> bool {
+        match self.assignment.successors.get(&range) {
+            Some(target) => target == address,
+            None => self
+                .other_holders(range)
+                .any(|holder| holder.region == self.me.region && holder.address() == address),
+        }
     }
 
     /// Returns the ranges without a known server. This process has the data of the ranges `open`.

@@ -27,13 +27,14 @@ use crate::tasks::{poll_until, spawn};
 /// The interval at which the server checks for moves, and for their progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time in which another site must confirm all changes of a released range.
+/// The time in which another site must be ready for a released range, or confirm all its changes.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The longest time that a drained process waits until the layout shows that.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The next change of the held ranges.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum RangeMove {
     Acquire(u16),
     Release(u16),
@@ -65,6 +66,11 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, Join
                 }
             },
             Some(RangeMove::Release(range)) => {
+                await_successor(&ShardHandle::new(&server, range)).await;
+                if next_move(&server.borrow()) != next {
+                    continue;
+                }
+
                 change_ranges(&server, |ranges| ranges.begin_release(range));
                 // Only this task removes shards, so the shard is there until it does.
                 _ = release(&ShardHandle::new(&server, range), &mut tasks).await;
@@ -218,6 +224,12 @@ async fn catch_up(shard: &ShardHandle) {
     }
 }
 
+/// Waits until a preferred successor can take over a range. A new holder announces the range before it has links.
+async fn await_successor(shard: &ShardHandle) {
+    poll_until(TAKEOVER_TIMEOUT, &mut || stop::prefer_successors(shard)).await;
+    wait_for_script(shard.server()).await;
+}
+
 /// Waits for a shard's open requests to homes, passes its leadership, stocks and homes on, and closes it. If a step
 /// fails, or no site confirms the latest changes in time, the shard stays and the caller tries again.
 async fn release(
@@ -314,6 +326,9 @@ async fn close(
         tasks.abort();
         let _ = tasks.await;
     }
+    change_ranges(shard.server(), |ranges| {
+        _ = ranges.assignment.successors.remove(&range)
+    });
     let mut server = shard.server().borrow_mut();
     server.remove_shard(range);
     remove_directory(&server, &directory, &server.shards.ranges());

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use crate::clock;
 use crate::cluster::Ranges;
+use crate::config::network::SharedLog;
 use crate::error::StartError;
 use crate::registry::Buffer;
 use crate::replication::handshake::close_all;
@@ -86,6 +87,21 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     };
     shard.poll_until(FLUSH_TIMEOUT, &mut are_served).await;
     Ok(undrained == 0)
+}
+
+/// Tells the site of a range its [successors](Ranges::is_successor). Returns true if one of them can take over now.
+pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
+    let range = shard.range();
+    let Server { ranges, shards, .. } = &mut *shard.server().borrow_mut();
+    let (Some(ranges), Some(shard)) = (ranges, shards.get_mut(range)) else {
+        return false;
+    };
+
+    let members = shard.host.site.members().into_iter();
+    let names = members
+        .filter(|(_, address)| ranges.is_successor(SharedLog::direct(address), range))
+        .map(|(name, _)| name.as_str().into());
+    shard.host.site.prefer_successors(names.collect())
 }
 
 /// Moves the homes of a shard to a linked site, and waits, with timeouts, until the peers and the shared log have all
@@ -211,6 +227,7 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
         ));
     }
 
+    prefer_successors(&shard);
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
     while has_replacement && !give_stocks_away(&shard).await? {

@@ -172,7 +172,8 @@ async fn check_ranges(
             && range.is_none_or(|range| range.count != count)
         {
             return Err(NatsError::new(format!(
-                "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
+                "the shared log has {count} ranges: start with --ranges {count} and a data directory that is empty or fits, \
+                 or give the log another name (nats://HOST:PORT/NAME)"
             )));
         }
     }

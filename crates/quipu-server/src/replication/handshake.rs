@@ -162,6 +162,16 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
         .await;
     }
 
+    // After a split, a member has its direct address until its new one arrives through the shared log.
+    if shard.global().config.ranges.is_some() {
+        return match shard.global().config.shared_log {
+            Some(_) => Ok(()),
+            None => Err(io::Error::other(
+                "a sharded server needs --shared-log to reach other sites",
+            )),
+        };
+    }
+
     let direct = tunnel_address.map_or(address, |(_, direct)| direct);
     let (reader, mut writer) = connect(shard.server(), direct).await?;
     writer

@@ -106,7 +106,10 @@ impl SplitDir {
             [count] => count,
             _ => return Err(SplitError::Mixed(path.to_owned())),
         };
-        if !(1..=MAX_RANGES).contains(&to) || !to.is_multiple_of(count.max(1)) {
+        if !(1..=MAX_RANGES).contains(&to) {
+            return Err(SplitError::OutOfRange);
+        }
+        if !to.is_multiple_of(count.max(1)) {
             return Err(SplitError::NoMultiple(count.max(1)));
         }
 
@@ -155,6 +158,12 @@ impl SplitDir {
                     "`{path}` is a copy, which owns no units of stocks: if the original never runs again, run `quipu \
                      restore --moved --data {path}`"
                 ));
+            }
+            if !parent.data.uses_shared_log() && !parent.data.others().is_empty() {
+                notes.push(
+                    "sharded sites replicate through NATS: replace --peer with --shared-log"
+                        .to_owned(),
+                );
             }
             parent.data.seal();
         }

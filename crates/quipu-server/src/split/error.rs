@@ -24,9 +24,9 @@ pub enum SplitError {
     Layout(#[from] LayoutError),
     #[error("{0}; repeat the split when NATS works")]
     Nats(String),
-    #[error(
-        "--ranges must be a multiple of {0}, the present number of ranges, and at most {MAX_RANGES}"
-    )]
+    #[error("--ranges must be from 1 to {MAX_RANGES}")]
+    OutOfRange,
+    #[error("--ranges must be a multiple of {0}, the present number of ranges")]
     NoMultiple(u16),
     #[error("`{0}` has data for several numbers of ranges: move the outdated data away")]
     Mixed(PathBuf),

@@ -255,9 +255,18 @@ impl Election {
     }
 
     /// Begins to transfer the leadership, if this site is the leader. Returns the successor, if a voter can lead now.
-    pub(crate) fn hand_over(&mut self, cx: &mut Cx<'_>) -> Option<NodeName> {
-        self.with_raft(cx, |joined, host| joined.raft.transfer(None, host))
-            .flatten()
+    pub(crate) fn hand_over(
+        &mut self,
+        preferred: &[NodeName],
+        cx: &mut Cx<'_>,
+    ) -> Option<NodeName> {
+        self.with_raft(cx, |joined, host| {
+            let chosen = preferred
+                .iter()
+                .find_map(|site| joined.raft.transfer(Some(*site), host));
+            chosen.or_else(|| joined.raft.transfer(None, host))
+        })
+        .flatten()
     }
 
     /// Stops the site from running further requests as the leader.

@@ -18,7 +18,7 @@ use serde_bytes::Bytes;
 
 use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
 use crate::replica::Cx;
-use crate::replication::{MAX_SILENCE, Peer, Peers};
+use crate::replication::{MAX_SILENCE, Peers};
 
 /// A stock is *busy* if a round follows the previous one within this time, in milliseconds. Its site then requests more
 /// units than its buyers need.
@@ -274,12 +274,10 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     stock_of(store, &name).check_sale(units, |_| false).err()
 }
 
-/// Transfers this site's units of the stocks in these cells of the key table to the linked site that is most up to
-/// date. Returns false if some units could not be transferred.
+/// Transfers this site's units of the stocks in these cells of the key table to a linked
+/// [successor](Peers::choose_successor). Returns false if some units could not be transferred.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
-    let successor = peers
-        .linked_with_format(EXTENDED_MESSAGES)
-        .max_by_key(|site| peers.get(*site).map(Peer::confirmed_offset));
+    let successor = peers.choose_successor(peers.linked_with_format(EXTENDED_MESSAGES));
     let mut stocks = own_stocks(store, cells).into_iter();
     stocks.all(|(name, units)| {
         successor.is_some_and(|site| give_stock(store, &name, units, site.as_str()))

@@ -302,8 +302,13 @@ impl Readiness {
         }
     }
 
-    /// Moves this site's homes to the linked member that has confirmed most of its WAL and has a correct clock, and
-    /// returns that member. Returns `None` if this site has no home, may lack decisions, or finds no such member.
+    /// Returns true if a member can become a home now: it is linked, and has a correct clock.
+    pub(crate) fn can_take_over(name: NodeName, replica: &Replica, peers: &Peers) -> bool {
+        peers.get_linked(name).is_some_and(|peer| peer.time() > 0) && replica.clock().is_right(name)
+    }
+
+    /// Moves this site's homes to a [successor](Peers::choose_successor), and returns that member. Returns `None` if
+    /// this site has no home, may lack decisions, or no member [can take over](Self::can_take_over).
     pub(crate) fn hand_over(
         &self,
         store: &mut Store,
@@ -318,12 +323,9 @@ impl Readiness {
 
         // The store's clock may still be ahead of the previous home's clock.
         let time = store.now().min(now.wall.before(store.lag()).0);
-        let linked = members::others(store)
-            .into_iter()
-            .filter_map(|name| Some((name, peers.get_linked(name)?)));
-        let eligible =
-            linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
-        let (successor, _) = eligible.max_by_key(|(_, peer)| peer.confirmed_offset())?;
+        let others = members::others(store).into_iter();
+        let successor = peers
+            .choose_successor(others.filter(|name| Self::can_take_over(*name, replica, peers)))?;
         for prefix in prefixes {
             store.pass_home(&prefix, successor.as_str(), time);
         }

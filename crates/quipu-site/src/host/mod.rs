@@ -228,7 +228,7 @@ impl<D: Disk, C> Host<D, C> {
         true
     }
 
-    /// Begins to transfer the leadership of an elected home to the most up-to-date voter, and returns that voter.
+    /// Begins to transfer the leadership of an elected home to a preferred or up-to-date voter, and returns it.
     /// Returns `None` if this site is not the leader, or no voter can take over.
     pub fn transfer_leadership(&mut self, cx: HostContext) -> Option<NodeName> {
         let successor =

@@ -44,6 +44,8 @@ pub type Absences = BTreeMap<NodeName, u64>;
 #[derive(Default)]
 pub(crate) struct Peers {
     pub(crate) audience: Audience,
+    /// The sites that should take over this site's homes and stocks, if they can.
+    pub(crate) successors: Vec<NodeName>,
     all: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     forgotten: BTreeMap<NodeName, Version>,
@@ -74,6 +76,20 @@ impl Peers {
             at_start,
             ..Self::default()
         }
+    }
+
+    /// Chooses the site that takes over from this one. Preferred successors come first, and then the site that has
+    /// confirmed most of the WAL.
+    pub(crate) fn choose_successor(
+        &self,
+        eligible: impl Iterator<Item = NodeName>,
+    ) -> Option<NodeName> {
+        eligible.max_by_key(|site| {
+            (
+                self.successors.contains(site),
+                self.get(*site).map(Peer::confirmed_offset),
+            )
+        })
     }
 
     /// Begins a link, unless there is one. Returns true if it is new.

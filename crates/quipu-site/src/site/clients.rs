@@ -24,7 +24,7 @@ use super::{HomeUnreachable, Site};
 use crate::election::ElectionStatus;
 use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
-use crate::home::readiness::{HomeState, Sources};
+use crate::home::readiness::{HomeState, Readiness, Sources};
 use crate::home::requests::Withdrawal;
 use crate::home::routing::{self, CommandCall, Placement, WrongHome};
 use crate::home::script_reads::{self, UndeclaredRead};
@@ -496,13 +496,23 @@ impl Site {
         self.store.keys.end()
     }
 
+    /// Names the members that should get this site's homes, leadership and stocks when it hands them over. If none of
+    /// them can, the most up-to-date member does. Returns true if one of them can take over now.
+    pub fn prefer_successors(&mut self, names: Vec<NodeName>) -> bool {
+        let is_ready = names
+            .iter()
+            .any(|name| Readiness::can_take_over(*name, &self.replica, &self.peers));
+        self.peers.successors = names;
+        is_ready
+    }
+
     /// Transfers this site's units of the bounded counters in a part of the key table to a linked site, so that they
     /// stay available after the shutdown. Returns false if some units could not be transferred.
     pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
         escrow::give_stocks_away(cells, &mut self.store, &self.peers)
     }
 
-    /// Moves all fixed homes of this site to the linked member that has confirmed the most of its WAL, and returns that
+    /// Moves all fixed homes of this site to a linked [successor](Self::prefer_successors), and returns that
     /// member. Returns `None` if this site is not a home or has not caught up, or if no member is eligible.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
@@ -545,7 +555,7 @@ impl Site {
         self.election.leadership()
     }
 
-    /// Begins to transfer the leadership to the most up-to-date voter, and returns that voter. Returns `None` if this
+    /// Begins to transfer the leadership to a preferred or up-to-date voter, and returns it. Returns `None` if this
     /// site is not the leader, or no voter can take over.
     pub(crate) fn transfer_leadership(
         &mut self,
@@ -562,7 +572,7 @@ impl Site {
             now,
             out,
         };
-        self.election.hand_over(cx)
+        self.election.hand_over(&self.peers.successors, cx)
     }
 
     /// Frees the keys that the leader has copied into its draft, the speculative store for uncommitted commands. Later

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::{Arg, Args};
 use quipu_admin::sites::{Election, Member, Membership, RangeMoved, drain, forget, move_range};
 use quipu_server::ServerUrl;
 use serde_json::{Value, json};
@@ -69,6 +69,7 @@ pub struct MoveCommand {
 #[command(after_help = "Examples:
   quipu drain --server 10.0.0.3:6379                       Remove a machine
   quipu drain --server 10.0.0.3:6379 --to 10.0.0.9:6379    Replace it with another one")]
+#[command(mut_arg("server", require_machine))]
 pub struct DrainCommand {
     /// Machine that receives the ranges; can be repeated [default: all others in its region]
     #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
@@ -80,6 +81,14 @@ pub struct DrainCommand {
 
     #[command(flatten)]
     server: AccessFlags,
+}
+
+/// Adapts `--server` to a drain, where a default could remove the wrong machine.
+fn require_machine(server: Arg) -> Arg {
+    server
+        .default_value(None)
+        .required(true)
+        .help("Machine to remove: the HOST:PORT or URL of one of its processes")
 }
 
 impl MembersCommand {
@@ -213,8 +222,6 @@ impl DrainCommand {
 fn print_move(moved: &RangeMoved) {
     print_line(format!("{} holds range {}", moved.to, moved.range));
     if moved.has_lost_copy {
-        print_line(
-            "it was a holder before, so the range has one copy less: failover needs three voters",
-        );
+        print_line("it was a holder before, so the range has one copy less");
     }
 }

@@ -93,6 +93,21 @@ pub(super) fn forget(
     Ok(left.len().into())
 }
 
+/// `QUIPU.SUCCESSOR range address`: names the member that gets the home and the stocks of a range when this process
+/// releases it. Replies with 1, or with 0 if the process does not hold the range.
+pub(super) fn successor(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let range = u16::try_from(integer(args[0])?)
+        .ok()
+        .filter(|range| server.shards.holds(*range));
+    let (Some(ranges), Some(range)) = (&mut server.ranges, range) else {
+        return Ok(0_usize.into());
+    };
+
+    let address = String::from_utf8_lossy(args[1]).into_owned();
+    ranges.assignment.successors.insert(range, address);
+    Ok(1_usize.into())
+}
+
 /// `WAIT`: waits until other sites have received this client's writes, and replies with the number of those sites.
 pub(super) fn wait(
     server: &mut Server,
