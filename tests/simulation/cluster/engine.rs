@@ -14,6 +14,8 @@ use crate::run::ensure;
 /// The engine, and the reads that wait there for a message.
 #[derive(Default)]
 pub(crate) struct Nats {
+    /// The time at which a site has last sent a step of a snapshot.
+    last_save: u64,
     log: SharedLog,
     reads: Vec<EngineEvent>,
     /// The time at which the latest request or answer of each machine arrives. Later ones do not overtake it.
@@ -66,8 +68,13 @@ impl Cluster {
         }
         self.recover()?;
         self.converge()?;
-        // A snapshot can be due.
+        // A snapshot can be due, and each of its parts takes a round trip.
         self.run(4000)?;
+        self.run_until_goal(|cluster| {
+            ensure(cluster.now > cluster.nats.last_save + 1000, || {
+                "the sites keep saving snapshots".to_owned()
+            })
+        })?;
 
         let version = self.site(0).inspect().version();
         (0..self.machines.len()).for_each(|at| self.crash(at, false, None));
@@ -87,6 +94,10 @@ impl Cluster {
 
     /// Sends the request of a site. `Begin` first ends the site's current session.
     pub(super) fn ask_engine(&mut self, at: usize, request: EngineRequest) {
+        if matches!(request, EngineRequest::Save(_)) {
+            self.nats.last_save = self.now;
+        }
+
         let is_change = matches!(
             request,
             EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_)
