@@ -69,7 +69,7 @@ Tasks:
   test quick      Test the packages that changed since the last commit, and their dependents, with few seeds
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
-  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 40 minutes); `bench server --help`
+  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 50 minutes); `bench server --help`
                   lists its parts and options
   bench pauses [PART]
                   Measure how long a client waits beside long commands of others, and the same with Redis (about 5 minutes);

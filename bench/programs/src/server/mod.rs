@@ -36,7 +36,7 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benc
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 40 minutes):
+Parts (default: all, about 50 minutes):
   redis      INCR beside Redis without persistence; the bytes between sites
   valkey     21 workloads beside Valkey, both with a replica and a sync each second
   memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey

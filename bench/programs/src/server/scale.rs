@@ -37,17 +37,23 @@ type Start = fn(&Options, &Path, Option<&Server>) -> Result<Server>;
 
 /// Measures both servers at both sizes, and prints the results. Returns the missed targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
-    let mut results = Vec::new();
-    for (name, start) in [("quipu serve", quipu as Start), ("Valkey", valkey)] {
-        if options.is_selected(name) {
-            eprintln!("scale: {name}");
-            let keys = options.scaled(KEYS);
-            let rounds = (0..options.rounds(3)).map(|_| run(options, start, keys));
-            let small: Vec<_> = rounds.collect::<Result<_>>()?;
-            results.push((name, small, run(options, start, 10 * keys)?));
+    let mut servers = vec![("quipu serve", quipu as Start), ("Valkey", valkey)];
+    servers.retain(|(name, _)| options.is_selected(name));
+    ensure!(!servers.is_empty(), NO_ROW);
+
+    // The speed of a shared machine varies, so servers and sizes take turns.
+    let keys = options.scaled(KEYS);
+    let mut results: Vec<_> = servers
+        .iter()
+        .map(|(name, _)| (*name, Vec::new(), Vec::new()))
+        .collect();
+    for round in 1..=options.rounds(3) {
+        for ((_, start), (name, small, large)) in servers.iter().zip(&mut results) {
+            eprintln!("scale, round {round}: {name}");
+            small.push(run(options, *start, keys)?);
+            large.push(run(options, *start, 10 * keys)?);
         }
     }
-    ensure!(!results.is_empty(), NO_ROW);
 
     let [few, many] = [1, 10].map(|factor| format!("{} keys", factor * options.scaled(KEYS)));
     let mut table = Table::new(
@@ -55,13 +61,14 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         &["phase", "server", &few, &many, "multiple"],
     );
     for (at, phase) in PHASES.into_iter().enumerate() {
+        let median_of = |rounds: &[[f64; 5]]| median(rounds.iter().map(|round| round[at]));
         let fastest = results
             .iter()
-            .map(|(.., large)| large[at])
+            .map(|(.., large)| median_of(large))
             .fold(f64::MAX, f64::min);
         for (name, small, large) in &results {
-            let small = median(small.iter().map(|round| round[at]));
-            let large = large[at];
+            let small = median_of(small);
+            let large = median_of(large);
             let is_stall = at + 1 == PHASES.len();
             let [is_fast, grows_slowly] = match *name {
                 "Valkey" => [true; 2],
