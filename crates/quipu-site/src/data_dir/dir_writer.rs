@@ -125,7 +125,11 @@ impl<F: Files> DataDirWriter<F> {
         includes: &dyn Fn(u32) -> bool,
     ) -> io::Result<()> {
         self.begin_snapshot();
-        self.add_part(&store.snapshot_head().into());
+        self.add_part(
+            &store
+                .snapshot_head_of(store.keys.count_cells(includes))
+                .into(),
+        );
         let mut from = Some(Cursor::default());
         while let Some(cursor) = from {
             let (chunk, next) = store.snapshot_chunk_of(cursor, CHUNK, includes);

@@ -251,10 +251,21 @@ fn load_snapshot(
                     FrameError::Version(_) => OpenError::Unreadable(name.to_owned(), error),
                     FrameError::Malformed { .. } => corrupt(),
                 });
-                store = Some(restored?);
+                reserve_keys(store.insert(restored?), &file);
             }
         }
         at += bytes.len() as u64;
+    }
+}
+
+/// Prepares a store for the keys that the head of its snapshot announces, if the file is long enough to have them.
+fn reserve_keys(store: &mut Store, file: &impl File) {
+    const MIN_KEY_SIZE: u64 = 8;
+
+    let keys = store.expected_keys();
+    let min_size = (keys as u64).saturating_mul(MIN_KEY_SIZE);
+    if file.read(min_size, &mut [0]).is_ok_and(|read| read > 0) {
+        store.keys.reserve(keys);
     }
 }
 

@@ -61,6 +61,9 @@ impl CellBucket {
 }
 
 impl CellBuckets {
+    /// The average number of cells in the buckets of a full set.
+    pub(super) const CELLS_PER_BUCKET: usize = SLOTS - 1;
+
     /// Creates an empty set. The number of buckets must be a power of two.
     pub(super) fn new(buckets: usize) -> Self {
         Self {
@@ -75,7 +78,7 @@ impl CellBuckets {
 
     /// Returns true if a further cell would make searches long.
     pub(super) const fn is_full(&self) -> bool {
-        self.len >= self.buckets.len() * (SLOTS - 1)
+        self.len >= self.buckets.len() * Self::CELLS_PER_BUCKET
     }
 
     pub(super) const fn memory(&self) -> usize {

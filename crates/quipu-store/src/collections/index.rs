@@ -14,6 +14,9 @@ const SHARD_BUCKETS: usize = 64;
 /// Maximum number of bits of a hash that select a shard. Beyond that, shards grow.
 const MAX_SHARD_BITS: u32 = 24;
 
+/// The position of the 32 bits of a hash that select a shard.
+const SHARD_SHIFT: u32 = 25;
+
 /// Cells by hash.
 #[derive(Clone, Default)]
 pub(crate) struct Index {
@@ -34,6 +37,30 @@ struct IndexShard {
 impl Index {
     /// The average memory for each cell of a large index. A slot takes over 5 bytes, and about 60 % are in use.
     pub(super) const BYTES_PER_CELL: usize = 9;
+
+    /// Creates an empty index with about the shards that this many cells would bring about. That saves most splits, which
+    /// read names from all over the table.
+    pub(super) fn with_capacity(cells: usize) -> Self {
+        const SHARD_CELLS: usize = SHARD_BUCKETS * CellBuckets::CELLS_PER_BUCKET;
+        /// The number of cells for which one hash stands.
+        const STEP: usize = 32;
+
+        let mut index = Self {
+            shards: vec![IndexShard::default()],
+            ..Self::default()
+        };
+
+        // If the hashes are sorted and evenly spaced, no shard may contain two that are a full shard apart.
+        let cells = cells.min(u32::MAX as usize);
+        let hash_at = |rank: usize| (((rank as u64) << 32) / cells as u64) << SHARD_SHIFT;
+        for rank in (SHARD_CELLS..cells).step_by(STEP) {
+            let hash = hash_at(rank);
+            while index.shard(hash) == index.shard(hash_at(rank - SHARD_CELLS)) {
+                index.split(hash);
+            }
+        }
+        index
+    }
 
     /// Returns the allocated memory, in bytes. If there are several shards, all have the same size.
     pub(super) fn memory(&self) -> usize {
@@ -155,7 +182,7 @@ fn first_bits(hash: u64, bits: u32) -> usize {
 /// all become full at the same time, and the size of the index grows evenly.
 #[inline]
 fn skewed(hash: u64) -> u64 {
-    let even = hash >> 25 & 0xffff_ffff;
+    let even = hash >> SHARD_SHIFT & 0xffff_ffff;
     // Close to the binary logarithm of 1 + x, for x from 0 to 1.
     even + ((even * ((1 << 32) - even)) >> 32) * 11 / 32
 }
@@ -170,6 +197,26 @@ mod tests {
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
             .rotate_left(31)
             .wrapping_mul(0xbf58_476d_1ce4_e5b9)
+    }
+
+    #[test]
+    fn an_index_with_capacity_is_no_larger_and_rehashes_few_cells() {
+        for count in [0, 5, 200_000] {
+            let mut index = Index::with_capacity(count as usize);
+            let rehashed = std::cell::Cell::new(0);
+            for cell in 0..count {
+                index.insert(hash_of(cell), cell, &|cells| {
+                    rehashed.set(rehashed.get() + cells.len());
+                    cells.iter().copied().map(hash_of).collect()
+                });
+            }
+
+            assert!(
+                (0..count).all(|cell| index.find(hash_of(cell), |other| other == cell).is_some())
+            );
+            assert!(rehashed.get() <= count as usize / 5, "{rehashed:?}");
+            assert!(index.memory() <= (count as usize + 5000) * Index::BYTES_PER_CELL);
+        }
     }
 
     #[test]

@@ -284,6 +284,13 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         Some(entry)
     }
 
+    /// Sizes the index of an empty table for this many entries. Does nothing if the table has entries.
+    pub(crate) fn reserve(&mut self, entries: usize) {
+        if self.is_empty() {
+            self.index = Index::with_capacity(entries);
+        }
+    }
+
     /// Makes the entries and the index copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self) {
         self.entries.share();

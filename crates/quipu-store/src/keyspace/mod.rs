@@ -839,6 +839,18 @@ impl Keyspace {
         self.table.len()
     }
 
+    /// Returns the number of keys in memory whose cells pass a test.
+    pub fn count_cells(&self, includes: &dyn Fn(u32) -> bool) -> usize {
+        (0..self.end())
+            .filter(|cell| includes(*cell) && self.table.value_at(*cell).is_some())
+            .count()
+    }
+
+    /// Prepares a new keyspace for this many keys, so that its index need not grow while they are added.
+    pub fn reserve(&mut self, keys: usize) {
+        self.table.reserve(keys);
+    }
+
     /// Returns an exclusive upper bound of the cells in use.
     pub fn end(&self) -> u32 {
         u32::try_from(self.table.end()).unwrap_or(u32::MAX)

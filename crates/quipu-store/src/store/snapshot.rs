@@ -44,6 +44,9 @@ pub struct Cursor {
     part: u32,
     /// The [number of moves](crate::keyspace::Keyspace::moves) at the previous chunk.
     moves: u64,
+    /// The end of the key table at the first chunk. The keys beyond it are newer than the head, so the frames have all
+    /// their content. Copying them too would make a snapshot chase the writers.
+    end: Option<u32>,
 }
 
 /// The beginning of a head. The [`History`] follows.
@@ -136,6 +139,11 @@ impl Store {
     /// Returns the head of a snapshot: its version and metadata, without keys. Call [`Store::take_frames`] first,
     /// because the head must not count changes that are in no frame yet.
     pub fn snapshot_head(&self) -> Vec<u8> {
+        self.snapshot_head_of(self.keys.stored_len())
+    }
+
+    /// Like [`Self::snapshot_head`], for a snapshot of only this many keys.
+    pub fn snapshot_head_of(&self, keys: usize) -> Vec<u8> {
         let head = SnapshotHead {
             version: self.format,
             now: self.now,
@@ -157,7 +165,7 @@ impl Store {
             recent,
         };
         if self.format >= BASELINES {
-            bytes.encode(&self.keys.stored_len());
+            bytes.encode(&keys);
         }
         self.history.times.encode(self.format, &mut bytes);
         bytes.encode(&(flushes, self.homes.all(), &self.answers));
@@ -187,7 +195,7 @@ impl Store {
         limit: usize,
         includes: &dyn Fn(u32) -> bool,
     ) -> (Rope, Option<Cursor>) {
-        let end = self.keys.end();
+        let end = self.keys.end().min(from.end.unwrap_or(u32::MAX));
         let is_moved = from.part > 0 && self.keys.moves().has_since(from.cell, from.moves);
         let mut cell = from.cell;
         let mut part = if is_moved { 0 } else { from.part };
@@ -251,6 +259,7 @@ impl Store {
             cell,
             part,
             moves: self.keys.moves().count(),
+            end: Some(end),
         };
         (bytes, (cell < end).then_some(next))
     }
@@ -538,5 +547,37 @@ fn take_optional<'a, T: Default + Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T
         Some((T::default(), bytes))
     } else {
         postcard::take_from_bytes(bytes).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{apply, frames_of, id, say_all, store};
+
+    #[test]
+    fn a_snapshot_leaves_the_keys_that_are_created_meanwhile_to_the_frames() {
+        let mut paris = store("paris", 1);
+        say_all(&mut paris, "INCR a; INCR b; INCR c");
+        frames_of(&mut paris);
+        let mut copy = Store::restore(id("copy", 1), 7, &paris.snapshot_head()).unwrap();
+
+        let mut next = Some(Cursor::default());
+        let mut frames = Vec::new();
+        for round in 0..paris.keys.end() {
+            let (chunk, cursor) = paris.snapshot_chunk(next.unwrap(), 1);
+            copy.add_chunk(&chunk).unwrap();
+            next = cursor;
+
+            say_all(
+                &mut paris,
+                &format!("INCR c; INCR n{round}; COPY c c{round}"),
+            );
+            frames.extend(frames_of(&mut paris));
+        }
+
+        assert_eq!(next, None);
+        apply(&mut copy, &frames);
+        assert_eq!(copy.dump(), paris.dump());
     }
 }
