@@ -630,6 +630,12 @@ fn rates_sizes_and_streams_are_limited() {
         413,
     );
 
+    let increment = format!("POST /v1/counters/likes:0?token={}", ada.token);
+    for id in 0..20 {
+        let header = format!("Idempotency-Key: {id}\r\n");
+        assert_eq!(site.request(&increment, &header, "").status, 200);
+    }
+
     let mut events = ada.events("key=likes");
     events.next();
     site.call_http(

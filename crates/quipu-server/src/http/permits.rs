@@ -16,7 +16,7 @@ use crate::server::quotas::Account;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Reads,
-    /// Removes something, or changes a number.
+    /// Removes something, or changes a number. The IDs of increments do not count, because they expire by themselves.
     Keeps,
     Replaces,
     Adds,
@@ -29,12 +29,12 @@ const COMMANDS: [(Effect, &str); 4] = [
     ),
     (
         Effect::Keeps,
-        "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT SREM ZREM",
+        "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT QUIPU.INCRBY SREM ZREM",
     ),
     (Effect::Replaces, "SET"),
     (
         Effect::Adds,
-        "HINCRBY HINCRBYFLOAT HSET QUIPU.INCRBY SADD ZADD ZINCRBY",
+        "HINCRBY HINCRBYFLOAT HSET SADD ZADD ZINCRBY",
     ),
 ];
 
