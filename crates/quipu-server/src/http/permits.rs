@@ -32,10 +32,7 @@ const COMMANDS: [(Effect, &str); 4] = [
         "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT QUIPU.INCRBY SREM ZREM",
     ),
     (Effect::Replaces, "SET"),
-    (
-        Effect::Adds,
-        "HINCRBY HINCRBYFLOAT HSET SADD ZADD ZINCRBY",
-    ),
+    (Effect::Adds, "HINCRBY HINCRBYFLOAT HSET SADD ZADD ZINCRBY"),
 ];
 
 /// The estimated memory of a field or a member in addition to its bytes.
