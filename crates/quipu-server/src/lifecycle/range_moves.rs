@@ -327,7 +327,7 @@ async fn close(
         let _ = tasks.await;
     }
     change_ranges(shard.server(), |ranges| {
-        _ = ranges.assignment.successors.remove(&range)
+        _ = ranges.assignment.successors.remove(&range);
     });
     let mut server = shard.server().borrow_mut();
     server.remove_shard(range);

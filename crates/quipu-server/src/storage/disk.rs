@@ -491,7 +491,7 @@ impl WalThread {
             _ if unsynced >= SYNC_AFTER => self.sync_in_background(),
             // The buffer still has the size of the last burst of writes.
             _ if unsynced == 0 && since >= IDLE_AFTER => {
-                self.state.with_writer(WalWriter::release_memory)
+                self.state.with_writer(WalWriter::release_memory);
             }
             _ => {}
         }
