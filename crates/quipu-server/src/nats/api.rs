@@ -24,7 +24,7 @@ use super::error::{FailureKind, NatsError, failed};
 use super::traffic::Traffic;
 
 /// The time that a reply gets before the echo, and again after it.
-pub(super) const PATIENCE: Duration = Duration::from_millis(200);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The maximum number of copies of a request. They span two elections of NATS, which take up to 9 seconds each.
 const MAX_ATTEMPTS: usize = 50;
@@ -193,7 +193,7 @@ impl JetStream {
                     return Ok(WriteOutcome::Conflict(last.sequence));
                 }
                 None if write.after > 0 => return Ok(WriteOutcome::Conflict(0)),
-                _ => sleep(PATIENCE).await,
+                _ => sleep(RETRY_DELAY).await,
             }
         }
         Err(
@@ -204,13 +204,13 @@ impl JetStream {
 
     /// Completes when a reply that is expected within `delay` is overdue. Fails if the connection is silent.
     pub(super) async fn overdue(&self, delay: Duration) -> Result<(), NatsError> {
-        sleep(delay + PATIENCE).await;
+        sleep(delay + RETRY_DELAY).await;
         let echo = async {
             self.connection.echo().await;
             Ok(())
         };
         Box::pin(self.traffic.wait(echo)).await?;
-        sleep(PATIENCE).await;
+        sleep(RETRY_DELAY).await;
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
-use super::api::{JetStream, MAX_LOOKUPS, PATIENCE, StreamMessage};
+use super::api::{JetStream, MAX_LOOKUPS, RETRY_DELAY, StreamMessage};
 use super::consumer::{CANNOT_READ, Consumer, interrupted};
 use super::error::NatsError;
 use crate::tasks::Boxed;
@@ -140,7 +140,7 @@ impl StreamReader {
             if self.last.is_none() || self.fetch_after(self.position - 1).await? == self.last {
                 return Ok(());
             }
-            sleep(PATIENCE).await;
+            sleep(RETRY_DELAY).await;
         }
         Err(interrupted("NATS no longer has the last message"))
     }
