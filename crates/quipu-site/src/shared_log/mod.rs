@@ -22,7 +22,7 @@
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits payloads into messages, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
 //! `space.rs` keeps the log within its size limit. `download.rs` loads a snapshot, and `error.rs` has its errors.
-//! `reader.rs` reads the log for a split.
+//! `snapshot.rs` decides when to save or load one. `reader.rs` reads the log for a split.
 
 mod download;
 mod error;
@@ -31,6 +31,7 @@ mod loss;
 mod parts;
 pub(crate) mod reader;
 mod save;
+mod snapshot;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -52,17 +53,14 @@ use crate::replication::{FrameProgress, JOIN_TIMEOUT, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use download::Download;
-use error::LoadError;
 use keepalive::Keepalives;
 use loss::Loss;
 use parts::{Incoming, MissingFirstPart, OutgoingPayload, push_frame, take_frame};
-use save::{Saver, Title};
+use save::Saver;
+use snapshot::TitleCheck;
 use space::{HEAD_START, LogSpace, MESSAGE_OVERHEAD};
 
 pub(crate) use keepalive::KEEPALIVES;
-
-/// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
-const RELOAD_DELAY: u64 = 2000;
 
 /// Bounds of the time before the next session, in milliseconds.
 const RETRY: std::ops::Range<u64> = 100..500;
@@ -150,16 +148,6 @@ enum Stage {
     Reading,
     /// The site appends frames.
     Open,
-}
-
-/// The lookup of a snapshot that another site has saved during the session. A full log takes no announcement.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum TitleCheck {
-    #[default]
-    Idle,
-    /// The title is requested once this position is read. A site that merely lags would otherwise load the snapshot.
-    After(u64),
-    Requested,
 }
 
 /// The position of a message, and its checksum if that is known.
@@ -362,75 +350,6 @@ impl SharedLog {
             || self.space.lacks_fence && self.stage == Stage::Reading && read + 1 >= self.fence
     }
 
-    /// Returns the last message that a new snapshot would cover, if this site should begin one.
-    fn due_snapshot(&self, peers: &Peers, cx: &Cx<'_>) -> Option<Mark> {
-        // A reader cannot begin in the middle of a payload.
-        let mark = if self.incoming.is_empty() {
-            self.read
-        } else if self.boundary.position > self.covered().max(self.loss.until()) {
-            self.boundary
-        } else {
-            return None;
-        };
-
-        let is_first = peers.is_first_on_shared_log(cx.name());
-        let is_due = if self.has_gap() {
-            self.loss.may_close_gap(is_first, peers, cx)
-        } else {
-            self.saver.is_due(is_first, &self.space, cx)
-                || self.space.must_make_room(cx.now.monotonic) && mark.position > self.covered()
-        };
-        let is_newer = self.title_check == TitleCheck::Idle
-            && (mark.position >= self.covered() || self.is_snapshot_ahead)
-            && !self.lacks_snapshot(cx.store);
-        (is_due && is_newer && self.has_applied_all(cx) && !cx.replica.is_read_replica())
-            .then_some(mark)
-    }
-
-    /// Returns true if the store is consistent, and has the frames of all payloads that were read.
-    fn has_applied_all(&self, cx: &Cx<'_>) -> bool {
-        // A new site is loading until it has a fence, and may be the only one that can make room for it.
-        let lacks_only_fence = self.space.lacks_fence
-            && !self.loss.has_missed()
-            && members::cluster(cx.store) != 0
-            && cx.replica.has_reached_target(cx.store) != Some(false);
-        (!cx.replica.is_loading() || lacks_only_fence) && cx.replica.buffer().is_empty()
-    }
-
-    /// Finishes the unfinished snapshot if possible. Without one, begins one that ends at the message `begin`.
-    fn advance_snapshot(&mut self, begin: Option<Mark>, cx: &mut Cx<'_>) {
-        let is_full = self.space.must_make_room(cx.now.monotonic);
-        self.saver.tick(
-            begin,
-            self.covered(),
-            self.progress.confirmed_offset(),
-            is_full,
-            cx,
-        );
-    }
-
-    fn on_saved(&mut self, cx: &mut Cx<'_>) {
-        let Some((position, version)) = self.saver.resume(cx) else {
-            return self.advance_snapshot(None, cx);
-        };
-
-        if self.space.is_scarce() {
-            self.trim_to_snapshot(cx);
-        }
-        self.is_snapshot_ahead = false;
-        self.record_snapshot(position, version, true, cx.now);
-    }
-
-    /// Removes the messages that the newest known snapshot covers. The last of them stays, for its checksum.
-    fn trim_to_snapshot(&mut self, cx: &mut Cx<'_>) {
-        let position = self.covered();
-        if position > self.trimmed && position <= self.read.position && !self.is_snapshot_ahead {
-            self.trimmed = position;
-            self.space.on_trim();
-            request(EngineRequest::Trim(position), cx);
-        }
-    }
-
     /// Drops a payload for which the log has no room. Its frames are appended later, unless a snapshot has them by then.
     fn on_full(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.appending = None;
@@ -460,34 +379,6 @@ impl SharedLog {
         if self.space.clear() && self.is_open() && !self.has_gap() {
             show(IN_SYNC, cx);
         }
-    }
-
-    fn check_title_after(&mut self, position: u64) {
-        if self.title_check == TitleCheck::Idle {
-            self.title_check = TitleCheck::After(position);
-        }
-    }
-
-    fn check_title_if_due(&mut self, cx: &mut Cx<'_>) {
-        if let TitleCheck::After(position) = self.title_check
-            && (self.read.position >= position || self.has_gap())
-        {
-            self.title_check = TitleCheck::Requested;
-            request(EngineRequest::Load, cx);
-        }
-    }
-
-    /// Records the snapshot that a [`TitleCheck`] has found. If it is older than a known one, the engine has lost data,
-    /// which the next session handles.
-    fn on_title_checked(&mut self, title: Option<&[u8]>, cx: &Cx<'_>) -> Result<(), LoadError> {
-        self.title_check = TitleCheck::Idle;
-        let title = title.map(Title::decode).transpose()?;
-        if title.as_ref().map_or(0, |title| title.mark.position) < self.covered() {
-            self.end_session(cx.now.monotonic);
-        } else if let Some(title) = title {
-            self.record_title(&title, cx)?;
-        }
-        Ok(())
     }
 
     /// Appends the fence, unless the site is a read replica. `first` and `last` are the positions of the log's oldest
@@ -830,161 +721,6 @@ impl SharedLog {
             "the shared log belongs to another cluster: to keep this site's data, give the log another name at all sites \
              that have it; to join the other cluster without this data, start with a new data directory",
         ))
-    }
-
-    fn record_snapshot(&mut self, position: u64, version: Version, is_own: bool, now: Now) {
-        self.record_seen(&version, now);
-        let is_known = |newest: &Newest| newest.position == position && newest.version == version;
-        if !is_own && self.newest.as_ref().is_some_and(is_known) {
-            return;
-        }
-
-        self.saver.record_snapshot(position, now.monotonic);
-        self.newest = Some(Newest {
-            position,
-            version,
-            is_unannounced: is_own,
-        });
-    }
-
-    /// Records the snapshot with this title, and returns its version.
-    fn record_title(&mut self, title: &Title<'_>, cx: &Cx<'_>) -> Result<Version, LoadError> {
-        self.record_owner(title.cluster, cx.store)
-            .map_err(LoadError::OtherCluster)?;
-        let version = Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
-        self.record_snapshot(title.mark.position, version.clone(), false, cx.now);
-        Ok(version)
-    }
-
-    /// Receives a part of the newest snapshot, or learns that there is none.
-    fn load(
-        &mut self,
-        part: Option<&[u8]>,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) {
-        let result = match self.stage {
-            Stage::Choosing => self.receive_title(part, cx),
-            Stage::Loading => self.load_part(part, snapshots, peers, cx),
-            _ if self.title_check == TitleCheck::Requested => self.on_title_checked(part, cx),
-            _ => Ok(()),
-        };
-        if let Err(error) = result {
-            show(error.to_string(), cx);
-            self.end_session(cx.now.monotonic + RELOAD_DELAY);
-        }
-    }
-
-    /// Ends the session and returns true if the site has lacked changes of the newest snapshot for [`RELOAD_DELAY`].
-    fn reload_if_behind(&mut self, cx: &Cx<'_>) -> bool {
-        if !self.lacks_snapshot(cx.store) {
-            self.behind_since = None;
-            return false;
-        }
-        let is_due =
-            cx.now.monotonic >= *self.behind_since.get_or_insert(cx.now.monotonic) + RELOAD_DELAY;
-        if is_due {
-            self.reload(cx.now);
-        }
-        is_due
-    }
-
-    /// Ends the session. The next one loads the newest snapshot.
-    fn reload(&mut self, now: Now) {
-        self.must_load = true;
-        self.end_session(now.monotonic);
-    }
-
-    /// Returns true if the newest snapshot has changes that this site lacks.
-    fn lacks_snapshot(&self, store: &Store) -> bool {
-        self.newest
-            .as_ref()
-            .is_some_and(|newest| !store.knows(&newest.version))
-    }
-
-    /// Returns the position up to which the newest snapshot covers the shared log, or 0.
-    fn covered(&self) -> u64 {
-        self.newest.as_ref().map_or(0, |newest| newest.position)
-    }
-
-    /// Handles the first part of the snapshot, or `None` if there is no snapshot. Loads the rest if the site is new or
-    /// must reload. Otherwise begins to read messages, skipping those that the snapshot covers if the site has their
-    /// changes.
-    fn receive_title(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
-        let title = title.map(Title::decode).transpose()?;
-        let position = title.as_ref().map_or(0, |title| title.mark.position);
-
-        if self.covered() > position {
-            // The engine has lost the newest snapshot.
-            self.start_over(cx.now);
-        }
-        self.is_snapshot_ahead |= position >= self.fence;
-        if self.is_snapshot_ahead {
-            self.saver.require();
-        }
-
-        if let Some(title) = title {
-            let version = self.record_title(&title, cx)?;
-            self.checksum = title.mark.checksum;
-            if members::cluster(cx.store) == 0 || self.must_load {
-                self.stage = Stage::Loading;
-                request(EngineRequest::LoadMore, cx);
-                return Ok(());
-            }
-            if cx.store.knows(&version) && self.read.position < position && !self.is_snapshot_ahead
-            {
-                self.read = title.mark;
-                self.incoming = Incoming::default();
-                // The messages that were read before are not compared, so they can be lost.
-                self.seen = version;
-                self.reset_progress(cx.now);
-            }
-        }
-
-        self.begin_to_read(cx);
-        Ok(())
-    }
-
-    fn load_part(
-        &mut self,
-        part: Option<&[u8]>,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), LoadError> {
-        let Some(part) = part else {
-            return self.install(snapshots, peers, cx);
-        };
-
-        match &mut self.loading {
-            Some(download) => download.add(part)?,
-            None => self.loading = Some(Download::new(part, cx)?),
-        }
-        request(EngineRequest::LoadMore, cx);
-        Ok(())
-    }
-
-    /// Replaces the store by the loaded snapshot, and begins to read the messages after it.
-    fn install(
-        &mut self,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), LoadError> {
-        let download = self.loading.take().ok_or(LoadError::Corrupt)?;
-        self.read = match &self.newest {
-            Some(newest) if !self.is_snapshot_ahead => Mark {
-                position: newest.position,
-                checksum: self.checksum,
-            },
-            _ => Mark::default(),
-        };
-        self.incoming = Incoming::default();
-
-        download.install(snapshots, peers, cx)?;
-        self.begin_to_read(cx);
-        Ok(())
     }
 
     /// Resumes reading. The last message that was read is requested again, so that its checksum can be compared.
