@@ -402,7 +402,7 @@ impl Site {
             Message::SnapshotHead(head) => {
                 let (incarnation, seed) = cx.new_incarnation();
                 let store = Store::restore(incarnation, seed, head).map_err(Reason::corrupt)?;
-                snapshots.receive_head(name, store, peers);
+                snapshots.receive_head(name, store, peers, cx);
             }
             Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk, peers, cx)?,
             Message::SnapshotEnd(version) => {

@@ -26,6 +26,9 @@ const SOURCE_TIMEOUT: u64 = 10_000;
 /// The size of a snapshot from which its receiver unloads its keys, in [chunks](crate::Settings::chunk).
 const LARGE_SNAPSHOT: usize = 16;
 
+/// Maximum number of keys for which a site allocates its index before they arrive. That takes 300 MB.
+const MAX_RESERVED_KEYS: usize = 1 << 25;
+
 /// The snapshots that are being received or saved. A saved snapshot is identified by the WAL position that it covers.
 #[derive(Default)]
 pub(crate) struct Snapshots {
@@ -159,8 +162,20 @@ impl Snapshots {
     }
 
     /// Begins to receive a peer's snapshot. `store` was restored from its head, and the chunks will fill it.
-    pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
+    pub(crate) fn receive_head(
+        &mut self,
+        name: NodeName,
+        mut store: Store,
+        peers: &Peers,
+        cx: &Cx<'_>,
+    ) {
         if peers.get(name).is_some() {
+            // Allocating a whole index at once would stall clients.
+            if cx.replica.is_loading() {
+                let keys = store.expected_keys().min(MAX_RESERVED_KEYS);
+                store.keys.reserve(keys);
+            }
+
             let incoming = IncomingSnapshot {
                 store: Box::new(store),
                 size: 0,
