@@ -118,3 +118,6 @@ pub(crate) const BASELINES: u8 = 8;
 
 /// The first format whose states can hold decrements of carts, and moves, times and removal rules of documents.
 pub(crate) const REVISED_STATES: u8 = 8;
+
+/// The first format whose snapshots have packed keys.
+pub(crate) const PACKED_KEYS: u8 = 8;

@@ -62,6 +62,12 @@ impl Dot {
         Self(NonZeroU64::new(packed).expect("changes are numbered from 1"))
     }
 
+    /// Like [`Self::new`], for a stored number. Only corrupt bytes yield 0, which is read as 1.
+    #[inline]
+    pub(crate) fn decoded(incarnation: Incarnation, number: u64) -> Self {
+        Self::new(incarnation, (number & NUMBER_MASK).max(1))
+    }
+
     pub(crate) const fn incarnation(self) -> Incarnation {
         (self.0.get() >> NUMBER_BITS) as Incarnation
     }

@@ -9,6 +9,9 @@
 //! All numbers are varints. The [origin](Origin) is the dot and the time of the value with which the block was
 //! created, until a rewrite of the whole block replaces it. Values store numbers and times as differences from the
 //! origin, so one entry can change without touching the others. Lookup is a linear scan.
+//!
+//! Since format 8, snapshots contain blocks as they are. This layout and the encodings of the values are therefore a
+//! stored format.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;
@@ -64,6 +67,14 @@ pub(crate) trait Packed: Sized {
 
     /// Returns the value that [`Packed::pack`] encoded.
     fn unpack(encoding: u8, bytes: &[u8], origin: &Origin) -> Self;
+
+    /// Calls `on_dot` with each dot of an encoded value. Returns `None` if the value is empty or flagged.
+    fn visit_dots(
+        encoding: u8,
+        bytes: &[u8],
+        origin: &Origin,
+        on_dot: impl FnMut(Dot),
+    ) -> Option<()>;
 }
 
 /// Entries by name, in the order in which they were added.
@@ -127,6 +138,37 @@ impl<V: Packed> Block<V> {
             bytes: bytes[..].into(),
             values: PhantomData,
         })
+    }
+
+    /// Returns the bytes for a snapshot, or `None` if the block is empty, flagged or oversized.
+    pub(crate) fn stored_bytes(&self) -> Option<&[u8]> {
+        let fits = (1..=MAX_PACKED_BYTES).contains(&self.size());
+        (fits && !self.may_have_flagged()).then_some(&self.bytes)
+    }
+
+    /// Creates a block from [`Self::stored_bytes`], and calls `on_dot` with the dots of its values. Returns `None` if
+    /// the bytes are no valid block.
+    pub(crate) fn from_stored(bytes: &[u8], mut on_dot: impl FnMut(Dot)) -> Option<Self> {
+        let block = Self {
+            bytes: bytes.into(),
+            values: PhantomData,
+        };
+        block.stored_bytes()?;
+        let mut rest = bytes.get(block.begin()..).filter(|rest| !rest.is_empty())?;
+        let origin = Origin::read(&bytes[1..], rest.len());
+
+        let mut names = SmallVec::<[&[u8]; MAX_PACKED_ENTRIES]>::new();
+        while !rest.is_empty() {
+            let (name, encoding, value) = read_entry(&mut rest)?;
+            // Names often share their length and prefix.
+            let is_same = |other: &&[u8]| other.last() == name.last() && *other == name;
+            if names.len() == MAX_PACKED_ENTRIES || names.iter().any(is_same) {
+                return None;
+            }
+            names.push(name);
+            V::visit_dots(encoding, value, &origin, &mut on_dot)?;
+        }
+        Some(block)
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
@@ -228,32 +270,12 @@ impl<V: Packed> Block<V> {
     #[inline]
     fn take_entry<'a>(&self, rest: &mut &'a [u8]) -> BlockEntry<'a> {
         let from = self.size() - rest.len();
-        let (encoding, name_len, value_len) =
-            if let [head @ ..128, short @ ..128, after @ ..] = *rest {
-                // Fast path: both lengths are single bytes.
-                *rest = after;
-                let encoding = head & ((1 << ENCODING_BITS) - 1);
-                (
-                    encoding,
-                    usize::from(head >> ENCODING_BITS),
-                    usize::from(*short),
-                )
-            } else {
-                let head = take(rest);
-                let encoding = (head & ((1 << ENCODING_BITS) - 1)) as u8;
-                let name_len = usize::try_from(head >> ENCODING_BITS).unwrap_or(usize::MAX);
-                let value_len = usize::try_from(take(rest)).unwrap_or(usize::MAX);
-                (encoding, name_len, value_len)
-            };
-
-        let (name, after) = rest.split_at(name_len);
-        let (value, after) = after.split_at(value_len);
-        *rest = after;
+        let (name, encoding, value) = read_entry(rest).expect("a block has whole entries");
         BlockEntry {
             name,
             encoding,
             value,
-            span: from..self.size() - after.len(),
+            span: from..self.size() - rest.len(),
         }
     }
 
@@ -443,9 +465,14 @@ impl<V: Packed> Block<V> {
 
     /// Decodes the origin. Panics if the block is empty.
     pub(crate) fn origin(&self) -> Origin {
-        // The slice includes the entries, because varints are decoded faster if further bytes follow.
-        let mut bytes = &self.bytes[1..];
-        let entries = self.size() - self.begin();
+        Origin::read(&self.bytes[1..], self.size() - self.begin())
+    }
+}
+
+impl Origin {
+    /// Decodes an origin that `entries` more bytes follow. With those in the slice, varints are decoded faster.
+    #[inline]
+    fn read(mut bytes: &[u8], entries: usize) -> Self {
         let mut next = || {
             if bytes.len() > entries {
                 take(&mut bytes)
@@ -456,14 +483,12 @@ impl<V: Packed> Block<V> {
 
         let number = next();
         let incarnation = Incarnation::try_from(next()).unwrap_or(Incarnation::MAX);
-        Origin {
-            dot: Dot::new(incarnation, number),
+        Self {
+            dot: Dot::decoded(incarnation, number),
             time: next(),
         }
     }
-}
 
-impl Origin {
     fn numbers(&self) -> impl Iterator<Item = u64> {
         let numbers = [self.dot.number(), self.dot.incarnation().into(), self.time];
         let zeros = numbers
@@ -512,11 +537,21 @@ impl Origin {
     }
 
     fn take_number_of(&self, incarnation: Incarnation, bytes: &mut &[u8]) -> Dot {
-        Dot::new(
+        Dot::decoded(
             incarnation,
             self.dot.number().wrapping_add_signed(unzigzag(take(bytes))),
         )
     }
+}
+
+/// Decodes the name, the encoding and the value of an entry, and advances past it. Returns `None` if it is truncated.
+#[inline]
+fn read_entry<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], u8, &'a [u8])> {
+    let head = varint::read(bytes)?;
+    let value_len = usize::try_from(varint::read(bytes)?).ok()?;
+    let name = bytes.split_off(..usize::try_from(head >> ENCODING_BITS).ok()?)?;
+    let encoding = (head & ((1 << ENCODING_BITS) - 1)) as u8;
+    Some((name, encoding, bytes.split_off(..value_len)?))
 }
 
 /// Appends an entry whose value `pack` encodes. Returns `None` if the name is too long or the value has no encoding.

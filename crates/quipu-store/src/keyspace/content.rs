@@ -63,6 +63,15 @@ impl<'a> View<'a> {
             _ => None,
         }
     }
+
+    /// Returns a range of cells of a compact collection for a snapshot, if format 4 lacks its type.
+    pub(super) fn newer_parts(self, cells: &Range<u32>) -> Vec<AnySnapshot<'a>> {
+        match self {
+            Self::SortedSet(scores) => vec![AnySnapshot::SortedSet(scores.snapshot(cells.clone()))],
+            Self::List(list) => vec![AnySnapshot::List(list.snapshot(cells.clone()))],
+            _ => Vec::new(),
+        }
+    }
 }
 
 impl<'a> From<&'a Object> for Content<'a> {
@@ -361,13 +370,11 @@ impl<'a> Content<'a> {
         cells: &Range<u32>,
         history: &History,
     ) -> Option<PartsSnapshot<'a>> {
-        let parts = match self.view {
-            View::Object(object) => return object.parts_snapshot(cells, history),
-            View::SortedSet(scores) => vec![AnySnapshot::SortedSet(scores.snapshot(cells.clone()))],
-            View::List(list) => vec![AnySnapshot::List(list.snapshot(cells.clone()))],
-            _ => Vec::new(),
-        };
+        if let View::Object(object) = self.view {
+            return object.parts_snapshot(cells, history);
+        }
 
+        let parts = self.view.newer_parts(cells);
         let time_of = |dot| self.write_by(|other| other == dot).map(|(at, _)| clock(at));
         let sinces = if cells.start == 0 {
             stored_sinces(&self.expiries(), time_of, history)

@@ -14,8 +14,8 @@
 //! an object if it has concurrent writes, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
 //!
 //! The compact encodings are lossless: each [expands](SideTables::expand) to the object that it was made from. So they
-//! change no merge result and no stored format. A key is compacted again after each change, which makes it small as
-//! soon as its concurrent values, marks and hidden values are gone.
+//! change no merge result. A key is compacted again after each change, which makes it small as soon as its concurrent
+//! values, marks and hidden values are gone.
 
 use std::mem::take;
 
@@ -159,7 +159,7 @@ impl SideTables {
     }
 
     /// Stores a compact counter, in the smallest encoding for its number of writers.
-    fn insert_sums(&mut self, name: Name, sums: &[PackedSum]) -> KeyEntry {
+    pub(super) fn insert_sums(&mut self, name: Name, sums: &[PackedSum]) -> KeyEntry {
         match *sums {
             [one] => KeyEntry::OneSum(name, one),
             [a, b] => KeyEntry::TwoSums(name, self.two.insert(Some([a, b]))),

@@ -4,6 +4,7 @@
 //! is *alive* if it has a value, *hidden* if it is alive but has expired, and *visible* if it is alive and not hidden.
 //!
 //! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
+//! - `packed.rs`: compact keys in a snapshot.
 //! - `expired.rs`: expired values in a key that also has newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
@@ -20,6 +21,7 @@ mod ids;
 mod increments;
 mod moves;
 mod object;
+mod packed;
 mod uses;
 
 use std::collections::BTreeSet;
@@ -45,6 +47,7 @@ use fields::FieldIndex;
 use ids::CountersWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
+pub(crate) use packed::{PackedKey, PackedKeyReader};
 pub(crate) use uses::Measure;
 use uses::Uses;
 
@@ -337,6 +340,11 @@ impl Keyspace {
         if names.len() > 1 {
             self.prefetch(&self.prefetched_cells, names);
         }
+    }
+
+    /// Prefetches what the insertion of these keys reads.
+    pub(crate) fn prefetch_new<'a>(&mut self, names: impl Iterator<Item = &'a [u8]> + Clone) {
+        self.table.find_all(names, &mut self.prefetched_cells);
     }
 
     /// Loads the content at some cells into the cache, and the members in `names`, if any.

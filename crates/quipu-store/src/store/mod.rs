@@ -8,7 +8,7 @@
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
-//! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
+//! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `chunk.rs`: its encoding. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //! - `split.rs`: the keys as a split divides them among ranges.
@@ -31,6 +31,7 @@
 
 mod answers;
 pub(crate) mod batch_errors;
+mod chunk;
 mod edits;
 pub(crate) mod elections;
 mod events;
@@ -77,6 +78,7 @@ use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
+pub use chunk::ChunkKeys;
 pub use edits::{CommonProgress, fold_edits, mark_string_conflicting, rewrite_string};
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
@@ -92,7 +94,7 @@ use races::Races;
 pub use replication::Receipt;
 use save::Save;
 pub use site_names::SiteNames;
-pub use snapshot::{ChunkKeys, Cursor, LoadedSnapshot};
+pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
 pub use tracking::{ReadTracker, Stale, StaleKey};

@@ -10,11 +10,12 @@ use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::chunk::ChunkKeys;
 use super::flush::RecentFrames;
-use super::snapshot::{CHUNK_BYTES, ChunkKeys};
+use super::snapshot::CHUNK_BYTES;
 use crate::database::key_at;
 use crate::frame::FrameError;
-use crate::keyspace::ObjectSnapshot;
+use crate::keyspace::{ObjectSnapshot, PackedKeyReader};
 
 /// The number of consecutive keys that must decode in a damaged chunk. Fewer are likely to be other bytes.
 const MIN_RUN: usize = 3;
@@ -26,11 +27,10 @@ impl<'a> ChunkKeys<'a> {
         while !bytes.is_empty() {
             let before = names.len();
             let mut rest = bytes;
-            while let Ok(((name, _), after)) =
-                postcard::take_from_bytes::<(&Bytes, ObjectSnapshot<'_>)>(rest)
+            while let Some((name, after)) = skip_key(rest)
                 && looks_like_name(name)
             {
-                names.push(&name[..]);
+                names.push(name);
                 rest = after;
             }
 
@@ -44,8 +44,20 @@ impl<'a> ChunkKeys<'a> {
     }
 }
 
+/// Decodes a packed or an unpacked key, and returns its name with the remaining bytes.
+fn skip_key(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut reader = PackedKeyReader::new(bytes, &[]);
+    if let Some(key) = reader.key() {
+        return Some((key.name, reader.rest));
+    }
+
+    let ((name, _), rest) =
+        postcard::take_from_bytes::<(&Bytes, ObjectSnapshot<'_>)>(bytes).ok()?;
+    Some((name, rest))
+}
+
 /// Returns true if a stored name is text, apart from a database's prefix. A false name would swallow several entries,
-/// which have zeros.
+/// which have control bytes.
 fn looks_like_name(name: &[u8]) -> bool {
     let key = key_at(name);
     !key.is_empty() && !key.iter().any(u8::is_ascii_control)

@@ -15,13 +15,12 @@
 //! so it is not exact. A key that regains removed increments is reported as a race. Because it is not exact, a merge
 //! ends with a change that is in no frame: other sites can only reach the new version through a snapshot.
 
-use std::borrow::Cow;
-
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::chunk::{ChunkBuilder, SnapshotChunk};
 use super::flush::RecentFrames;
 use super::homes::HomeMap;
 use super::omissions::Omissions;
@@ -30,10 +29,10 @@ use super::save::Save;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
-use crate::format::{BASELINES, SERIES, TIMED};
+use crate::format::{BASELINES, PACKED_KEYS, SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
-use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PREFETCHED, PartsSnapshot};
-use crate::types::{Change, EditLog};
+use crate::keyspace::{Env, Keyspace, Object, PREFETCHED};
+use crate::types::Change;
 
 /// The position at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,68 +65,10 @@ struct HeadExtension<'a> {
     recent: Vec<&'a Bytes>,
 }
 
-/// A part of the keys.
-#[derive(Serialize)]
-struct SnapshotChunk<'a> {
-    /// The ids of the incarnations that changes in this chunk refer to by index.
-    ids: Vec<ReplicaId>,
-    /// True if the first key of this chunk continues the last key of the previous chunk.
-    continues: bool,
-    keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
-}
-
-impl<'a> SnapshotChunk<'a> {
-    /// Decodes a chunk, and returns it with the remaining bytes.
-    fn decode(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
-        let ((ids, continues, count), mut rest): ((_, _, usize), _) =
-            postcard::take_from_bytes(bytes).ok()?;
-
-        // The chunks of an old cluster are large, and serde would grow their list step by step. The count is not
-        // trusted beyond the number of small keys that fit into the bytes.
-        let mut keys = Vec::with_capacity(count.min(rest.len() / 32));
-        for _ in 0..count {
-            let (key, next) = postcard::take_from_bytes(rest).ok()?;
-            keys.push(key);
-            rest = next;
-        }
-
-        let chunk = Self {
-            ids,
-            continues,
-            keys,
-        };
-        Some((chunk, rest))
-    }
-}
-
-/// The keys of a [chunk](Store::snapshot_chunk).
-pub struct ChunkKeys<'a> {
-    /// The stored names, in order. The last key may continue in the next chunk.
-    pub names: Vec<&'a [u8]>,
-    /// True if the first key continues the last key of the previous chunk.
-    pub continues: bool,
-}
-
-impl<'a> ChunkKeys<'a> {
-    /// Decodes the keys of a chunk. Returns `None` if it is corrupt.
-    pub fn of(chunk: &'a [u8]) -> Option<Self> {
-        let (chunk, _) = SnapshotChunk::decode(chunk)?;
-        Some(Self {
-            names: chunk.keys.into_iter().map(|(key, _)| &key[..]).collect(),
-            continues: chunk.continues,
-        })
-    }
-}
-
-/// The content unknown to format 4, with its key's index in the chunk. If any, it follows the chunk.
-type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
-
-/// The edits of strings, each with its index in the [`ChunkExtension`]. If there are any, they are encoded
-/// after the extension. Since format 7.
-type ChunkEdits<'a> = Vec<(usize, [Option<Box<Cow<'a, EditLog>>>; 2])>;
-
 /// The approximate size of a chunk, in bytes.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
+
+const CORRUPT_CHUNK: FrameError = FrameError::Malformed { at: 0 };
 
 /// The encoded content of a store at one moment.
 pub struct LoadedSnapshot {
@@ -202,20 +143,27 @@ impl Store {
         // The previous chunk's last key may have been removed meanwhile.
         let continues = part > 0 && self.keys.at(cell).is_some();
 
+        let mut chunk = ChunkBuilder {
+            continues,
+            ..ChunkBuilder::default()
+        };
         let mut size = 0;
-        let mut contents = Vec::new();
-        while cell < end && size < limit {
+        while cell < end && size + chunk.packed.len() < limit {
+            let may_pack = self.format >= PACKED_KEYS && part == 0;
             if includes(cell)
                 && let Some((name, content)) = self.keys.at(cell)
+                && !(may_pack && content.pack(name, &mut chunk.packed).is_some())
             {
                 let room = if is_moved && cell == from.cell {
                     usize::MAX
                 } else {
-                    limit - size
+                    limit - size - chunk.packed.len()
                 };
                 let (until, taken) = content.chunk(part, room);
                 size += name.len() + taken;
-                contents.push((name, content, part..until.unwrap_or(u32::MAX)));
+                chunk
+                    .keys
+                    .push((name, content, part..until.unwrap_or(u32::MAX)));
                 if let Some(until) = until {
                     part = until;
                     break;
@@ -225,36 +173,7 @@ impl Store {
             part = 0;
         }
 
-        let keys = contents
-            .iter()
-            .map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
-        let chunk = SnapshotChunk {
-            ids: self.ids_for_chunk(),
-            continues,
-            keys: keys.collect(),
-        };
-        let mut bytes = Rope::default();
-        bytes.encode(&chunk);
-
-        // What newer formats have added follows the chunk, and only if there is any.
-        let more: ChunkExtension<'_> = contents
-            .iter()
-            .enumerate()
-            .filter_map(|(at, (_, content, part))| {
-                Some((at, content.parts_snapshot(part, &self.history)?))
-            })
-            .collect();
-        if !more.is_empty() {
-            bytes.encode(&more);
-        }
-        let edits = more.into_iter().map(|(_, more)| more.edits).enumerate();
-        let edits: ChunkEdits<'_> = edits
-            .filter(|(_, edits)| edits.iter().any(Option::is_some))
-            .collect();
-        if !edits.is_empty() {
-            bytes.encode(&edits);
-        }
-
+        let bytes = chunk.encode(&self.ids_for_chunk(), &self.history);
         let next = Cursor {
             cell,
             part,
@@ -348,7 +267,8 @@ impl Store {
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Fails and changes nothing if the bytes cannot
     /// be decoded, or if there are too many incarnations. Other corruption goes undetected.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
-        self.add_chunk_with(chunk, |_| {})
+        let chunk = SnapshotChunk::decode(chunk, self.history.ids());
+        self.load_chunk(chunk.ok_or(CORRUPT_CHUNK)?, |_| {})
     }
 
     /// Adds a chunk, and calls `on_dot` with the dot of each of its entries.
@@ -357,16 +277,19 @@ impl Store {
         chunk: &[u8],
         on_dot: impl Fn(Dot),
     ) -> Result<(), FrameError> {
-        let corrupt = FrameError::Malformed { at: 0 };
-        let (chunk, more) = SnapshotChunk::decode(chunk).ok_or(corrupt)?;
-        let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(corrupt)?;
-        let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(corrupt)?;
-        for (at, edits) in edits {
-            more.get_mut(at).ok_or(corrupt)?.1.edits = edits;
-        }
+        // Without local ids, all dots need renaming.
+        let chunk = SnapshotChunk::decode(chunk, &[]);
+        self.load_chunk(chunk.ok_or(CORRUPT_CHUNK)?, on_dot)
+    }
 
+    /// Adds the keys of a chunk, and calls `on_dot` with each dot that it renames.
+    fn load_chunk(
+        &mut self,
+        chunk: SnapshotChunk<'_>,
+        on_dot: impl Fn(Dot),
+    ) -> Result<(), FrameError> {
         if !self.history.has_room_for(&chunk.ids) {
-            return Err(corrupt);
+            return Err(CORRUPT_CHUNK);
         }
         let names: Vec<_> = chunk
             .ids
@@ -376,18 +299,31 @@ impl Store {
         // An index out of range comes only from corrupt bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
             let incarnation = names.get(usize::from(dot.incarnation())).copied();
-            let dot = Dot::new(incarnation.unwrap_or(0), dot.number().max(1));
+            let dot = Dot::decoded(incarnation.unwrap_or(0), dot.number());
             on_dot(dot);
             dot
         };
 
-        let seed = self.keys.seed();
-        let mut more = more.into_iter().peekable();
-        let keys: Vec<_> = chunk.keys.iter().map(|(key, _)| [&key[..], &[]]).collect();
+        let env = Env {
+            history: &self.history,
+            seed: self.keys.seed(),
+        };
+
+        let mut packed = chunk.packed.into_iter();
+        while !packed.as_slice().is_empty() {
+            let batch = packed.as_slice().iter().take(PREFETCHED);
+            self.keys.prefetch_new(batch.map(|key| key.name));
+            for key in packed.by_ref().take(PREFETCHED) {
+                self.keys.load(key, &name, env);
+            }
+        }
+
+        let mut more = chunk.more.into_iter().peekable();
+        let keys: Vec<_> = chunk.keys.iter().map(|(key, _)| &key[..]).collect();
         for (index, (key, snapshot)) in chunk.keys.into_iter().enumerate() {
             if index.is_multiple_of(PREFETCHED) {
                 self.keys
-                    .prefetch_keys(&keys[index..keys.len().min(index + PREFETCHED)]);
+                    .prefetch_new(keys[index..].iter().copied().take(PREFETCHED));
             }
 
             let more = more.next_if(|(at, _)| *at == index).map(|(_, more)| more);
@@ -395,10 +331,6 @@ impl Store {
                 if (index > 0 || !chunk.continues) && !object.is_empty() {
                     *object = Object::default();
                 }
-                let env = Env {
-                    history: &self.history,
-                    seed,
-                };
                 object.restore(snapshot, more, &name, env);
             });
             self.missing.record(&self.keys, key);
@@ -538,15 +470,6 @@ impl Store {
             // Freeing millions of keys or names takes seconds.
             self.keys.free_later(save);
         }
-    }
-}
-
-/// Decodes a part of a chunk that is left out if it is empty, and returns the rest. `None` if it is corrupt.
-fn take_optional<'a, T: Default + Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
-    if bytes.is_empty() {
-        Some((T::default(), bytes))
-    } else {
-        postcard::take_from_bytes(bytes).ok()
     }
 }
 

@@ -161,6 +161,17 @@ impl SingleExpiry {
         })
     }
 
+    /// Adds the copy that a change has retained.
+    pub(crate) const fn retained_by(mut self, dot: Dot) -> Self {
+        self.retained = Some(dot);
+        self
+    }
+
+    /// Returns the expiry, and the change that has retained it.
+    pub(crate) const fn parts(&self) -> (Expiry, Option<Dot>) {
+        (self.expiry, self.retained)
+    }
+
     /// Returns the time from which the key is hidden, or [`NEVER`].
     pub(crate) const fn until(&self) -> u64 {
         self.expiry.until

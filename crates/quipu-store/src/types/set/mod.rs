@@ -94,6 +94,17 @@ impl Packed for Additions {
         }
         additions
     }
+
+    fn visit_dots(
+        encoding: u8,
+        bytes: &[u8],
+        origin: &Origin,
+        on_dot: impl FnMut(Dot),
+    ) -> Option<()> {
+        let additions = Self::unpack(encoding, bytes, origin);
+        additions.iter().copied().for_each(on_dot);
+        (!additions.is_empty()).then_some(())
+    }
 }
 
 impl Default for Members {

@@ -137,6 +137,24 @@ impl Packed for Scalar {
         });
         Self { write, more }
     }
+
+    fn visit_dots(
+        encoding: u8,
+        mut bytes: &[u8],
+        origin: &Origin,
+        mut on_dot: impl FnMut(Dot),
+    ) -> Option<()> {
+        if encoding > 1 {
+            if bytes.starts_with(&[MARKER]) {
+                return None;
+            }
+            take_sums(origin, &mut bytes).for_each(|(_, sum)| on_dot(sum.last));
+        }
+        if encoding != 2 {
+            on_dot(take_change(encoding, origin, &mut bytes).0);
+        }
+        Some(())
+    }
 }
 
 /// The parts of an encoded annotated field.
@@ -325,7 +343,7 @@ impl Increments {
             .dot
             .number()
             .wrapping_add_signed(unzigzag(take(bytes)));
-        let last = Dot::new(incarnation, first.wrapping_add(header >> FLAG_BITS));
+        let last = Dot::decoded(incarnation, first.wrapping_add(header >> FLAG_BITS));
 
         let (total, removed) = take_totals(header, bytes);
         (

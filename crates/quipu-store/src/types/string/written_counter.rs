@@ -21,6 +21,11 @@ pub(crate) struct WrittenCounter {
 }
 
 impl WrittenCounter {
+    /// Returns `None` unless the written value is an integer that fits.
+    pub(crate) fn new(written: PlainString, sums: SmallVec<[PackedSum; 1]>) -> Option<Self> {
+        is_base(written.bytes()).then_some(Self { written, sums })
+    }
+
     /// Converts a scalar. Returns `None` if it has other content, or numbers that do not fit.
     pub(crate) fn of(scalar: &Scalar) -> Option<Self> {
         let sums = scalar.packed_sums()?;
@@ -28,9 +33,8 @@ impl WrittenCounter {
             .write
             .as_ref()
             .filter(|write| write.value.state().is_none())?;
-        let base = parse_integer(write.value.bytes())?;
 
-        (base.unsigned_abs() < MAX_BASE).then(|| Self {
+        is_base(write.value.bytes()).then(|| Self {
             written: PlainString::new(write.dot, write.at, write.value.bytes()),
             sums: SmallVec::from_slice(&sums),
         })
@@ -61,4 +65,8 @@ impl WrittenCounter {
     pub(crate) fn memory(&self) -> usize {
         self.written.memory() + memory::of_small_vec(&self.sums)
     }
+}
+
+fn is_base(value: &[u8]) -> bool {
+    parse_integer(value).is_some_and(|base| base.unsigned_abs() < MAX_BASE)
 }
