@@ -85,12 +85,10 @@ impl CellBuckets {
         size_of_val(&*self.buckets)
     }
 
-    /// Prefetches the bucket of a hash. The result depends on it, so that the read is not optimized away.
+    /// Returns the first byte of the bucket of a hash, without reading it.
     #[inline]
-    pub(super) fn touch(&self, hash: u64) -> u8 {
-        self.probes(hash)
-            .next()
-            .map_or(0, |at| self.buckets[at].tags[0])
+    pub(super) fn first_byte(&self, hash: u64) -> Option<&u8> {
+        Some(&self.buckets[self.probes(hash).next()?].tags[0])
     }
 
     /// Returns the first cell that may have this hash, and for which `matches` is true.

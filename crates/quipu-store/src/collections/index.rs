@@ -68,12 +68,10 @@ impl Index {
         self.shards.len() * shard + memory::of_vec(&self.shards) + memory::of_vec(&self.directory)
     }
 
-    /// Prefetches the bucket of a hash. The result depends on it, so that the read is not optimized away.
+    /// Returns the first byte of the bucket of a hash, without reading it.
     #[inline]
-    pub(super) fn touch(&self, hash: u64) -> u8 {
-        self.shards
-            .get(self.shard(hash))
-            .map_or(0, |shard| shard.cells.touch(hash))
+    pub(super) fn first_byte(&self, hash: u64) -> Option<&u8> {
+        self.shards.get(self.shard(hash))?.cells.first_byte(hash)
     }
 
     /// Returns the first cell that may have this hash, and for which `matches` is true.

@@ -81,7 +81,7 @@ impl PendingLookup<'_> {
     /// Prefetches the part of the index that [`Self::guess_cell`] reads.
     #[inline]
     pub(crate) fn touch(self) -> u8 {
-        self.index.touch(self.hash)
+        self.index.first_byte(self.hash).copied().unwrap_or(0)
     }
 
     /// Returns the cell that most likely has the name, without reading any entry. It may have another name.
@@ -180,11 +180,10 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             .clone()
             .map(|name| self.hasher.hash_one(name))
             .collect();
-        black_box(
-            hashes
-                .iter()
-                .fold(0, |all, hash| all ^ self.index.touch(*hash)),
-        );
+        let buckets = hashes
+            .iter()
+            .filter_map(|hash| self.index.first_byte(*hash));
+        prefetch_all(buckets, |byte| *byte);
 
         // Take the first cell with a matching hash tag. The names are compared after the prefetch.
         cells.extend(
@@ -201,15 +200,14 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         }
     }
 
-    /// Loads entries into the cache. The loop is short, so the cache misses overlap.
+    /// Loads entries into the cache.
     #[inline]
     pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
-        for cell in cells {
-            // An entry can reach into the cache line in which the next one begins.
-            for cell in [cell, cell.saturating_add(1)] {
-                black_box(self.entries.get(cell).is_some_and(Option::is_some));
-            }
-        }
+        // An entry can reach into the cache line in which the next one begins.
+        let cells = cells.flat_map(|cell| [cell, cell.saturating_add(1)]);
+        prefetch_all(cells.filter_map(|cell| self.entries.get(cell)), |entry| {
+            entry.is_some().into()
+        });
     }
 
     /// Hashes a name, and leaves the search of the index for later.
@@ -264,9 +262,11 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             ..
         } = self;
         let hashes_of = |cells: &[u32]| {
-            let entries = cells.iter().map(|cell| entries.get(*cell)?.as_ref());
-            // The entries lie all over the table. In this short loop, their cache misses overlap.
-            black_box(entries.clone().flatten().count());
+            // The entries lie all over the table.
+            let entries = cells.iter().map(|cell| entries.get(*cell));
+            prefetch_all(entries.clone().flatten(), |entry| entry.is_some().into());
+
+            let entries = entries.map(|entry| entry?.as_ref());
             let names = entries.map(|entry| entry.map_or(&[][..], |entry| long.get(entry.name())));
             names.map(|name| hasher.hash_one(name)).collect()
         };
@@ -329,6 +329,17 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             .find(|cell| self.at(*cell).is_some());
         tried.or_else(|| self.used.random(rng))
     }
+}
+
+/// Loads values into the cache by reading a byte of each.
+///
+/// Cache misses overlap only within the few hundred instructions that a CPU looks ahead. Finding an address takes
+/// dozens, so all addresses are found first, and then read in a short loop.
+#[inline]
+fn prefetch_all<'a, T: 'a>(values: impl Iterator<Item = &'a T>, read: impl Fn(&T) -> u8) {
+    let mut addresses = SmallVec::<[&T; 64]>::new();
+    values.for_each(|value| addresses.push(value));
+    black_box(addresses.iter().fold(0, |all, value| all ^ read(value)));
 }
 
 #[cfg(test)]
