@@ -1,17 +1,14 @@
 //! The cells of a table in the order of a time, such as the expiry of each key.
 //!
-//! This is a B-tree with wide leaves, which allocate little more than they hold. An entry takes about 14 bytes. In a
-//! `BTreeSet`, it would take 31, because growing times leave each node half empty.
+//! This is a B-tree with wide leaves and prefix compression. A time and a cell form a key of 96 bits. The keys of a leaf
+//! share their upper 32 bits, which change every 50 days, so the leaf stores only the lower 64.
+//!
+//! An entry takes about 10 bytes. In a `BTreeSet`, it would take 31, because growing times leave each node half empty.
 
 use std::collections::BTreeMap;
 
 /// A time and a cell.
 type TimedCell = (u64, u32);
-
-/// A [`TimedCell`] without padding.
-#[derive(Clone, Copy)]
-#[repr(C, packed(4))]
-struct PackedTimedCell(u64, u32);
 
 /// Maximum number of entries in a leaf.
 const MAX_LEAF: usize = 64;
@@ -19,28 +16,21 @@ const MAX_LEAF: usize = 64;
 /// The number of entries by which a leaf grows.
 const GROWTH: usize = 8;
 
-/// Returns an entry as one number with the same order, which is compared without a branch.
-const fn rank((time, cell): TimedCell) -> u128 {
-    (time as u128) << 64 | cell as u128
-}
-
 /// An ordered set of times with their cells.
 #[derive(Default)]
 pub(crate) struct Timeline {
-    /// The sorted leaves, each under an inclusive upper bound of its entries' [ranks](rank). None is empty.
-    leaves: BTreeMap<u128, Vec<PackedTimedCell>>,
+    /// The sorted suffixes of each leaf, under an inclusive upper bound that has their prefix. No leaf is empty.
+    leaves: BTreeMap<TimelineKey, Vec<u64>>,
     len: usize,
 }
 
-impl PackedTimedCell {
-    const fn get(self) -> TimedCell {
-        (self.0, self.1)
-    }
-}
+/// A [`TimedCell`] as one number with the same order, which is compared without a branch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TimelineKey(u128);
 
 impl Timeline {
     /// The average memory for each entry.
-    pub(crate) const BYTES_PER_ENTRY: usize = 14;
+    pub(crate) const BYTES_PER_ENTRY: usize = 10;
 
     pub(crate) const fn len(&self) -> usize {
         self.len
@@ -52,24 +42,27 @@ impl Timeline {
 
     /// Inserts an entry, unless it is there.
     pub(crate) fn insert(&mut self, entry: TimedCell) {
+        let key = TimelineKey::new(entry);
+        let last_key = key.with_suffix(u64::MAX);
+
         // Most new times are among the latest, so the last leaf is tried without a search.
         let leaf = match self.leaves.last_entry() {
-            Some(last) if last.get()[0].get() <= entry && rank(entry) <= *last.key() => {
+            Some(last) if *last.key() == last_key && last.get()[0] <= key.suffix() => {
                 last.into_mut()
             }
-            _ => match self.leaves.range_mut(rank(entry)..).next() {
-                Some((_, leaf)) => leaf,
-                None => self.leaves.entry(u128::MAX).or_default(),
+            _ => match self.leaves.range_mut(key..).next() {
+                Some((bound, leaf)) if *bound <= last_key => leaf,
+                _ => self.leaves.entry(last_key).or_default(),
             },
         };
-        let Err(at) = leaf.binary_search_by_key(&rank(entry), |other| rank(other.get())) else {
+        let Err(at) = leaf.binary_search(&key.suffix()) else {
             return;
         };
 
         if leaf.len() == leaf.capacity() {
             leaf.reserve_exact(GROWTH);
         }
-        leaf.insert(at, PackedTimedCell(entry.0, entry.1));
+        leaf.insert(at, key.suffix());
         self.len += 1;
 
         if leaf.len() > MAX_LEAF {
@@ -80,22 +73,25 @@ impl Timeline {
             if !is_appended {
                 leaf.shrink_to(count + GROWTH);
             }
-            self.leaves.insert(rank(lower[count - 1].get()), lower);
+            self.leaves.insert(key.with_suffix(lower[count - 1]), lower);
         }
     }
 
     /// Removes an entry, if it is there.
     pub(crate) fn remove(&mut self, entry: TimedCell) {
+        let key = TimelineKey::new(entry);
+
         // Entries that are due leave from the first leaf.
         let (bound, leaf) = match self.leaves.first_entry() {
-            Some(first) if rank(entry) <= *first.key() => (*first.key(), first.into_mut()),
-            _ => match self.leaves.range_mut(rank(entry)..).next() {
+            Some(first) if key <= *first.key() => (*first.key(), first.into_mut()),
+            _ => match self.leaves.range_mut(key..).next() {
                 Some((bound, leaf)) => (*bound, leaf),
                 None => return,
             },
         };
         // The leaf is rarely cached, and the cache misses of a binary search would not overlap.
-        let Some(at) = leaf.iter().position(|other| other.get() == entry) else {
+        let found = leaf.iter().position(|suffix| *suffix == key.suffix());
+        let Some(at) = found.filter(|at| bound.with_suffix(leaf[*at]) == key) else {
             return;
         };
 
@@ -109,16 +105,41 @@ impl Timeline {
     }
 
     pub(crate) fn first(&self) -> Option<TimedCell> {
-        self.leaves.first_key_value().map(|(_, leaf)| leaf[0].get())
+        let (bound, leaf) = self.leaves.first_key_value()?;
+        Some(bound.with_suffix(leaf[0]).entry())
     }
 
     /// Returns the entries after `position`, in order.
     pub(crate) fn after(&self, position: TimedCell) -> impl Iterator<Item = TimedCell> + '_ {
-        let leaves = self.leaves.range(rank(position)..);
-        leaves.flat_map(move |(_, leaf)| {
-            let skipped = leaf.partition_point(|entry| entry.get() <= position);
-            leaf[skipped..].iter().map(|entry| entry.get())
+        let key = TimelineKey::new(position);
+        self.leaves.range(key..).flat_map(move |(bound, leaf)| {
+            let skipped = leaf.partition_point(|suffix| bound.with_suffix(*suffix) <= key);
+            let later = leaf[skipped..].iter();
+            later.map(|suffix| bound.with_suffix(*suffix).entry())
         })
+    }
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the casts select parts of the key"
+)]
+impl TimelineKey {
+    const fn new((time, cell): TimedCell) -> Self {
+        Self((time as u128) << u32::BITS | cell as u128)
+    }
+
+    const fn entry(self) -> TimedCell {
+        ((self.0 >> u32::BITS) as u64, self.0 as u32)
+    }
+
+    const fn suffix(self) -> u64 {
+        self.0 as u64
+    }
+
+    /// Returns the key with the same prefix and another suffix.
+    const fn with_suffix(self, suffix: u64) -> Self {
+        Self(self.0 >> u64::BITS << u64::BITS | suffix as u128)
     }
 }
 
@@ -130,12 +151,19 @@ mod tests {
 
     #[test]
     fn a_timeline_matches_a_btree_set() {
-        for (seed, spread) in [(1, 1), (2, 30), (3, 10_000)] {
+        // With the larger units, times have many prefixes and share their suffixes.
+        for (seed, spread, unit) in [
+            (1, 1, 1),
+            (2, 30, 1),
+            (3, 10_000, 1),
+            (4, 3000, 1 << 24),
+            (5, 30, 1 << 32),
+        ] {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut timeline = Timeline::default();
             let mut set = BTreeSet::new();
             for step in 1..12_000 {
-                let position = (rng.u64(..step + spread), rng.u32(..3));
+                let position = (rng.u64(..step + spread) * unit, rng.u32(..3));
                 let next: Vec<_> = set
                     .range((position.0, position.1 + 1)..)
                     .take(3)
@@ -149,13 +177,15 @@ mod tests {
 
                 // Phases of growth alternate with phases of removals.
                 if rng.u64(..4) > step / 2000 % 2 * 2 {
-                    let entry = (step + rng.u64(..spread), rng.u32(..3));
+                    let entry = ((step + rng.u64(..spread)) * unit, rng.u32(..3));
                     timeline.insert(entry);
                     set.insert(entry);
                 } else {
                     let entry = next.first().or(set.last()).copied().unwrap_or(position);
-                    timeline.remove(entry);
-                    set.remove(&entry);
+                    for entry in [position, entry] {
+                        timeline.remove(entry);
+                        set.remove(&entry);
+                    }
                 }
                 assert_eq!(timeline.len(), set.len(), "seed {seed}");
                 assert_eq!(timeline.first(), set.first().copied(), "seed {seed}");
