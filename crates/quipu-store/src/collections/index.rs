@@ -8,8 +8,12 @@ use super::buckets::CellBuckets;
 use super::copy_on_write::CopyOnWrite;
 use super::memory;
 
-/// The number of buckets from which a full shard is split. They take 4 kB.
-const SHARD_BUCKETS: usize = 64;
+/// The number of buckets from which a full shard is split. They take 16 kB. With smaller shards, the directory and the
+/// list of shards for ten million cells would not stay in the CPU cache.
+const SHARD_BUCKETS: usize = 256;
+
+/// The number of cells that are rehashed together. Their entries must stay in the cache and the TLB meanwhile.
+const REHASHED: usize = 64;
 
 /// Maximum number of bits of a hash that select a shard. Beyond that, shards grow.
 const MAX_SHARD_BITS: u32 = 24;
@@ -122,9 +126,11 @@ impl Index {
             self.split(hash);
         }
 
-        for (hash, cell) in hashes_of(&cells).into_iter().zip(cells) {
-            let at = self.shard(hash);
-            self.shards[at].cells.insert(hash, cell);
+        for batch in cells.chunks(REHASHED) {
+            for (hash, cell) in hashes_of(batch).into_iter().zip(batch) {
+                let at = self.shard(hash);
+                self.shards[at].cells.insert(hash, *cell);
+            }
         }
     }
 

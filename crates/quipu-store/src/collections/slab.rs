@@ -57,6 +57,13 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         self.blocks.get(cell / BLOCK)?.get(cell % BLOCK)
     }
 
+    /// Returns the values from a cell to the end of its block.
+    #[inline]
+    pub(crate) fn rest_of_block(&self, cell: u32) -> Option<&[T]> {
+        let cell = cell as usize;
+        self.blocks.get(cell / BLOCK)?.get(cell % BLOCK..)
+    }
+
     #[inline]
     pub(crate) fn get_mut(&mut self, cell: u32) -> Option<&mut T> {
         let cell = cell as usize;

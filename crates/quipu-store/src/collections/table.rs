@@ -203,11 +203,7 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
     /// Loads entries into the cache.
     #[inline]
     pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
-        // An entry can reach into the cache line in which the next one begins.
-        let cells = cells.flat_map(|cell| [cell, cell.saturating_add(1)]);
-        prefetch_all(cells.filter_map(|cell| self.entries.get(cell)), |entry| {
-            entry.is_some().into()
-        });
+        prefetch_entries(&self.entries, cells);
     }
 
     /// Hashes a name, and leaves the search of the index for later.
@@ -263,10 +259,9 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         } = self;
         let hashes_of = |cells: &[u32]| {
             // The entries lie all over the table.
-            let entries = cells.iter().map(|cell| entries.get(*cell));
-            prefetch_all(entries.clone().flatten(), |entry| entry.is_some().into());
+            prefetch_entries(entries, cells.iter().copied());
 
-            let entries = entries.map(|entry| entry?.as_ref());
+            let entries = cells.iter().map(|cell| entries.get(*cell)?.as_ref());
             let names = entries.map(|entry| entry.map_or(&[][..], |entry| long.get(entry.name())));
             names.map(|name| hasher.hash_one(name)).collect()
         };
@@ -331,14 +326,28 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
     }
 }
 
+/// Loads the entries at some cells into the cache.
+#[inline]
+fn prefetch_entries<E: Clone, const BLOCK: usize>(
+    entries: &Slab<Option<E>, BLOCK>,
+    cells: impl Iterator<Item = u32>,
+) {
+    // An entry can reach into the cache line in which the next one begins.
+    let starts = cells.filter_map(|cell| entries.rest_of_block(cell));
+    prefetch_all(starts, |rest| {
+        let is_used = |at| rest.get(at).is_some_and(Option::is_some);
+        u8::from(is_used(0) ^ is_used(1))
+    });
+}
+
 /// Loads values into the cache by reading a byte of each.
 ///
 /// Cache misses overlap only within the few hundred instructions that a CPU looks ahead. Finding an address takes
 /// dozens, so all addresses are found first, and then read in a short loop.
 #[inline]
-fn prefetch_all<'a, T: 'a>(values: impl Iterator<Item = &'a T>, read: impl Fn(&T) -> u8) {
+fn prefetch_all<'a, T: ?Sized + 'a>(values: impl Iterator<Item = &'a T>, read: impl Fn(&T) -> u8) {
     let mut addresses = SmallVec::<[&T; 64]>::new();
-    values.for_each(|value| addresses.push(value));
+    addresses.extend(values);
     black_box(addresses.iter().fold(0, |all, value| all ^ read(value)));
 }
 
