@@ -4,7 +4,7 @@
 //! is *alive* if it has a value, *hidden* if it is alive but has expired, and *visible* if it is alive and not hidden.
 //!
 //! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
-//! - `packed.rs`: compact keys in a snapshot.
+//! - `packed.rs`: compact keys in a snapshot. `prefetch.rs`: loading the next keys into the CPU cache.
 //! - `expired.rs`: expired values in a key that also has newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
@@ -22,19 +22,15 @@ mod increments;
 mod moves;
 mod object;
 mod packed;
+mod prefetch;
 mod uses;
 
 use std::collections::BTreeSet;
-use std::hint::black_box;
-
-use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, History, INTERVAL, Incarnation};
 use crate::collections::name::Name;
-use crate::collections::{
-    Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, PendingLookup, Timeline,
-};
+use crate::collections::{Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, Timeline};
 use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
@@ -48,14 +44,12 @@ use ids::CountersWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use packed::{PackedKey, PackedKeyReader};
+pub use prefetch::PREFETCHED;
 pub(crate) use uses::Measure;
 use uses::Uses;
 
 /// Maximum number of newly expired keys that one call of [`Keyspace::set_time`] counts as hidden.
 const MAX_COUNTED: usize = 1000;
-
-/// The number of keys that are prefetched at a time.
-pub const PREFETCHED: usize = 32;
 
 /// One of the two indexes that order keys by a time.
 #[derive(Clone, Copy)]
@@ -328,110 +322,6 @@ impl Keyspace {
     #[inline]
     pub(crate) fn get(&self, key: &[u8], now: u64) -> Option<Content<'_>> {
         self.content(key).filter(|content| content.expiry() > now)
-    }
-
-    /// Looks up the keys of the next commands or changes, and prefetches their content. Each entry is a key and the
-    /// field or member that the command may name. Call [`Self::expect_cell`] before each command to reuse its lookup.
-    pub fn prefetch_keys(&mut self, names: &[[&[u8]; 2]]) {
-        self.table.find_all(
-            names.iter().map(|[key, _]| *key),
-            &mut self.prefetched_cells,
-        );
-        if names.len() > 1 {
-            self.prefetch(&self.prefetched_cells, names);
-        }
-    }
-
-    /// Prefetches what the insertion of these keys reads.
-    pub(crate) fn prefetch_new<'a>(&mut self, names: impl Iterator<Item = &'a [u8]> + Clone) {
-        self.table.find_all(names, &mut self.prefetched_cells);
-    }
-
-    /// Loads the content at some cells into the cache, and the members in `names`, if any.
-    ///
-    /// Reaching a value takes several dependent reads of memory. Each loop makes one of them for all keys, so
-    /// the CPU waits for many cache misses at the same time.
-    fn prefetch(&self, cells: &[u32], names: &[[&[u8]; 2]]) {
-        let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
-        let mut parts = SmallVec::<[_; PREFETCHED]>::new();
-        let mut lookups = SmallVec::<[_; PREFETCHED]>::new();
-        if !self.expiries.is_empty() {
-            let expiries = cells
-                .iter()
-                .filter_map(|cell| self.side.expiries.get(*cell));
-            black_box(expiries.fold(0, |all, expiry| all ^ expiry.until()));
-        }
-        for (index, cell) in cells.iter().enumerate() {
-            let Some(content) = self.content_at(*cell) else {
-                continue;
-            };
-            match (content.view, names.get(index)) {
-                (View::Object(object), _) => objects.push(object),
-                (View::Counter([_]), _) | (_, None) => {}
-                (_, Some([_, member])) => {
-                    parts.push(content);
-                    lookups.push(content.begin_lookup(member));
-                }
-            }
-        }
-
-        black_box(
-            objects
-                .iter()
-                .fold(false, |all, object| all ^ object.touch()),
-        );
-        black_box(objects.iter().fold(0, |all, object| {
-            let expired = object.expired.as_ref();
-            all ^ object.scalar.touch() ^ object.expiries.touch() ^ expired.map_or(0, |it| it.until)
-        }));
-
-        black_box(
-            lookups
-                .iter()
-                .flatten()
-                .fold(0, |all, lookup| all ^ lookup.touch()),
-        );
-        let member_cells: SmallVec<[u32; PREFETCHED]> = lookups
-            .iter()
-            .map(|lookup| {
-                lookup
-                    .and_then(PendingLookup::guess_cell)
-                    .unwrap_or(u32::MAX)
-            })
-            .collect();
-        black_box(
-            parts
-                .iter()
-                .zip(&member_cells)
-                .fold(0, |all, (part, cell)| all ^ part.touch(*cell)),
-        );
-    }
-
-    /// Returns the entries of an index of expiries, and prefetches their keys in batches.
-    fn prefetching(
-        &self,
-        mut entries: impl Iterator<Item = (u64, u32)>,
-    ) -> impl Iterator<Item = (u64, u32)> {
-        let batches = std::iter::from_fn(move || {
-            let batch: SmallVec<[(u64, u32); PREFETCHED]> =
-                entries.by_ref().take(PREFETCHED).collect();
-            let cells: SmallVec<[u32; PREFETCHED]> = batch.iter().map(|(_, cell)| *cell).collect();
-            self.table.prefetch(cells.iter().copied());
-            self.prefetch(&cells, &[]);
-            (!batch.is_empty()).then_some(batch)
-        });
-        batches.flatten()
-    }
-
-    /// Sets the likely cell of the next command's key, from entry `index` of the latest
-    /// [`Keyspace::prefetch_keys`] call.
-    #[inline]
-    pub fn expect_cell(&mut self, index: usize) {
-        self.expected = self
-            .prefetched_cells
-            .get(index)
-            .copied()
-            .unwrap_or(u32::MAX);
     }
 
     /// Returns the cell of a key. Tries the expected cell first, which needs no hashing.
