@@ -357,6 +357,29 @@ mod tests {
     }
 
     #[test]
+    fn a_ttl_concurrent_with_a_removal_and_a_new_value_runs_before_or_after_both() {
+        for (arrive_together, ttl) in [(true, 5000), (false, -1)] {
+            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+            say(&mut paris, "SADD k x");
+            pass(&mut paris, &mut tokyo);
+
+            say(&mut tokyo, "PEXPIRE k 5000");
+            say(&mut paris, "DEL k");
+            if !arrive_together {
+                pass(&mut paris, &mut tokyo);
+            }
+            say(&mut paris, "SADD k z");
+            pass(&mut paris, &mut tokyo);
+            pass(&mut tokyo, &mut paris);
+
+            for site in [&mut paris, &mut tokyo] {
+                assert_eq!(say(site, "SCARD k"), Reply::Integer(1));
+                assert_eq!(say(site, "PTTL k"), Reply::Integer(ttl));
+            }
+        }
+    }
+
+    #[test]
     fn sites_agree_on_which_values_short_ttls_hide() {
         // With the last seed, a removed mark moves a value behind a concurrent expiry.
         for seed in (0..100).chain([3788]) {
