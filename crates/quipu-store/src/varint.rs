@@ -1,7 +1,31 @@
 //! Varints (LEB128): one byte for each 7 bits of a number.
 
 /// Appends a number as a varint.
-pub(crate) fn write(bytes: &mut Vec<u8>, mut number: u64) {
+#[inline]
+pub(crate) fn write(bytes: &mut Vec<u8>, number: u64) {
+    if let Ok(byte @ ..128) = u8::try_from(number) {
+        bytes.push(byte);
+    } else {
+        write_long(bytes, number);
+    }
+}
+
+fn write_long(bytes: &mut Vec<u8>, mut number: u64) {
+    const WORD: usize = size_of::<u64>();
+
+    // A number is written as one word, unless that would enlarge the allocation. The steps reverse those of `read_long`.
+    let length = size(number);
+    if length <= WORD && bytes.capacity() - bytes.len() >= WORD {
+        let groups = number & 0x0fff_ffff | number >> 28 << 32;
+        let groups = groups & 0x0000_3fff_0000_3fff | groups << 2 & 0x3fff_0000_3fff_0000;
+        let groups = groups & 0x007f_007f_007f_007f | groups << 1 & 0x7f00_7f00_7f00_7f00;
+        let continuations = 0x0080_8080_8080_8080 >> (8 * (WORD - length));
+
+        let end = bytes.len() + length;
+        bytes.extend_from_slice(&(groups | continuations).to_le_bytes());
+        return bytes.truncate(end);
+    }
+
     while number > 127 {
         bytes.push((number & 127) as u8 | 128);
         number >>= 7;
@@ -79,8 +103,11 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5000 {
             let number = rng.u64(..) >> rng.u32(..64);
-            let mut bytes = Vec::new();
+            let capacity = size(number) + rng.usize(..10);
+            let mut bytes = Vec::with_capacity(capacity);
             write(&mut bytes, number);
+            assert_eq!(bytes, postcard::to_allocvec(&number).unwrap());
+            assert_eq!(bytes.capacity(), capacity);
             assert_eq!(bytes.len(), size(number));
             assert_eq!(read(&mut &bytes[..bytes.len() - 1]), None);
             let after: Vec<u8> = (0..rng.usize(..10)).map(|_| rng.u8(..)).collect();

@@ -161,23 +161,24 @@ enum ParsedNumber {
 #[inline(always)]
 fn parse_number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
-    parse_short_number(line).map_or_else(
-        || parse_long_number(line, at),
-        |(number, length)| ParsedNumber::Complete(number, at + 1 + length),
-    )
+    match *line {
+        [digit @ b'0'..=b'9', b'\r', _, ..] => {
+            ParsedNumber::Complete((digit - b'0').into(), at + 4)
+        }
+        [ten @ b'1'..=b'9', one @ b'0'..=b'9', b'\r', _, ..] => {
+            ParsedNumber::Complete((10 * (ten - b'0') + (one - b'0')).into(), at + 5)
+        }
+        _ => match parse_short_number(line) {
+            Some((number, length)) => ParsedNumber::Complete(number, at + 1 + length),
+            None => parse_long_number(line, at),
+        },
+    }
 }
 
 /// The fast path for a non-negative number of few digits. Returns the number and the length of its line with the line
 /// ending, or `None` for any other line.
 #[inline]
 fn parse_short_number(line: &[u8]) -> Option<(i64, usize)> {
-    if let [digit @ b'0'..=b'9', b'\r', _, ..] = line {
-        return Some((i64::from(digit - b'0'), 3));
-    }
-    if let [ten @ b'1'..=b'9', one @ b'0'..=b'9', b'\r', _, ..] = line {
-        return Some((10 * i64::from(ten - b'0') + i64::from(one - b'0'), 4));
-    }
-
     let mut number = 0;
     for (at, byte) in line.iter().take(MAX_FAST_DIGITS).enumerate() {
         match byte {

@@ -248,9 +248,9 @@ impl<'a> Parsed<'a> {
             let malformed = |_| FrameError::Malformed {
                 at: bytes.len() - rest.len(),
             };
-            let (change, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
-            changes.push(change);
-            rest = after;
+            let mut decoder = postcard::Deserializer::from_bytes(rest);
+            changes.push(Change::deserialize(&mut decoder).map_err(malformed)?);
+            rest = decoder.finalize().map_err(malformed)?;
         }
 
         if IncrementReader::new(rest).are_valid(header.increments) {

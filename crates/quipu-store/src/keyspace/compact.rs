@@ -94,7 +94,7 @@ impl Keyspace {
         let content = self.content_at(cell).filter(|content| content.is_alive())?;
         let old = content.expiry();
         let has_seen_value = match content.view {
-            View::String(string) => is_seen(author, string.dot_and_time().0),
+            View::String(string) => is_seen(author, string.dot()),
             View::Counter([sum]) => sum.incarnation() == author.dot.incarnation(),
             _ => false,
         };

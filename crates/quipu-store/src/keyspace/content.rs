@@ -246,10 +246,9 @@ impl<'a> Content<'a> {
         match self.view {
             View::Counter(sums) => sums.iter().any(|sum| test(sum.last())),
             View::WrittenCounter(counter) => {
-                test(counter.written().dot_and_time().0)
-                    || counter.sums.iter().any(|sum| test(sum.last()))
+                test(counter.written().dot()) || counter.sums.iter().any(|sum| test(sum.last()))
             }
-            View::String(string) => test(string.dot_and_time().0),
+            View::String(string) => test(string.dot()),
             View::Object(object) => {
                 object.strings().any(|string| string.has(test))
                     || object.all_parts().any(|part| part.has(test))

@@ -358,7 +358,7 @@ impl Store {
         let expiry = content.expiry();
         let is_hidden = |dot| expiry <= until && self.history.time(dot) < expiry;
         let is_one_hidden_value = match content.view {
-            View::String(string) => is_hidden(string.dot_and_time().0),
+            View::String(string) => is_hidden(string.dot()),
             View::Counter([sum]) => sum.incarnation() == self.me && is_hidden(sum.last()),
             _ => false,
         };

@@ -217,6 +217,9 @@ pub(crate) enum Change<'a> {
     Watched { key: &'a Bytes },
 }
 
+// Decoding moves each change several times, and the compiler calls `memcpy` for anything larger.
+const _: () = assert!(size_of::<Change<'_>>() <= 128);
+
 /// The site that runs the decisions for the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Home {

@@ -47,7 +47,7 @@ pub(crate) struct Step {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct ListPosition {
     pub(crate) first: Step,
-    pub(crate) more: Vec<Step>,
+    pub(crate) more: Box<[Step]>,
 }
 
 /// Returns a hash of the author, which breaks ties between steps with the same time. All sites compute the same one.
@@ -257,7 +257,7 @@ impl ListPosition {
 
         Self {
             first: path[0],
-            more: path.split_off(1),
+            more: path[1..].into(),
         }
     }
 
@@ -270,7 +270,7 @@ impl From<Step> for ListPosition {
     fn from(first: Step) -> Self {
         Self {
             first,
-            more: Vec::new(),
+            more: Box::default(),
         }
     }
 }

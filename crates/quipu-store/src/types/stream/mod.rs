@@ -87,7 +87,7 @@ pub(crate) enum StreamChange<'a> {
         name: &'a Bytes,
         birth: u64,
         #[serde(borrow)]
-        change: GroupChange<'a>,
+        change: Box<GroupChange<'a>>,
     },
 }
 
@@ -446,7 +446,7 @@ impl Part for Stream {
             StreamChange::Add { .. } | StreamChange::SetLast { .. } => true,
             StreamChange::Cut(_) => false,
             StreamChange::Group { change, .. } => {
-                matches!(change, GroupChange::Begin { progress, .. } if progress.turn == 0)
+                matches!(&**change, GroupChange::Begin { progress, .. } if progress.turn == 0)
             }
         }
     }

@@ -51,7 +51,7 @@ pub(crate) fn change_group(
         StreamChange::Group {
             name,
             birth,
-            change,
+            change: Box::new(change),
         },
     );
 }

@@ -96,10 +96,16 @@ impl PlainString {
             Self::Short(bytes) => &bytes[1..],
             Self::Long(scalar) => return (write_of(scalar).dot, write_of(scalar).at),
         };
-        let incarnation = Incarnation::try_from(varint::take(&mut header));
-        let incarnation = incarnation.expect("the header was encoded from a dot");
-        let dot = Dot::new(incarnation, varint::take(&mut header));
-        (dot, varint::take(&mut header))
+        (take_dot(&mut header), varint::take(&mut header))
+    }
+
+    /// Returns the change that wrote the value.
+    #[inline]
+    pub(crate) fn dot(&self) -> Dot {
+        match self {
+            Self::Short(bytes) => take_dot(&mut &bytes[1..]),
+            Self::Long(scalar) => write_of(scalar).dot,
+        }
     }
 
     /// Returns the expiry [`NEVER`] that an ordinary `SET` gives its key. It follows from the write, and is not stored.
@@ -132,6 +138,14 @@ impl PlainString {
 
 const fn write_of(scalar: &Scalar) -> &ScalarWrite {
     scalar.write.as_ref().expect("a plain string has a write")
+}
+
+/// Decodes and consumes the dot in the header of a short string.
+#[inline]
+fn take_dot(header: &mut &[u8]) -> Dot {
+    let incarnation = Incarnation::try_from(varint::take(header));
+    let incarnation = incarnation.expect("the header was encoded from a dot");
+    Dot::new(incarnation, varint::take(header))
 }
 
 /// Encodes a short string into the allocation of `bytes`.
