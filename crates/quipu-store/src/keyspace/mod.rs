@@ -71,8 +71,8 @@ pub(crate) struct Count {
     alive: usize,
     /// Keys that have a value and an expiry up to [`Keyspace::counted_until`].
     hidden: usize,
-    /// Keys with an expiry.
-    pub(crate) expiring: usize,
+    /// Keys that have a value and an expiry.
+    expiring: usize,
     /// Keys with a field that has an expiry.
     pub(crate) with_expiring_fields: usize,
 }
@@ -82,6 +82,11 @@ impl Count {
     /// hidden yet.
     pub(crate) const fn visible(&self) -> usize {
         self.alive - self.hidden
+    }
+
+    /// Returns the number of [visible](Self::visible) keys that have an expiry.
+    pub(crate) const fn visible_with_expiry(&self) -> usize {
+        self.expiring - self.hidden
     }
 }
 
@@ -533,7 +538,7 @@ impl Keyspace {
 
         let counts_for = |(is_alive, expiry): (bool, u64)| {
             let is_hidden = is_alive && (expiry, cell) <= self.counted_until;
-            [is_alive, is_hidden, expiry != NEVER].map(usize::from)
+            [is_alive, is_hidden, is_alive && expiry != NEVER].map(usize::from)
         };
         let [was_alive, was_hidden, was_expiring] = counts_for(before);
         let [is_alive, is_hidden, is_expiring] = counts_for(after);

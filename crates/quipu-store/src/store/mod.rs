@@ -690,14 +690,16 @@ impl Store {
         (self.databases.number_of(name), key_at(name))
     }
 
-    /// Returns the number of keys that clients can see in a database, and how many have an expiry.
+    /// Returns the number of keys that clients can see in a database, and how many of them have an expiry.
     pub fn keys_in(&self, number: usize) -> (usize, usize) {
         let Some(database) = self.databases.get(number) else {
             return (0, 0);
         };
         (
             self.len_of(database),
-            self.keys.count_at(database.namespace()).expiring,
+            self.keys
+                .count_at(database.namespace())
+                .visible_with_expiry(),
         )
     }
 
