@@ -89,6 +89,14 @@ fn small_keys_take_no_more_memory_than_in_redis() {
 }
 
 #[test]
+fn a_small_set_stores_numeric_ids_in_half_their_length() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let integers = size_of_key(&["SADD KEY 1000000001 1000000002"]);
+    let names = size_of_key(&["SADD KEY u000000001 u000000002"]);
+    assert!(integers + 10 <= names, "{integers} and {names} bytes");
+}
+
+#[test]
 fn a_ttl_adds_at_most_50_bytes_to_a_key() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (write, max) in [

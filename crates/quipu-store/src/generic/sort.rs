@@ -71,7 +71,7 @@ impl<'a> Sort<'a> {
     }
 
     /// Returns the elements of `key` in the requested order, within the limit.
-    fn select<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
+    fn select<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<Cow<'b, [u8]>>> {
         // A pattern without `*` disables sorting.
         let by = self.by.filter(|pattern| pattern.contains(&b'*'));
         let keeps_order = self.by.is_some() && by.is_none();
@@ -104,17 +104,18 @@ impl<'a> Sort<'a> {
     fn sorted<'b>(
         &self,
         store: &'b Store,
-        elements: Vec<&'b [u8]>,
+        elements: Vec<Cow<'b, [u8]>>,
         by: Option<&[u8]>,
-    ) -> Result<Vec<&'b [u8]>> {
+    ) -> Result<Vec<Cow<'b, [u8]>>> {
         // A set has no order to keep, so a `BY` pattern without `*` sorts it alphabetically.
         let is_alphabetic = self.is_alphabetic || self.by.is_some() && by.is_none();
         let mut weighed = Vec::with_capacity(elements.len());
         let mut copied = 0;
         for element in elements {
-            let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| {
-                look_up(store, self.database, pattern, element)
-            });
+            let value = match by {
+                Some(pattern) => look_up(store, self.database, pattern, &element),
+                None => Some(element.clone()),
+            };
             let weight = if is_alphabetic {
                 if let Some(Cow::Owned(copy)) = &value {
                     copied += copy.len();
@@ -134,7 +135,7 @@ impl<'a> Sort<'a> {
             let order = if is_alphabetic {
                 order
             } else {
-                order.then_with(|| one.1.cmp(other.1))
+                order.then_with(|| one.1.cmp(&other.1))
             };
             if self.is_descending {
                 order.reverse()
@@ -150,13 +151,13 @@ impl<'a> Sort<'a> {
     fn result_values<'b>(
         &self,
         store: &'b Store,
-        elements: &[&'b [u8]],
+        elements: &'b [Cow<'_, [u8]>],
     ) -> impl Iterator<Item = Option<Cow<'b, [u8]>>> {
         elements.iter().flat_map(move |element| {
             let own = self
                 .gets
                 .is_empty()
-                .then_some(Some(Cow::Borrowed(*element)));
+                .then_some(Some(Cow::Borrowed(&element[..])));
             own.into_iter().chain(
                 self.gets
                     .iter()
@@ -180,7 +181,10 @@ impl<'a> Sort<'a> {
 }
 
 /// Returns the elements of a key. For a list or a sorted set, `indexes` maps its length to the range to return.
-fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
+fn elements(
+    content: Content<'_>,
+    indexes: impl Fn(usize) -> Range<usize>,
+) -> Result<Vec<Cow<'_, [u8]>>> {
     match content.kind() {
         Some(Kind::Set) => Ok(content
             .part()
@@ -192,12 +196,13 @@ fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Re
                 .part()
                 .into_iter()
                 .flat_map(|set: &SortedSet| set.range(indexes(set.len())));
-            Ok(members.map(|(member, _)| member).collect())
+            Ok(members.map(|(member, _)| member.into()).collect())
         }
         Some(Kind::List) => Ok(content
             .part()
             .into_iter()
             .flat_map(|list: &List| list.range(indexes(list.len())))
+            .map(Cow::Borrowed)
             .collect()),
         _ => Err(ErrorReply::WRONG_TYPE),
     }
@@ -288,7 +293,10 @@ pub(crate) fn patterns_and_elements<'a>(
     let elements = content
         .and_then(|content| elements(content, |len| 0..len).ok())
         .unwrap_or_default();
-    (patterns, elements.into_iter().map(<[u8]>::to_vec).collect())
+    (
+        patterns,
+        elements.into_iter().map(Cow::into_owned).collect(),
+    )
 }
 
 /// Returns the index in `args` of the key after the last `STORE`.

@@ -34,8 +34,10 @@ const COUNTER: u8 = 2;
 const WRITTEN_COUNTER: u8 = 3;
 const STRING: u8 = 4;
 const HASH: u8 = 5;
-const SET: u8 = 6;
+/// A set with integers in decimal. It is read, but never written.
+const UNENCODED_SET: u8 = 6;
 const SORTED_SET: u8 = 7;
+const SET: u8 = 8;
 
 /// A decoded key. Its dots have the incarnation indexes of the store that packed it.
 pub(crate) struct PackedKey<'a> {
@@ -152,7 +154,8 @@ impl<'a, 'b> PackedKeyReader<'a, 'b> {
             }
             STRING => PackedValue::String(self.string()?),
             HASH => PackedValue::Hash(Fields::Small(self.block()?)),
-            SET => PackedValue::Set(Members::Small(self.block()?)),
+            SET => PackedValue::Set(Members::from_block(self.block()?)?),
+            UNENCODED_SET => PackedValue::Set(Members::from_unencoded_block(&self.block()?)),
             SORTED_SET => PackedValue::SortedSet(SortedSet::Small(self.block()?)),
             _ => return None,
         };

@@ -65,11 +65,11 @@ impl Random {
 
     /// Replies with random entries of a collection of `len` entries. Without a count, the reply is one name or a
     /// null. `entry` returns the name and the value at an index.
-    pub(crate) fn write<'a, V: ToReply>(
+    pub(crate) fn write<N: ToReply, V: ToReply>(
         &self,
         len: usize,
         rng: &mut fastrand::Rng,
-        entry: impl Fn(usize) -> Option<(&'a [u8], V)>,
+        entry: impl Fn(usize) -> Option<(N, V)>,
         out: &mut dyn Output,
     ) {
         let Some(count) = self.count else {

@@ -33,9 +33,9 @@ pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]
 }
 
 /// Writes an array of `count` names, or of `count` pairs of a name and its value. Stops once the output is full.
-pub(crate) fn write_entries<'a>(
+pub(crate) fn write_entries(
     count: usize,
-    entries: impl IntoIterator<Item = (&'a [u8], impl ToReply)>,
+    entries: impl IntoIterator<Item = (impl ToReply, impl ToReply)>,
     with_values: bool,
     out: &mut dyn Output,
 ) {
@@ -50,10 +50,10 @@ pub(crate) fn write_entries<'a>(
         }
         if with_values {
             out.pair();
-            out.bulk(name);
+            name.write_to(out);
             value.write_to(out);
         } else {
-            out.bulk(name);
+            name.write_to(out);
         }
     }
 }

@@ -125,11 +125,11 @@ fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
 }
 
 /// Appends a count and that many strings, as RDB.
-fn put_texts<'a>(bytes: &mut Vec<u8>, texts: impl Iterator<Item = &'a [u8]>) {
+fn put_texts(bytes: &mut Vec<u8>, texts: impl Iterator<Item = impl AsRef<[u8]>>) {
     let texts: Vec<_> = texts.collect();
     put_number(bytes, texts.len() as u64);
     for text in texts {
-        put_text(bytes, text);
+        put_text(bytes, text.as_ref());
     }
 }
 

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use fastrand::Rng;
 
+use super::{PackedKeyReader, PackedValue};
 use crate::format::PACKED_KEYS;
 use crate::testing::{
     bulk, call, frames_of, id, old_store, pass, restored, say, say_all, store_at,
@@ -73,9 +74,10 @@ fn loaded_keys_are_counted_listed_and_expired() {
     let mut copy = restored(&paris, "copy", 1);
     assert_eq!(copy.dump(), paris.dump());
     assert_eq!(say(&mut copy, "KEYS *"), say(&mut paris, "KEYS *"));
-    for (elapsed, keys) in [(10, 8), (5001, 7), (9001, 6)] {
+    for (elapsed, keys, with_ttl) in [(10, 8, 2), (5001, 7, 1), (9001, 6, 0)] {
         copy.set_time(START + elapsed);
         assert_eq!(say(&mut copy, "DBSIZE"), Reply::Integer(keys));
+        assert_eq!(copy.keys_in(0).1, with_ttl);
     }
 }
 
@@ -188,4 +190,31 @@ fn a_block_with_a_repeated_name_is_refused() {
     let at = chunk.windows(4).position(|bytes| bytes == b"note").unwrap();
     chunk[at..at + 4].copy_from_slice(b"milk");
     assert!(from_head().add_chunk(&chunk).is_err());
+}
+
+/// Loads a packed set whose block has one name, and returns its members.
+fn members_of(tag: u8, name: [u8; 3]) -> Option<Vec<Vec<u8>>> {
+    let block = [&[1, 1, 3 << 2, 0][..], &name].concat();
+    let bytes = [&[1, b's', tag, 7][..], &block, &[0]].concat();
+
+    let PackedValue::Set(set) = PackedKeyReader::new(&bytes, &[true]).key()?.value else {
+        panic!("the tag {tag} is not that of a set");
+    };
+    assert!(set.names().all(|member| set.contains(&member)));
+    Some(set.names().map(Vec::from).collect())
+}
+
+#[test]
+fn the_tag_of_a_set_tells_whether_its_integers_are_binary() {
+    for (tag, name, member) in [
+        (6, b"256", Some(b"256")),
+        (6, b"\xff\x01\0", Some(b"\xff\x01\0")),
+        (8, b"\xff\x01\0", Some(b"256")),
+        (8, b"abc", Some(b"abc")),
+        // No lookup would find this member.
+        (8, b"256", None),
+    ] {
+        let members = member.map(|member| vec![member.to_vec()]);
+        assert_eq!(members_of(tag, *name), members, "{tag} {name:?}");
+    }
 }

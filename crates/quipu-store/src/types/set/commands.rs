@@ -2,6 +2,7 @@
 //!
 //! A removal affects only the additions that its author had seen, so a concurrent addition wins.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use quipu_rdb::Value;
@@ -22,7 +23,7 @@ use crate::types::{Change, as_bytes, distinct, distinct_names};
 pub(crate) const COLLECT_RATIO: usize = 8;
 
 /// Returns the members of a set, in no particular order.
-fn names(set: Option<&Members>) -> Vec<&[u8]> {
+fn names(set: Option<&Members>) -> Vec<Cow<'_, [u8]>> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     out.set(set.map_or(0, Members::len));
     set.into_iter()
         .flat_map(Members::names)
-        .for_each(|member| out.bulk(member));
+        .for_each(|member| out.bulk(&member));
     Ok(())
 }
 
@@ -121,7 +122,10 @@ pub(crate) fn sscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         Some((set, None)) => (0, scan.all(set.names(), |name| name)),
         Some((_, Some(table))) => {
             let (next, found) = scan.page(table, table.cells(), |_, _| true);
-            (next, found.into_iter().map(|(member, _)| member).collect())
+            (
+                next,
+                found.into_iter().map(|(member, _)| member.into()).collect(),
+            )
         }
     };
     reply(out, (next.to_string(), found))
@@ -148,7 +152,7 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         indexes
             .into_iter()
             .filter_map(|index| set.nth(index))
-            .map(<[u8]>::to_vec)
+            .map(Cow::into_owned)
             .collect()
     });
     store.rng = rng;
@@ -167,9 +171,9 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 /// A union, intersection or difference of the sets under some keys. The result is sorted.
-type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<&'a [u8]>>;
+type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>>;
 
-pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>> {
     let mut union = Vec::new();
     let mut sorted = 0;
     for key in keys {
@@ -183,7 +187,7 @@ pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]
     Ok(distinct(union))
 }
 
-pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>> {
     Ok(distinct(common_members(store, keys)?.collect()))
 }
 
@@ -191,7 +195,7 @@ pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&
 fn common_members<'a>(
     store: &'a Store,
     keys: &[&[u8]],
-) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
+) -> Result<impl Iterator<Item = Cow<'a, [u8]>> + use<'a>> {
     let sets = keys
         .iter()
         .map(|key| store.part::<Members>(key))
@@ -202,7 +206,7 @@ fn common_members<'a>(
     Ok(members.filter(move |member| sets.iter().all(|set| set.contains(member))))
 }
 
-pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>> {
     let mut difference = names(store.part::<Members>(keys[0])?);
     let mut removed = BTreeSet::new();
     for key in &keys[1..] {
@@ -238,7 +242,7 @@ pub(crate) fn store_result(
 ) -> Result {
     let members: Vec<_> = combine(store, &args[1..])?
         .into_iter()
-        .map(<[u8]>::to_vec)
+        .map(Cow::into_owned)
         .collect();
 
     let key = args[0];
@@ -300,7 +304,9 @@ fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
 
 impl Portable for Members {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        add_members(store, key, &self.names().collect::<Vec<_>>());
+        let members: Vec<_> = self.names().collect();
+        let members: Vec<_> = members.iter().map(Cow::as_ref).collect();
+        add_members(store, key, &members);
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

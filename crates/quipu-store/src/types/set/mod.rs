@@ -2,7 +2,9 @@
 //! addition wins. `commands.rs` has `SADD` and its relatives.
 
 pub(crate) mod commands;
+mod member_name;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -18,6 +20,7 @@ use crate::collections::memory;
 use crate::collections::{
     Block, Container, Either, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed, Table,
 };
+use member_name::{decode, with_encoded};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const MAX_INTSET_ENTRIES: usize = 512;
@@ -28,6 +31,7 @@ type First = [u8; size_of::<Dot>()];
 /// The members of a set, each with the additions that keep it in the set.
 #[derive(Clone)]
 pub(crate) enum Members {
+    /// The names in the block are [encoded](member_name).
     Small(Block<Additions>),
     Large(Box<MemberTable>),
 }
@@ -47,10 +51,19 @@ pub(crate) struct MemberTable {
 /// A member in a snapshot, with its additions.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Member<'a> {
-    #[serde(borrow)]
-    name: &'a Bytes,
+    #[serde(borrow, with = "serde_bytes")]
+    name: Cow<'a, [u8]>,
     #[serde(deserialize_with = "super::small_vec")]
     additions: Additions,
+}
+
+impl<'a> Member<'a> {
+    fn new((name, additions): (impl Into<Cow<'a, [u8]>>, Additions)) -> Self {
+        Self {
+            name: name.into(),
+            additions,
+        }
+    }
 }
 
 /// A member's additions in a [block](Block). Dots are stored relative to the block's [`Origin`]. Encoding 0 is a single
@@ -114,6 +127,37 @@ impl Default for Members {
 }
 
 impl Members {
+    /// Creates a set from a block of a snapshot. Returns `None` if a name in it is invalid.
+    pub(crate) fn from_block(block: Block<Additions>) -> Option<Self> {
+        let is_valid = block.parts().all(|(name, ..)| member_name::is_valid(name));
+        is_valid.then_some(Self::Small(block))
+    }
+
+    /// Creates a set from a block whose names are not encoded.
+    pub(crate) fn from_unencoded_block(block: &Block<Additions>) -> Self {
+        let members = block.iter().map(Member::new).collect();
+        let mut set = Self::default();
+        set.restore(members, &|dot| dot, 0);
+        set
+    }
+
+    /// Creates a small set of `count` members. Returns `None` if they do not fit into a block.
+    fn small<'a>(
+        count: usize,
+        members: impl Iterator<Item = (&'a [u8], Additions)>,
+    ) -> Option<Self> {
+        if count > MAX_PACKED_ENTRIES {
+            return None;
+        }
+
+        let encode = |member| with_encoded(member, SmallVec::<[u8; 24]>::from_slice);
+        let encoded: Vec<_> = members
+            .map(|(member, dots)| (encode(member), dots))
+            .collect();
+        let entries = encoded.iter().map(|(name, dots)| (&name[..], dots));
+        Block::of(count, entries).map(Self::Small)
+    }
+
     /// Adds members. The new addition of each replaces those that the author had seen.
     pub(crate) fn add(&mut self, author: &Author<'_>, members: &[&Bytes], seed: u64) {
         if members.len() > MAX_PACKED_ENTRIES {
@@ -126,7 +170,7 @@ impl Members {
                 additions.push(author.dot);
             };
             let is_added = if let Self::Small(block) = self {
-                block.change(member, add).is_ok()
+                with_encoded(member, |name| block.change(name, add)).is_ok()
             } else {
                 false
             };
@@ -145,27 +189,27 @@ impl Members {
                         large.remove_at(author, cell);
                     }
                 }
-                Self::Small(block) => {
-                    if let Ok(entry) = block.find(member) {
+                Self::Small(block) => with_encoded(member, |name| {
+                    if let Ok(entry) = block.find(name) {
                         let mut additions = block.value(&entry);
                         additions.retain(|dot| !author.has_seen(*dot));
-                        block.put(entry.span, member, &additions);
+                        block.put(entry.span, name, &additions);
                     }
-                }
+                }),
             }
         }
     }
 
     /// Returns the table of the members. A block is converted first.
     fn large_mut(&mut self, seed: u64) -> &mut MemberTable {
-        if let Self::Small(block) = self {
+        if let Self::Small(_) = self {
             let mut large = MemberTable {
                 table: Table::new(seed),
                 more: BTreeSet::new(),
             };
-            for (member, additions) in block.iter() {
+            for (member, additions) in self.iter() {
                 for dot in additions {
-                    large.insert(member, dot);
+                    large.insert(&member, dot);
                 }
             }
             *self = Self::Large(Box::new(large));
@@ -209,39 +253,46 @@ impl Members {
     #[inline]
     pub(crate) fn contains(&self, member: &[u8]) -> bool {
         match self {
-            Self::Small(block) => block.find(member).is_ok(),
+            Self::Small(block) => with_encoded(member, |name| block.find(name)).is_ok(),
             Self::Large(large) => large.table.find(member).is_some(),
         }
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
         match self {
-            Self::Small(block) => Either::Small(block.parts().map(|(name, ..)| name)),
-            Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name)),
+            Self::Small(block) => Either::Small(block.parts().map(|(name, ..)| decode(name))),
+            Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name.into())),
         }
     }
 
     /// Returns a member by its index in [`Self::names`].
-    pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
+    pub(crate) fn nth(&self, index: usize) -> Option<Cow<'_, [u8]>> {
         match self {
-            Self::Small(block) => block.parts().nth(index).map(|(name, ..)| name),
+            Self::Small(block) => block.parts().nth(index).map(|(name, ..)| decode(name)),
             Self::Large(large) => large
                 .table
                 .at(large.table.cells().nth(index)?)
-                .map(|(name, _)| name),
+                .map(|(name, _)| name.into()),
         }
     }
 
-    fn iter(&self) -> impl Iterator<Item = (&[u8], Additions)> {
+    fn iter(&self) -> impl Iterator<Item = (Cow<'_, [u8]>, Additions)> {
         match self {
-            Self::Small(block) => Either::Small(block.iter()),
-            Self::Large(large) => Either::Large(large.range(0..u32::MAX)),
+            Self::Small(block) => {
+                Either::Small(block.iter().map(|(name, dots)| (decode(name), dots)))
+            }
+            Self::Large(large) => {
+                let members = large.range(0..u32::MAX);
+                Either::Large(members.map(|(name, dots)| (name.into(), dots)))
+            }
         }
     }
 
     pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
         let additions = match self {
-            Self::Small(block) => block.find(member).ok().map(|entry| block.value(&entry)),
+            Self::Small(block) => with_encoded(member, |name| block.find(name))
+                .ok()
+                .map(|entry| block.value(&entry)),
             Self::Large(large) => large
                 .table
                 .find(member)
@@ -403,7 +454,7 @@ impl Part for Members {
         let is_small = self.len() <= MAX_INTSET_ENTRIES
             && self
                 .names()
-                .all(|name| crate::number::parse_integer(name).is_some());
+                .all(|name| crate::number::parse_integer(&name).is_some());
         if is_small { "intset" } else { "hashtable" }
     }
 
@@ -426,9 +477,7 @@ impl Part for Members {
     fn dump(&self, history: &History) -> String {
         let dots =
             |additions: Additions| super::sorted(additions.iter().map(|dot| history.wire_id(*dot)));
-        let members = self
-            .iter()
-            .map(|(name, found)| (Bytes::new(name), dots(found)));
+        let members = self.iter().map(|(name, found)| (name, dots(found)));
         format!("{:?}", super::sorted(members))
     }
 }
@@ -447,8 +496,11 @@ impl Container for Members {
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.iter()
-            .any(|(_, additions)| additions.into_iter().any(test))
+        let is_match = |(_, additions): (&[u8], Additions)| additions.into_iter().any(test);
+        match self {
+            Self::Small(block) => block.iter().any(is_match),
+            Self::Large(large) => large.range(0..u32::MAX).any(is_match),
+        }
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
@@ -462,7 +514,7 @@ impl Container for Members {
         let large = self.large_mut(0);
         for (name, additions) in other.iter() {
             for dot in additions {
-                large.insert(name, dot);
+                large.insert(&name, dot);
             }
         }
     }
@@ -473,9 +525,9 @@ impl Container for Members {
 
     fn compact(&mut self) {
         if let Self::Large(large) = self
-            && let Some(block) = Block::of(large.table.len(), large.range(0..u32::MAX))
+            && let Some(small) = Self::small(large.table.len(), large.range(0..u32::MAX))
         {
-            *self = Self::Small(block);
+            *self = small;
         }
     }
 
@@ -503,14 +555,10 @@ impl Container for Members {
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
-        let member = |(name, additions)| Member {
-            name: Bytes::new(name),
-            additions,
-        };
         match self {
-            Self::Small(block) if cells.contains(&0) => block.iter().map(member).collect(),
+            Self::Small(_) if cells.contains(&0) => self.iter().map(Member::new).collect(),
             Self::Small(_) => Vec::new(),
-            Self::Large(large) => large.range(cells).map(member).collect(),
+            Self::Large(large) => large.range(cells).map(Member::new).collect(),
         }
     }
 
@@ -521,11 +569,11 @@ impl Container for Members {
 
         let entries = snapshot
             .iter()
-            .map(|member| (&member.name[..], &member.additions));
+            .map(|member| (&member.name[..], member.additions.clone()));
         if self.is_empty()
-            && let Some(block) = Block::of(snapshot.len(), entries)
+            && let Some(small) = Self::small(snapshot.len(), entries)
         {
-            *self = Self::Small(block);
+            *self = small;
             return;
         }
 
@@ -533,7 +581,9 @@ impl Container for Members {
         for member in snapshot {
             let mut additions = member.additions.into_iter();
             if let Some(first) = additions.next() {
-                let cell = large.table.find_or_insert(member.name, || first.to_bytes());
+                let cell = large
+                    .table
+                    .find_or_insert(&member.name, || first.to_bytes());
                 large.more.extend(additions.map(|dot| (cell, dot)));
             }
         }
@@ -543,10 +593,10 @@ impl Container for Members {
         let ours = std::mem::take(self);
         let only_theirs = other.names().filter(|name| !ours.contains(name));
         for name in ours.names().chain(only_theirs) {
-            let our_additions = ours.additions_of(name);
-            let their_additions = other.additions_of(name);
+            let our_additions = ours.additions_of(&name);
+            let their_additions = other.additions_of(&name);
             for dot in sides.merge(&our_additions, &their_additions, |dot| *dot) {
-                self.add(&Author { dot, seen: &[] }, &[Bytes::new(name)], seed);
+                self.add(&Author { dot, seen: &[] }, &[Bytes::new(&name)], seed);
             }
         }
     }

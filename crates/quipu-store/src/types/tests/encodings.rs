@@ -99,23 +99,32 @@ fn command(rng: &mut fastrand::Rng) -> String {
     let other = rng.u8(..3);
     let part = rng.u8(..5);
     let number = rng.i32(-9..99);
+    // A block stores some integers in binary.
+    let members = ["m0", "256", "0256", "99", "9223372036854775807"];
+    let [member, other_member] = [part, other].map(|at| members[usize::from(at)]);
     match rng.u8(..36) {
         0..=2 => format!("HSET h{key} f{part} {number} g v{number}"),
         3..=5 => format!("HINCRBY h{key} f{part} {number}"),
         6 => format!("HINCRBYFLOAT h{key} f{part} {number}.5"),
         7 => format!("HDEL h{key} f{part} f{other}"),
         8 => format!("HSETNX h{key} f{part} {number}"),
-        9 | 10 => format!("SADD s{key} m{part} m{other}"),
-        11 | 12 => format!("SREM s{key} m{part} m{other}"),
-        13 => format!("SMOVE s{key} s{other} m{part}"),
+        9 | 10 => format!("SADD s{key} {member} {other_member}"),
+        11 | 12 => format!("SREM s{key} {member} {other_member}"),
+        13 => format!("SMOVE s{key} s{other} {member}"),
         14 => format!("DEL h{key} s{other} z{other}"),
-        15 => format!("SADD h{key} m{part}"),
+        15 => format!("SADD h{key} {member}"),
         16 => format!(
             "PEXPIRE {}{key} {}",
             if rng.bool() { "h" } else { "z" },
             100 * number
         ),
-        17 => format!("SINTER s{key} s{other}"),
+        17 => match part {
+            0 => format!("SINTER s{key} s{other}"),
+            1 => format!("SDIFF s{key} s{other}"),
+            2 => format!("SORT s{key} ALPHA LIMIT 1 2"),
+            3 => format!("SSCAN s{key} 0 MATCH *25* COUNT 1000"),
+            _ => format!("COPY s{key} s{other} REPLACE"),
+        },
         18 => format!("SUNIONSTORE s{key} s{other} s{key}"),
         19 => format!("HGETALL h{key}"),
         20 => format!("HSCAN h{key} 0 MATCH f* COUNT 1000"),
@@ -132,7 +141,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
         }
         22 => {
             let members: Vec<_> = (0..=rng.u8(..100))
-                .map(|member| format!("n{member}"))
+                .map(|member| format!("1{member}"))
                 .collect();
             format!(
                 "{} s{key} {}",
@@ -144,17 +153,17 @@ fn command(rng: &mut fastrand::Rng) -> String {
             "HSET h{key} f{part} {}",
             "long".repeat(rng.usize(..MAX_PACKED_BYTES / 2))
         ),
-        24..=26 => format!("ZADD z{key} {number} m{part} {other}.5 m{other}"),
+        24..=26 => format!("ZADD z{key} {number} {member} {other}.5 {other_member}"),
         27 => format!(
-            "ZADD z{key} {} {number} m{part}",
+            "ZADD z{key} {} {number} {member}",
             ["NX", "XX", "GT", "LT"][rng.usize(..4)]
         ),
-        28..=30 => format!("ZINCRBY z{key} {number} m{part}"),
+        28..=30 => format!("ZINCRBY z{key} {number} {member}"),
         31 => format!(
-            "ZINCRBY z{key} {} m{part}",
+            "ZINCRBY z{key} {} {member}",
             ["0.1", "1e300", "inf"][rng.usize(..3)]
         ),
-        32 => format!("ZREM z{key} m{part} m{other}"),
+        32 => format!("ZREM z{key} {member} {other_member}"),
         33 => format!("ZRANGE z{key} {} {number} WITHSCORES", number / 3),
         34 => format!("ZUNIONSTORE z{key} 2 z{other} s{other}"),
         _ => {

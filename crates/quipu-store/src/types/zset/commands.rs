@@ -402,10 +402,10 @@ pub(crate) fn pop_members(
 }
 
 /// Copies members, which ends the borrow of the store.
-fn owned<'a>(members: impl IntoIterator<Item = (&'a [u8], f64)>) -> Vec<(Vec<u8>, f64)> {
+fn owned(members: impl IntoIterator<Item = (impl Into<Vec<u8>>, f64)>) -> Vec<(Vec<u8>, f64)> {
     members
         .into_iter()
-        .map(|(member, score)| (member.to_vec(), score))
+        .map(|(member, score)| (member.into(), score))
         .collect()
 }
 

@@ -2,6 +2,7 @@
 
 #![expect(clippy::similar_names, reason = "a store has scores")]
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,11 +59,14 @@ impl<'a> Operand<'a> {
         }
     }
 
-    fn members(self) -> Box<dyn Iterator<Item = (&'a [u8], f64)> + 'a> {
+    fn members(self) -> Box<dyn Iterator<Item = (Cow<'a, [u8]>, f64)> + 'a> {
         match self {
             Self::None => Box::new(std::iter::empty()),
             Self::Set(set) => Box::new(set.names().map(|name| (name, 1.0))),
-            Self::Sorted(set) => Box::new(set.range(0..usize::MAX)),
+            Self::Sorted(set) => {
+                let members = set.range(0..usize::MAX);
+                Box::new(members.map(|(name, score)| (name.into(), score)))
+            }
         }
     }
 }
@@ -131,7 +135,7 @@ const fn nan_to_zero(score: f64) -> f64 {
 }
 
 /// Members in the order of their scores.
-type Combined<'a> = Vec<(&'a [u8], f64)>;
+type Combined<'a> = Vec<(Cow<'a, [u8]>, f64)>;
 
 /// Computes a result from `numkeys key ... [options]`. Returns the members in the order of their scores.
 fn combine<'a>(
@@ -164,7 +168,7 @@ fn combine<'a>(
         sources.sort_by_key(|(source, _)| source.len());
     }
 
-    let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
+    let mut scores: BTreeMap<Cow<'a, [u8]>, f64> = BTreeMap::new();
     let weighted = |(source, weight): (Operand<'a>, f64)| {
         source
             .members()
@@ -185,7 +189,7 @@ fn combine<'a>(
             let common = weighted(*first).filter_map(|(member, score)| {
                 let mut more = others
                     .iter()
-                    .map(|(other, weight)| Some(nan_to_zero(other.score(member)? * weight)));
+                    .map(|(other, weight)| Some(nan_to_zero(other.score(&member)? * weight)));
                 let score =
                     more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
