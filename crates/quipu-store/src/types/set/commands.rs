@@ -107,9 +107,9 @@ pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.set(set.map_or(0, Members::len));
-    set.into_iter()
-        .flat_map(Members::names)
-        .for_each(|member| out.bulk(&member));
+    if let Some(set) = set {
+        set.for_each_name(|member| out.bulk(member));
+    }
     Ok(())
 }
 

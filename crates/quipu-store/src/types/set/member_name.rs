@@ -39,16 +39,23 @@ pub(super) fn with_encoded<T>(member: &[u8], use_name: impl FnOnce(&[u8]) -> T) 
     use_name(name)
 }
 
-/// Returns the member that a name encodes.
+/// Returns the member that a name encodes. An integer is written to `digits`.
+#[inline]
+pub(super) fn decode_into<'a>(name: &'a [u8], digits: &'a mut itoa::Buffer) -> &'a [u8] {
+    match name {
+        [MARKER, 0, member @ ..] => member,
+        [MARKER, bytes @ ..] => digits.format(read_integer(bytes)).as_bytes(),
+        _ => name,
+    }
+}
+
+/// Like [`decode_into`], but allocates a member that differs from its name.
 #[inline]
 pub(super) fn decode(name: &[u8]) -> Cow<'_, [u8]> {
-    match name {
-        [MARKER, 0, member @ ..] => member.into(),
-        [MARKER, bytes @ ..] => {
-            let mut digits = itoa::Buffer::new();
-            Cow::Owned(digits.format(read_integer(bytes)).into())
-        }
-        _ => name.into(),
+    if name.starts_with(&[MARKER]) {
+        decode_into(name, &mut itoa::Buffer::new()).to_vec().into()
+    } else {
+        name.into()
     }
 }
 

@@ -20,7 +20,7 @@ use crate::collections::memory;
 use crate::collections::{
     Block, Container, Either, MAX_PACKED_ENTRIES, OVERHEAD, Origin, Packed, Table,
 };
-use member_name::{decode, with_encoded};
+use member_name::{decode, decode_into, with_encoded};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const MAX_INTSET_ENTRIES: usize = 512;
@@ -262,6 +262,18 @@ impl Members {
         match self {
             Self::Small(block) => Either::Small(block.parts().map(|(name, ..)| decode(name))),
             Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name.into())),
+        }
+    }
+
+    /// Visits the members in the order of [`Self::names`], without an allocation for each integer.
+    fn for_each_name(&self, mut visit: impl FnMut(&[u8])) {
+        match self {
+            Self::Small(block) => {
+                for (name, ..) in block.parts() {
+                    visit(decode_into(name, &mut itoa::Buffer::new()));
+                }
+            }
+            Self::Large(large) => large.table.iter().for_each(|(name, _)| visit(name)),
         }
     }
 

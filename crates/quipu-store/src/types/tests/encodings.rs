@@ -119,6 +119,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
             100 * number
         ),
         17 => match part {
+            0 if key == other => format!("SMEMBERS s{key}"),
             0 => format!("SINTER s{key} s{other}"),
             1 => format!("SDIFF s{key} s{other}"),
             2 => format!("SORT s{key} ALPHA LIMIT 1 2"),
