@@ -194,7 +194,9 @@ fn a_block_with_a_repeated_name_is_refused() {
 
 /// Loads a packed set whose block has one name, and returns its members.
 fn members_of(tag: u8, name: [u8; 3]) -> Option<Vec<Vec<u8>>> {
+    // An origin of one byte, and an entry with a name of three bytes and an empty value.
     let block = [&[1, 1, 3 << 2, 0][..], &name].concat();
+    // The key `s` with this block of seven bytes, and no expiry.
     let bytes = [&[1, b's', tag, 7][..], &block, &[0]].concat();
 
     let PackedValue::Set(set) = PackedKeyReader::new(&bytes, &[true]).key()?.value else {

@@ -1,11 +1,11 @@
 //! The name of a member in the [block](crate::collections::Block) of a small set.
 //!
-//! Most sets hold numeric IDs, which take about half as many bytes in binary as in decimal. Redis has intsets for the
+//! Sets often hold numeric IDs, which take about half as many bytes in binary as in decimal. Redis has intsets for the
 //! same reason. Each member has exactly one encoding, so a lookup compares encoded names.
 //!
 //! | member | encoding |
 //! |---|---|
-//! | an integer from 100 up, without a sign or leading zeros | `0xff`, then its big-endian bytes without leading zeros |
+//! | an integer from 100 to `i64::MAX`, without a sign or leading zeros | `0xff`, then its big-endian bytes without leading zeros |
 //! | any member that begins with `0xff` | `0xff`, `0`, then the member |
 //! | any other member | the member |
 

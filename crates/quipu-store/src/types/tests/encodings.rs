@@ -169,7 +169,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
         34 => format!("ZUNIONSTORE z{key} 2 z{other} s{other}"),
         _ => {
             let pairs: Vec<_> = (0..=rng.u8(..100))
-                .map(|member| format!("{number} n{member}"))
+                .map(|member| format!("{number} 1{member}"))
                 .collect();
             format!("ZADD z{key} {}", pairs.join(" "))
         }
