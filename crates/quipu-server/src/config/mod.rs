@@ -98,6 +98,8 @@ pub struct Config {
     /// A function that returns the allocated memory in bytes. `None` uses the resident memory of the process, which can
     /// stay high after keys are removed.
     pub allocated: Option<fn() -> u64>,
+    /// A function that the event loop calls at each tick, so that the allocator can release that thread's unused memory.
+    pub purge_thread: Option<fn()>,
     /// Password and secret as releases with format 4 read them.
     pub legacy: LegacyCredentials,
     /// Encrypted connections.
@@ -153,6 +155,7 @@ impl Default for Config {
             has_moved: false,
             previous_site: PreviousSite::default(),
             allocated: None,
+            purge_thread: None,
             legacy: LegacyCredentials::default(),
             tls: Tls::default(),
             acl_file: None,

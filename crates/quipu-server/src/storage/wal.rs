@@ -380,6 +380,7 @@ impl quipu_site::Disk for FileWal {
         self.last_read.take_if(|cached| cached.next <= needed);
         if self.recent.is_empty() {
             self.recent = VecDeque::new();
+            self.unwritten.shrink_to(0);
         }
     }
 

@@ -41,6 +41,11 @@ impl<D: Disk, C> Host<D, C> {
         self.update_behind_mark();
         self.absences.update(&mut self.site, &mut self.wal);
         self.free_frames();
+
+        let is_idle = self.wal.synced() == self.wal.end();
+        if is_idle {
+            self.site.store.shrink_buffers();
+        }
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more.

@@ -7,7 +7,10 @@ use super::copy_on_write::CopyOnWrite;
 use super::memory;
 
 /// Cells in a block of a slab that is never [shared](Slab::share).
-pub(crate) const LARGE_BLOCK: usize = 16_384;
+///
+/// It is a little below a power of two, to leave room for the allocator's header. That would otherwise push each block
+/// into a further 64 kB.
+pub(crate) const LARGE_BLOCK: usize = 16_256;
 
 /// Once a slab has this many blocks, new blocks are allocated at full size. Before that, a block grows as it
 /// fills, so that a small slab wastes little memory.

@@ -24,6 +24,13 @@ use crate::types::{Change, Target};
 const MAX_SEARCHED: usize = 1024;
 
 impl Keyspace {
+    /// Frees the capacity that earlier frames have left in the lists of changed keys.
+    pub(crate) fn shrink_buffers(&mut self) {
+        self.pending.shrink_to_fit();
+        self.pending_decimals.shrink_to_fit();
+        self.written.shrink_to_fit();
+    }
+
     /// Adds to a compact counter, or creates one, and returns its new value. Returns `None` and changes nothing if
     /// the increment needs [`Self::increment`].
     #[inline]

@@ -54,6 +54,12 @@ impl PendingFrames {
         self.changes.memory() + sealed
     }
 
+    /// Frees the capacity that earlier frames have left in the buffers.
+    pub(super) fn shrink_buffers(&mut self) {
+        self.changes.shrink_to(0);
+        self.increments = IncrementWriter::default();
+    }
+
     pub(super) fn append(&mut self, change: &Change<'_>) {
         self.changes.encode(change);
         self.count += 1;

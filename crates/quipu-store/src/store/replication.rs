@@ -222,6 +222,12 @@ impl Store {
         self.draft.on_frame(frame, self.me, &self.history);
     }
 
+    /// Frees the spare capacity of the buffers in which frames are built. They grow to the size of the largest frame.
+    pub fn shrink_buffers(&mut self) {
+        self.pending_frames.shrink_buffers();
+        self.keys.shrink_buffers();
+    }
+
     /// Lets a draft and a running save react to a change of a key. Call it before the key changes.
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {

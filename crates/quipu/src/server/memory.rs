@@ -4,6 +4,7 @@
 //! The server frees large values in another thread. With glibc's allocator, clients would then wait while it merges
 //! millions of free blocks, and the process would not shrink.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cap::Cap;
@@ -17,6 +18,9 @@ const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The difference in bytes below which two readings of the allocated memory count as equal.
 const NOISE: u64 = 64 << 10;
+
+/// True for one interval after the purger has cleaned up after a burst, or until [`purge_thread`] has followed it.
+static HAS_BURST_ENDED: AtomicBool = AtomicBool::new(false);
 
 /// Returns the allocated memory, in bytes.
 pub(crate) fn allocated() -> u64 {
@@ -38,8 +42,19 @@ pub(crate) fn spawn_purger() {
             let is_busy = current.abs_diff(previous) > NOISE;
 
             // The allocator keeps freed memory for some seconds, to reuse it. After a burst, there is no reason to wait.
-            mimalloc::collect(was_busy && !is_busy);
+            let has_burst_ended = was_busy && !is_busy;
+            mimalloc::collect(has_burst_ended);
+            HAS_BURST_ENDED.store(has_burst_ended, Ordering::Relaxed);
             (previous, was_busy) = (current, is_busy);
         }
     });
+}
+
+/// Returns the empty pages of the calling thread to the system, once after each burst. No other thread can do that.
+///
+/// It runs only after the purger, because it would otherwise also return all other freed memory, while clients wait.
+pub(crate) fn purge_thread() {
+    if HAS_BURST_ENDED.swap(false, Ordering::Relaxed) {
+        mimalloc::collect(true);
+    }
 }

@@ -17,7 +17,7 @@ use quipu_server::PreviousSite;
 use quipu_server::settings::{Loaded, Sources, load};
 
 use super::connection::reject_url;
-use super::memory::{allocated, spawn_purger};
+use super::memory::{allocated, purge_thread, spawn_purger};
 use crate::exit::Exit;
 use flags::SettingFlags;
 pub(crate) use spelling::respell;
@@ -95,6 +95,7 @@ impl ServeCommand {
             warnings,
         } = load(&sources).map_err(Exit::usage)?;
         config.allocated = Some(allocated);
+        config.purge_thread = Some(purge_thread);
         config.alone = self.alone;
         config.has_moved = self.moved;
         config.previous_site = match (self.rename, self.beside) {
