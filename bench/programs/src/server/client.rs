@@ -1,5 +1,6 @@
 //! A connection to a server under test.
 
+use std::fmt::Write;
 use std::io;
 use std::time::Duration;
 
@@ -57,4 +58,13 @@ impl Client {
     fn read(&mut self) -> io::Result<Reply> {
         self.0.try_reply()?.flatten()
     }
+}
+
+/// Encodes a command in RESP.
+pub(super) fn encode(args: &[&str]) -> String {
+    let mut command = format!("*{}\r\n", args.len());
+    for arg in args {
+        let _ = write!(command, "${}\r\n{arg}\r\n", arg.len());
+    }
+    command
 }

@@ -24,10 +24,10 @@ pub(crate) struct Server {
     pub(crate) port: u16,
 }
 
-/// The settings of one run of `redis-benchmark`.
+/// The settings of one run of a load generator.
 #[derive(Clone, Copy)]
 pub(super) struct Load {
-    /// The cores of `redis-benchmark`, as a list for `taskset`.
+    /// The cores of the generator, as a list for `taskset`.
     pub(super) cores: &'static str,
     pub(super) connections: u32,
     pub(super) pipeline: u32,
@@ -46,6 +46,19 @@ impl Load {
             keyspace: 100_000,
         }
     }
+}
+
+/// Restricts the calling thread to one core.
+pub(super) fn pin_current_thread(core: &str) -> Result<()> {
+    let link = fs::read_link("/proc/thread-self").context("cannot read the thread's id")?;
+    let id = link.file_name().unwrap_or_default();
+
+    let mut taskset = Command::new("taskset");
+    taskset
+        .args(["--pid", "--cpu-list", core])
+        .arg(id)
+        .try_run_expecting(&[0], TIMEOUT)?;
+    Ok(())
 }
 
 impl Server {

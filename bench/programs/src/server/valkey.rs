@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 
 use super::client::Client;
+use super::closed_loop;
 use super::servers::{Load, Server, start_quipu_pair, start_valkey_pair};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
 use crate::measurement::children_cpu_seconds;
@@ -171,6 +172,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
             "workload",
             "speed, pipeline 1",
             "speed, pipeline 16",
+            "the same, lightweight client",
             "CPU time of the server",
             "CPU time of both servers",
         ],
@@ -199,6 +201,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         let mut ratios = |load| ratios(options, &pairs, workload, load, &mut times);
         let [single, ..] = ratios(Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
         let [speed, server_cpu, pair_cpu] = ratios(Load::new(16, workload.requests))?;
+        let lightweight = lightweight_speed(options, &pairs, workload)?;
         verify(&pairs, workload)?;
 
         let cells = [
@@ -212,14 +215,15 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
                 speed,
                 speed >= MIN_SPEEDS[1],
             ),
+            format!("{lightweight:.2}"),
             format!("{server_cpu:.2}"),
             format!("{pair_cpu:.2}"),
         ];
         table.add(workload.name, &cells);
-        rows.push([single, speed, server_cpu, pair_cpu]);
+        rows.push([single, speed, lightweight, server_cpu, pair_cpu]);
     }
 
-    let means = [0, 1, 2, 3].map(|column| geometric_mean(rows.iter().map(|row| row[column])));
+    let means = [0, 1, 2, 3, 4].map(|column| geometric_mean(rows.iter().map(|row| row[column])));
     let mut cells = means.map(|mean| format!("{mean:.2}"));
     if rows.len() == WORKLOADS.len() {
         cells[1] = table.checked_cell(
@@ -292,6 +296,67 @@ fn ratios(
     ])
 }
 
+/// Returns Quipu's median throughput at pipeline 16 with the [lightweight client](closed_loop), as a multiple of Valkey's.
+fn lightweight_speed(
+    options: &Options,
+    pairs: &[[Server; 2]; 2],
+    workload: &Workload,
+) -> Result<f64> {
+    let load = Load::new(16, options.scaled(workload.requests));
+    let args = expand(workload.command, closed_loop::RANDOM);
+    let args: Vec<_> = args.iter().map(String::as_str).collect();
+
+    let per_second = |[server, _]: &[Server; 2]| {
+        prepare(options, server, workload, load)?;
+        let per_second = closed_loop::run(server.port, load, &args)?;
+        settle(server)?;
+        anyhow::Ok(per_second)
+    };
+    let mut ratios = Vec::new();
+    for _ in 0..options.rounds(3) {
+        ratios.push(per_second(&pairs[0])? / per_second(&pairs[1])?);
+    }
+    Ok(median(ratios.into_iter()))
+}
+
+/// Sends a command of a workload with `redis-benchmark`, and returns the requests per second.
+fn benchmark(options: &Options, server: &Server, load: Load, line: &str) -> Result<f64> {
+    // Only Valkey's version of the program can send a sequence of commands.
+    let (program, number) = if line.contains(" ; ") {
+        (
+            options.valkey().with_file_name("valkey-benchmark"),
+            "__rand_1st__",
+        )
+    } else {
+        ("redis-benchmark".into(), "__rand_int__")
+    };
+    let args = expand(line, number);
+    server.benchmark_with(
+        &program,
+        load,
+        &args.iter().map(String::as_str).collect::<Vec<_>>(),
+    )
+}
+
+/// Writes the data that a run of a workload needs.
+fn prepare(options: &Options, server: &Server, workload: &Workload, load: Load) -> Result<()> {
+    let load = Load {
+        pipeline: 64,
+        ..load
+    };
+    for line in workload.prepare {
+        benchmark(options, server, load, line)?;
+    }
+    server.wait_for_replica()
+}
+
+/// Waits for the deferred work of a run, such as replication.
+fn settle(server: &Server) -> Result<()> {
+    server.wait_for_replica()?;
+    sleep(Duration::from_millis(300));
+    Ok(())
+}
+
 /// Prepares a server's data, and measures one run of a workload.
 fn run(
     options: &Options,
@@ -299,45 +364,18 @@ fn run(
     workload: &Workload,
     load: Load,
 ) -> Result<Run> {
-    let benchmark = |load, line: &str| {
-        // Only Valkey's version of the program can send a sequence of commands.
-        let (program, number) = if line.contains(" ; ") {
-            (
-                options.valkey().with_file_name("valkey-benchmark"),
-                "__rand_1st__",
-            )
-        } else {
-            ("redis-benchmark".into(), "__rand_int__")
-        };
-        let args = expand(line, number);
-        server.benchmark_with(
-            &program,
-            load,
-            &args.iter().map(String::as_str).collect::<Vec<_>>(),
-        )
-    };
-    for line in workload.prepare {
-        benchmark(
-            Load {
-                pipeline: 64,
-                ..load
-            },
-            line,
-        )?;
-    }
-    server.wait_for_replica()?;
+    prepare(options, server, workload, load)?;
 
     let before = [
         server.cpu_seconds()?,
         replica.cpu_seconds()?,
         children_cpu_seconds()?,
     ];
-    let per_second = benchmark(load, workload.command)?;
+    let per_second = benchmark(options, server, load, workload.command)?;
     let client_cpu = children_cpu_seconds()? - before[2];
 
-    // Deferred work, such as replication, counts towards the CPU time.
-    server.wait_for_replica()?;
-    sleep(Duration::from_millis(300));
+    // Deferred work counts towards the CPU time.
+    settle(server)?;
     // The kernel counts in hundredths of a second. One tick is the minimum, so that ratios never divide by zero.
     let server_cpu = (server.cpu_seconds()? - before[0]).max(0.01);
     Ok(Run {

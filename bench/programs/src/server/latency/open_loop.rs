@@ -5,18 +5,17 @@
 //! record one slow request instead (coordinated omission).
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
-use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use quipu_testkit::Run;
+
+use crate::server::client::encode;
+use crate::server::servers::pin_current_thread;
 
 /// The latency at which a run fails. It bounds the backlog of a server that cannot sustain the rate.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -50,10 +49,7 @@ pub(super) struct Request {
 
 impl Request {
     pub(super) fn new(args: &[&str], reply: String) -> Self {
-        let mut command = format!("*{}\r\n", args.len());
-        for arg in args {
-            let _ = write!(command, "${}\r\n{arg}\r\n", arg.len());
-        }
+        let command = encode(args);
         Self { command, reply }
     }
 }
@@ -160,19 +156,6 @@ fn generate(
         }
     }
     Ok(samples)
-}
-
-/// Restricts the calling thread to one core.
-fn pin_current_thread(core: &str) -> Result<()> {
-    let link = fs::read_link("/proc/thread-self").context("cannot read the thread's id")?;
-    let id = link.file_name().unwrap_or_default();
-
-    let mut taskset = Command::new("taskset");
-    taskset
-        .args(["--pid", "--cpu-list", core])
-        .arg(id)
-        .try_run_expecting(&[0], TIMEOUT)?;
-    Ok(())
 }
 
 /// A non-blocking socket with its requests.
