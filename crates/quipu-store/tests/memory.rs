@@ -230,6 +230,39 @@ fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() 
     }
 }
 
+#[test]
+fn shrinking_frees_the_buffers_of_a_large_frame_and_keeps_the_open_frame() {
+    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut store = empty_store();
+    let write = |store: &mut Store, number: usize| {
+        let key = number.to_string();
+        let commands: [&[&[u8]]; 2] = [&[b"INCR", key.as_bytes()], &[b"SET", b"k", b"value"]];
+        for args in commands {
+            execute(store, Database::STORED, args, &mut Replies::default());
+        }
+    };
+    for number in 0..KEYS {
+        write(&mut store, number);
+        store.take_frames().for_each(drop);
+    }
+    let before = ALLOCATOR.allocated();
+
+    (0..KEYS).for_each(|number| write(&mut store, number));
+    store.take_frames().for_each(drop);
+    store.shrink_buffers();
+    assert!(ALLOCATOR.allocated() < before + KEYS);
+
+    let [plain, shrunk] = [false, true].map(|shrinks| {
+        write(&mut store, 0);
+        if shrinks {
+            store.shrink_buffers();
+        }
+        let frames = store.take_frames();
+        frames.map(|frame| frame.bytes.len()).sum::<usize>()
+    });
+    assert_eq!(shrunk, plain);
+}
+
 /// Returns the average memory of 30,000 elements that `command` adds one by one, three in a millisecond. The number
 /// of the element is appended to `command`, and `other` is executed after each.
 fn size_of_element(command: &str, other: &str) -> f64 {

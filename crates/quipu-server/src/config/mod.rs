@@ -98,8 +98,9 @@ pub struct Config {
     /// A function that returns the allocated memory in bytes. `None` uses the resident memory of the process, which can
     /// stay high after keys are removed.
     pub allocated: Option<fn() -> u64>,
-    /// A function that the event loop calls at each tick, so that the allocator can release that thread's unused memory.
-    pub purge_thread: Option<fn()>,
+    /// A function that the event loop and the disk's threads call regularly, so that the allocator can release the
+    /// memory that it keeps for each of them.
+    pub purge_thread: fn(),
     /// Password and secret as releases with format 4 read them.
     pub legacy: LegacyCredentials,
     /// Encrypted connections.
@@ -155,7 +156,7 @@ impl Default for Config {
             has_moved: false,
             previous_site: PreviousSite::default(),
             allocated: None,
-            purge_thread: None,
+            purge_thread: || {},
             legacy: LegacyCredentials::default(),
             tls: Tls::default(),
             acl_file: None,

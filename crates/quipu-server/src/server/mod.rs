@@ -170,9 +170,7 @@ impl Server {
             self.refresh_users();
             self.tick_migration();
             self.tick_clients();
-            if let Some(purge_thread) = self.global.config.purge_thread {
-                purge_thread();
-            }
+            (self.global.config.purge_thread)();
         }
 
         if let Some(shard) = self.shards.get_mut(range) {

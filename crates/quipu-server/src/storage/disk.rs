@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use self::compactor::{Compactor, CompactorJob};
 use self::gauge::SpaceGauge;
 use crate::clock::{delay, instant};
-use crate::config::Fsync;
+use crate::config::{Config, Fsync};
 use crate::storage::files::Directory;
 use crate::storage::watermark::Watermark;
 use crate::tasks::{lock, spawn_thread};
@@ -178,9 +178,14 @@ impl Disk {
     pub(crate) fn start(
         writer: WalWriter<Directory>,
         snapshot: Option<u64>,
-        fsync: Fsync,
+        config: &Config,
         error: Option<io::Error>,
     ) -> Self {
+        let Config {
+            fsync,
+            purge_thread,
+            ..
+        } = *config;
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
         let directory = writer.files().clone();
@@ -205,7 +210,7 @@ impl Disk {
         let has_failed = error.is_some();
         state.set_error(error);
         let worker = WalThread::new(Arc::clone(&state), fsync);
-        spawn_thread(move || worker.run(&inbox));
+        spawn_thread(move || worker.run(&inbox, purge_thread));
 
         let disk = Self {
             jobs,
@@ -215,7 +220,7 @@ impl Disk {
             fsync,
         };
         let compactor = Compactor::new(directory, snapshot, &disk);
-        spawn_thread(move || compactor.run(&compactor_inbox));
+        spawn_thread(move || compactor.run(&compactor_inbox, purge_thread));
 
         if has_failed {
             // The WAL thread retries the failed write.
@@ -432,11 +437,14 @@ impl WalThread {
         }
     }
 
-    fn run(mut self, inbox: &Receiver<DiskJob>) {
+    fn run(mut self, inbox: &Receiver<DiskJob>, on_idle: fn()) {
         loop {
             let first = match inbox.recv_timeout(POLL_INTERVAL) {
                 Ok(job) => Some(job),
-                Err(RecvTimeoutError::Timeout) => None,
+                Err(RecvTimeoutError::Timeout) => {
+                    on_idle();
+                    None
+                }
                 Err(RecvTimeoutError::Disconnected) => break,
             };
 

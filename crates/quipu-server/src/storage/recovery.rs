@@ -133,7 +133,7 @@ pub(crate) fn recover(
         || content.directory_number() == 0
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
-    let disk = Disk::start(writer, snapshot, config.fsync, write_error);
+    let disk = Disk::start(writer, snapshot, config, write_error);
     let wal = FileWal::new(files, WalOffset(end), disk);
     Ok(Recovered {
         content,

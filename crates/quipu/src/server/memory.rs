@@ -4,7 +4,8 @@
 //! The server frees large values in another thread. With glibc's allocator, clients would then wait while it merges
 //! millions of free blocks, and the process would not shrink.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cap::Cap;
@@ -19,8 +20,13 @@ const PURGE_INTERVAL: Duration = Duration::from_millis(250);
 /// The difference in bytes below which two readings of the allocated memory count as equal.
 const NOISE: u64 = 64 << 10;
 
-/// True for one interval after the purger has cleaned up after a burst, or until [`purge_thread`] has followed it.
-static HAS_BURST_ENDED: AtomicBool = AtomicBool::new(false);
+/// The number of the burst after which the purger has last cleaned up, from 1. It is 0 during a burst.
+static ENDED_BURST: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    /// The number of the burst after which this thread has last cleaned up.
+    static PURGED_BURST: Cell<u64> = const { Cell::new(0) };
+}
 
 /// Returns the allocated memory, in bytes.
 pub(crate) fn allocated() -> u64 {
@@ -36,6 +42,7 @@ pub(crate) fn spawn_purger() {
     std::thread::spawn(|| {
         let mut previous = allocated();
         let mut was_busy = false;
+        let mut bursts = 0;
         loop {
             std::thread::sleep(PURGE_INTERVAL);
             let current = allocated();
@@ -44,7 +51,9 @@ pub(crate) fn spawn_purger() {
             // The allocator keeps freed memory for some seconds, to reuse it. After a burst, there is no reason to wait.
             let has_burst_ended = was_busy && !is_busy;
             mimalloc::collect(has_burst_ended);
-            HAS_BURST_ENDED.store(has_burst_ended, Ordering::Relaxed);
+
+            bursts += u64::from(has_burst_ended);
+            ENDED_BURST.store(if is_busy { 0 } else { bursts }, Ordering::Relaxed);
             (previous, was_busy) = (current, is_busy);
         }
     });
@@ -54,7 +63,8 @@ pub(crate) fn spawn_purger() {
 ///
 /// It runs only after the purger, because it would otherwise also return all other freed memory, while clients wait.
 pub(crate) fn purge_thread() {
-    if HAS_BURST_ENDED.swap(false, Ordering::Relaxed) {
+    let burst = ENDED_BURST.load(Ordering::Relaxed);
+    if burst > 0 && PURGED_BURST.replace(burst) != burst {
         mimalloc::collect(true);
     }
 }

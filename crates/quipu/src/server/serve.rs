@@ -95,7 +95,7 @@ impl ServeCommand {
             warnings,
         } = load(&sources).map_err(Exit::usage)?;
         config.allocated = Some(allocated);
-        config.purge_thread = Some(purge_thread);
+        config.purge_thread = purge_thread;
         config.alone = self.alone;
         config.has_moved = self.moved;
         config.previous_site = match (self.rename, self.beside) {

@@ -59,12 +59,12 @@ impl Compactor {
 
     /// Executes jobs until all senders are gone. Between jobs, it updates an outdated manifest if the WAL has stopped
     /// growing, or after [`MAX_MANIFEST_LAG`].
-    pub(super) fn run(mut self, inbox: &Receiver<CompactorJob>) {
+    pub(super) fn run(mut self, inbox: &Receiver<CompactorJob>, on_idle: fn()) {
         self.update_manifest();
         loop {
             match inbox.recv_timeout(POLL_INTERVAL) {
                 Ok(job) => self.execute(job),
-                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Timeout) => on_idle(),
                 Err(RecvTimeoutError::Disconnected) => return,
             }
 
