@@ -547,6 +547,14 @@ impl Keyspace {
         count.hidden = count.hidden + is_hidden - was_hidden;
         count.expiring = count.expiring + is_expiring - was_expiring;
 
+        // After a mass expiry, a key can be removed or replaced before `count_hidden` reaches it.
+        let is_uncounted = |(is_alive, expiry): (bool, u64)| {
+            is_alive && expiry <= self.now && (expiry, cell) > self.counted_until
+        };
+        if is_uncounted(before) && !is_uncounted(after) {
+            self.expired += 1;
+        }
+
         let (_, old) = before;
         let (_, new) = after;
         if old != new && old != NEVER {

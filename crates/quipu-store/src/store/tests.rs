@@ -527,3 +527,22 @@ fn many_changes_of_one_command_become_several_frames() {
     apply(&mut other, &frames);
     assert_eq!((other.version(), other.len()), (store.version(), 0));
 }
+
+#[test]
+fn each_key_of_a_mass_expiry_counts_once_although_it_is_replaced_or_removed_at_once() {
+    let mut paris = store("paris", 1);
+    paris.set_time(10_000);
+    for key in 0..3000 {
+        say(&mut paris, &format!("SET {key} v PX 100"));
+    }
+    say_all(&mut paris, "SET deleted v PX 100; DEL deleted");
+    paris.take_frames().for_each(drop);
+
+    paris.set_time(20_000);
+    assert!(paris.keys.expired_count() < 2998, "the count lags");
+    say_all(&mut paris, "SET 0 new; SET 2998 new; SADD 2999 new");
+    paris.remove_expired(0, 20_000, &paris.version(), 5000);
+    paris.keys.count_hidden(usize::MAX);
+
+    assert_eq!(paris.keys.expired_count(), 3000);
+}
