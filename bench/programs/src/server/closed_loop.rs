@@ -1,7 +1,7 @@
 //! A closed-loop load generator that takes less CPU time than `redis-benchmark`.
 //!
 //! `redis-benchmark` changes its `epoll` registration four times for each pipeline, and builds an object for each reply.
-//! With cheap commands it is slower than the server, so all servers seem equally fast. This generator visits its
+//! With cheap commands it is the bottleneck, which hides differences between servers. This generator visits its
 //! connections in turn, usually with one blocking read and one write each, and only counts the replies.
 
 use std::io::{BufRead, BufReader, Write};

@@ -7,7 +7,7 @@
 //! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the
 //!   parts, each with a table of `docs/benchmarks.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
-//! - `closed_loop.rs`: a load generator for the commands with which `redis-benchmark` is the bottleneck.
+//! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
 mod client;
 mod closed_loop;
