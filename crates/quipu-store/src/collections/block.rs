@@ -19,6 +19,7 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
+use super::cache;
 use crate::causal::{Dot, Incarnation};
 use crate::varint::{self, take, unzigzag, write, zigzag};
 
@@ -186,15 +187,9 @@ impl<V: Packed> Block<V> {
         self.bytes.len()
     }
 
-    /// Prefetches a short block by reading its first and last byte. The result depends on both, so
-    /// that the reads are not optimized away.
     #[inline]
-    pub(crate) fn touch(&self) -> u64 {
-        if let [first, .., last] = self.bytes[..] {
-            (first ^ last).into()
-        } else {
-            0
-        }
+    pub(crate) fn prefetch(&self) {
+        cache::prefetch(&*self.bytes);
     }
 
     /// Returns the approximate size in a snapshot of the store, in bytes.

@@ -4,7 +4,7 @@
 //! bits of a hash to its shard. A full shard is split in two, so growth takes a short time however large the index
 //! is, and frees only memory that the next split uses again.
 
-use super::buckets::CellBuckets;
+use super::buckets::{CellBuckets, SplitBits};
 use super::copy_on_write::CopyOnWrite;
 use super::memory;
 
@@ -19,7 +19,7 @@ const REHASHED: usize = 64;
 const MAX_SHARD_BITS: u32 = 24;
 
 /// The position of the 32 bits of a hash that select a shard.
-const SHARD_SHIFT: u32 = 25;
+const SHARD_SHIFT: u32 = 24;
 
 /// Cells by hash.
 #[derive(Clone, Default)]
@@ -38,12 +38,44 @@ struct IndexShard {
     bits: u32,
 }
 
+impl IndexShard {
+    #[inline]
+    fn insert(&mut self, hash: u64, cell: u32) {
+        self.cells
+            .insert(hash, cell, SplitBits::new(skewed(hash) << self.bits));
+    }
+}
+
+/// A lookup whose name is hashed already. The rest takes few instructions, so the cache misses of a loop over many
+/// lookups overlap.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingLookup<'a> {
+    cells: Option<&'a CellBuckets>,
+    hash: u64,
+}
+
+impl PendingLookup<'_> {
+    /// Prefetches the bucket that [`Self::guess_cell`] reads.
+    #[inline]
+    pub(crate) fn prefetch(self) {
+        if let Some(cells) = self.cells {
+            cells.prefetch(self.hash);
+        }
+    }
+
+    /// Returns the cell that most likely has the name, without a further cache miss. A few guesses in a hundred are
+    /// wrong or missing.
+    #[inline]
+    pub(crate) fn guess_cell(self) -> Option<u32> {
+        self.cells?.guess(self.hash)
+    }
+}
+
 impl Index {
     /// The average memory for each cell of a large index. A slot takes over 5 bytes, and about 60 % are in use.
     pub(super) const BYTES_PER_CELL: usize = 9;
 
-    /// Creates an empty index with about the shards that this many cells would bring about. That saves most splits, which
-    /// read names from all over the table.
+    /// Creates an empty index with about the shards that this many cells would bring about. That saves most splits.
     pub(super) fn with_capacity(cells: usize) -> Self {
         const SHARD_CELLS: usize = SHARD_BUCKETS * CellBuckets::CELLS_PER_BUCKET;
         /// The number of cells for which one hash stands.
@@ -72,10 +104,11 @@ impl Index {
         self.shards.len() * shard + memory::of_vec(&self.shards) + memory::of_vec(&self.directory)
     }
 
-    /// Returns the first byte of the bucket of a hash, without reading it.
+    /// Finds the shard of a hash, and leaves its search for later.
     #[inline]
-    pub(super) fn first_byte(&self, hash: u64) -> Option<&u8> {
-        self.shards.get(self.shard(hash))?.cells.first_byte(hash)
+    pub(super) fn begin_lookup(&self, hash: u64) -> PendingLookup<'_> {
+        let cells = self.shards.get(self.shard(hash)).map(|shard| &*shard.cells);
+        PendingLookup { cells, hash }
     }
 
     /// Returns the first cell that may have this hash, and for which `matches` is true.
@@ -96,7 +129,7 @@ impl Index {
             self.grow(hash, hashes_of);
             at = self.shard(hash);
         }
-        self.shards[at].cells.insert(hash, cell);
+        self.shards[at].insert(hash, cell);
     }
 
     pub(crate) fn remove(&mut self, hash: u64, cell: u32) {
@@ -118,24 +151,25 @@ impl Index {
     fn grow(&mut self, hash: u64, hashes_of: &dyn Fn(&[u32]) -> Vec<u64>) {
         let at = self.shard(hash);
         let shard = &mut self.shards[at];
-        let cells = shard.cells.cells();
         let buckets = shard.cells.bucket_count();
-        if buckets < SHARD_BUCKETS || shard.bits == MAX_SHARD_BITS {
-            shard.cells = CopyOnWrite::Owned(CellBuckets::new((2 * buckets).max(1)));
+        let cells = if buckets < SHARD_BUCKETS || shard.bits == MAX_SHARD_BITS {
+            let larger = CopyOnWrite::Owned(CellBuckets::new((2 * buckets).max(1)));
+            std::mem::replace(&mut shard.cells, larger).cells()
         } else {
-            self.split(hash);
-        }
+            self.split(hash)
+        };
 
         for batch in cells.chunks(REHASHED) {
             for (hash, cell) in hashes_of(batch).into_iter().zip(batch) {
                 let at = self.shard(hash);
-                self.shards[at].cells.insert(hash, *cell);
+                self.shards[at].insert(hash, *cell);
             }
         }
     }
 
-    /// Replaces the shard of a hash with two empty ones, and doubles the directory if necessary.
-    fn split(&mut self, hash: u64) {
+    /// Replaces the shard of a hash with two, and doubles the directory if necessary. Returns the cells that must be
+    /// inserted again.
+    fn split(&mut self, hash: u64) -> Vec<u32> {
         let at = self.shard(hash);
         let bits = self.shards[at].bits + 1;
         if self.directory.is_empty() {
@@ -156,12 +190,15 @@ impl Index {
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
 
-        let empty = || IndexShard {
-            cells: CopyOnWrite::Owned(CellBuckets::new(SHARD_BUCKETS)),
+        let mut halves = [SHARD_BUCKETS; 2].map(CellBuckets::new);
+        let rest = self.shards[at].cells.split_into(&mut halves);
+        let [lower, upper] = halves.map(|cells| IndexShard {
+            cells: CopyOnWrite::Owned(cells),
             bits,
-        };
-        self.shards[at] = empty();
-        self.shards.push(empty());
+        });
+        self.shards[at] = lower;
+        self.shards.push(upper);
+        rest
     }
 
     /// Returns the index of the shard for a hash.
@@ -176,19 +213,20 @@ impl Index {
 /// Returns the top `bits` bits of the part of the hash that selects a shard.
 #[inline]
 fn first_bits(hash: u64, bits: u32) -> usize {
-    usize::try_from(skewed(hash) >> (u32::BITS - bits)).unwrap_or(0)
+    skewed(hash).unbounded_shr(u32::BITS - bits) as usize
 }
 
 /// Returns 32 bits of a hash that select its shard. These are middle bits, because the hash table uses the
-/// top seven bits as tags and the low ones for buckets.
+/// top eight bits as tags and the low ones for buckets.
 ///
 /// The values are not distributed evenly: small ones are half as frequent as large ones. So the shards do not
 /// all become full at the same time, and the size of the index grows evenly.
 #[inline]
-fn skewed(hash: u64) -> u64 {
+#[expect(clippy::cast_possible_truncation, reason = "the logarithm is below 1")]
+fn skewed(hash: u64) -> u32 {
     let even = hash >> SHARD_SHIFT & 0xffff_ffff;
     // Close to the binary logarithm of 1 + x, for x from 0 to 1.
-    even + ((even * ((1 << 32) - even)) >> 32) * 11 / 32
+    (even + ((even * ((1 << 32) - even)) >> 32) * 11 / 32) as u32
 }
 
 #[cfg(test)]
@@ -218,9 +256,45 @@ mod tests {
             assert!(
                 (0..count).all(|cell| index.find(hash_of(cell), |other| other == cell).is_some())
             );
-            assert!(rehashed.get() <= count as usize / 5, "{rehashed:?}");
+            assert!(rehashed.get() <= count as usize / 40, "{rehashed:?}");
             assert!(index.memory() <= (count as usize + 5000) * Index::BYTES_PER_CELL);
         }
+    }
+
+    /// Inserts cells into a new index, and checks that it finds them. Returns the number of rehashed cells.
+    fn fill(cells: std::ops::Range<u32>) -> usize {
+        let mut index = Index::default();
+        let rehashed = std::cell::Cell::new(0);
+        for cell in cells.clone() {
+            index.insert(hash_of(cell), cell, &|cells| {
+                rehashed.set(rehashed.get() + cells.len());
+                cells.iter().copied().map(hash_of).collect()
+            });
+        }
+
+        let mut wrong_guesses = 0;
+        for cell in cells.clone() {
+            assert_eq!(index.find(hash_of(cell), |other| other == cell), Some(cell));
+            wrong_guesses +=
+                usize::from(index.begin_lookup(hash_of(cell)).guess_cell() != Some(cell));
+        }
+        assert!(wrong_guesses < cells.len() / 20, "{wrong_guesses}");
+        rehashed.get()
+    }
+
+    #[test]
+    fn splits_rehash_few_cells() {
+        // The first cells use up their split bits. Without these bits, an average cell would be rehashed 1.4 times.
+        let rehashed = fill(0..300_000);
+        assert!(rehashed < 100_000, "{rehashed}");
+    }
+
+    #[test]
+    fn cells_without_room_for_split_bits_are_found() {
+        for bits in 20..32 {
+            fill((1 << bits) - 4000..(1 << bits) + 8000);
+        }
+        fill(u32::MAX - 12_000..u32::MAX);
     }
 
     #[test]

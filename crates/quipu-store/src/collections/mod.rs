@@ -3,7 +3,7 @@
 //! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `buckets.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `sparse.rs`: values for some cells of a table. `timeline.rs`: cells in the order of a time.
-//! - `memory.rs`: estimates for `MEMORY USAGE`.
+//! - `memory.rs`: estimates for `MEMORY USAGE`. `cache.rs`: prefetching into the CPU cache.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
 //! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
@@ -12,6 +12,7 @@
 
 pub(crate) mod block;
 mod buckets;
+pub(crate) mod cache;
 mod cells;
 pub(crate) mod chunk;
 mod chunk_bytes;
@@ -37,10 +38,11 @@ pub(crate) use cells::Cells;
 pub(crate) use chunk::{Element, SimplePosition, Write};
 pub(crate) use container::Container;
 pub(crate) use either::Either;
+pub(crate) use index::PendingLookup;
 pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
 pub(crate) use slab::{LARGE_BLOCK, Slab};
 pub(crate) use sparse::SparseArray;
-pub(crate) use table::{EntryTable, PendingLookup, Table, TableEntry};
+pub(crate) use table::{EntryTable, Table, TableEntry};
 pub(crate) use timeline::Timeline;

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU8;
 
+use super::cache;
 use super::slab::Slab;
 
 /// Longest name that is stored inline.
@@ -62,6 +63,17 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         } else {
             &name.bytes[..usize::from(name.length.get() - 1)]
         }
+    }
+
+    /// Prefetches those of some names that are long: first their pointers, and then their bytes.
+    #[inline]
+    pub(super) fn prefetch_all<'a>(&self, names: impl Iterator<Item = &'a Name> + Clone) {
+        let Some(long) = &self.0 else { return };
+        let cells = names
+            .filter(|name| name.length == OUT_OF_LINE)
+            .map(Name::cell);
+        long.prefetch_all(cells.clone());
+        cache::prefetch_all(cells.filter_map(|cell| long.get(cell).map(Box::as_ref)));
     }
 
     /// Frees the memory of a name, if it is long.

@@ -8,9 +8,9 @@
 //! prefetches several members at once.
 
 use std::cmp::Ordering;
-use std::hint::black_box;
 use std::ops::Range;
 
+use super::cache;
 use super::copy_on_write::CopyOnWrite;
 
 /// Maximum number of entries of a node.
@@ -28,6 +28,8 @@ pub(crate) trait Scores {
     fn score_at(&self, cell: u32) -> f64;
 
     fn name_at(&self, cell: u32) -> &[u8];
+
+    fn prefetch_at(&self, cell: u32);
 
     /// Returns true if the scores are too many to stay in the CPU cache.
     fn exceed_cache(&self) -> bool;
@@ -376,6 +378,8 @@ fn search_children(children: &[Child], passes: impl Fn(&SortKey) -> bool) -> usi
 
 /// Returns the position of a cell in the leaf that has it.
 fn position_in(cells: &[u32], cell: u32) -> usize {
+    cache::prefetch(cells);
+
     // `contains` compares a whole group at once.
     let (groups, _) = cells.as_chunks::<16>();
     let skipped = 16
@@ -398,7 +402,8 @@ fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool
         return cells.partition_point(passes);
     }
 
-    let prefetch = |cell: &u32| _ = black_box(scores.score_at(*cell));
+    cache::prefetch(cells);
+    let prefetch = |cell: &u32| scores.prefetch_at(*cell);
     let (groups, _) = cells.as_chunks::<STRIDE>();
     for [.., last] in groups {
         prefetch(last);
@@ -478,6 +483,8 @@ mod tests {
         fn name_at(&self, cell: u32) -> &[u8] {
             &self.0[cell as usize]
         }
+
+        fn prefetch_at(&self, _: u32) {}
 
         fn exceed_cache(&self) -> bool {
             true

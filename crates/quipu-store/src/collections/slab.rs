@@ -4,7 +4,7 @@
 //! slab grows without a pause. The operating system provides the memory of a block as it is filled.
 
 use super::copy_on_write::CopyOnWrite;
-use super::memory;
+use super::{cache, memory};
 
 /// Cells in a block of a slab that is never [shared](Slab::share).
 ///
@@ -60,11 +60,10 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         self.blocks.get(cell / BLOCK)?.get(cell % BLOCK)
     }
 
-    /// Returns the values from a cell to the end of its block.
+    /// Prefetches the values at some cells.
     #[inline]
-    pub(crate) fn rest_of_block(&self, cell: u32) -> Option<&[T]> {
-        let cell = cell as usize;
-        self.blocks.get(cell / BLOCK)?.get(cell % BLOCK..)
+    pub(crate) fn prefetch_all(&self, cells: impl Iterator<Item = u32>) {
+        cache::prefetch_all(cells.filter_map(|cell| self.get(cell)));
     }
 
     #[inline]

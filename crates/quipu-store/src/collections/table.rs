@@ -8,14 +8,14 @@
 //! 21 bytes, the value, and about 9 bytes of index.
 
 use std::hash::BuildHasher;
-use std::hint::black_box;
 use std::ops::Range;
 
 use foldhash::fast::FixedState;
 use smallvec::SmallVec;
 
+use super::cache;
 use super::cells::Cells;
-use super::index::Index;
+use super::index::{Index, PendingLookup};
 use super::memory::extrapolate;
 use super::name::{LongNames, Name};
 use super::slab::Slab;
@@ -67,28 +67,6 @@ pub(crate) struct EntryTable<E, const BLOCK: usize> {
     long: LongNames<BLOCK>,
     index: Index,
     hasher: FixedState,
-}
-
-/// A lookup whose name is hashed already. The rest takes few instructions, so the cache misses of a loop over many
-/// lookups overlap.
-#[derive(Clone, Copy)]
-pub(crate) struct PendingLookup<'a> {
-    index: &'a Index,
-    hash: u64,
-}
-
-impl PendingLookup<'_> {
-    /// Prefetches the part of the index that [`Self::guess_cell`] reads.
-    #[inline]
-    pub(crate) fn touch(self) -> u8 {
-        self.index.first_byte(self.hash).copied().unwrap_or(0)
-    }
-
-    /// Returns the cell that most likely has the name, without reading any entry. It may have another name.
-    #[inline]
-    pub(crate) fn guess_cell(self) -> Option<u32> {
-        self.index.find(self.hash, |_| true)
-    }
 }
 
 impl<V: Clone> Table<V> {
@@ -168,51 +146,53 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             .find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
     }
 
-    /// Replaces the content of `cells` with the cell of each name, or [`u32::MAX`] for a missing one. This is
-    /// faster than one search after the other, because the cache misses overlap.
-    pub(crate) fn find_all<'a>(
+    /// Replaces the content of `cells` with a [guess](PendingLookup::guess_cell) for each name, or [`u32::MAX`] if there
+    /// is none, and prefetches these entries with their names.
+    pub(crate) fn guess_all<'a>(
         &self,
-        names: impl Iterator<Item = &'a [u8]> + Clone,
+        names: impl Iterator<Item = &'a [u8]>,
         cells: &mut Vec<u32>,
     ) {
+        let mut lookups = SmallVec::<[PendingLookup<'_>; 32]>::new();
+        for name in names {
+            lookups.push(self.begin_lookup(name));
+        }
+        for lookup in &lookups {
+            lookup.prefetch();
+        }
+
         cells.clear();
-        let hashes: SmallVec<[u64; 32]> = names
-            .clone()
-            .map(|name| self.hasher.hash_one(name))
-            .collect();
-        let buckets = hashes
-            .iter()
-            .filter_map(|hash| self.index.first_byte(*hash));
-        prefetch_all(buckets, |byte| *byte);
-
-        // Take the first cell with a matching hash tag. The names are compared after the prefetch.
         cells.extend(
-            hashes
+            lookups
                 .iter()
-                .map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)),
+                .map(|lookup| lookup.guess_cell().unwrap_or(u32::MAX)),
         );
+        self.prefetch_all(cells.iter().copied());
 
-        self.prefetch(cells.iter().copied());
-        for (cell, name) in cells.iter_mut().zip(names) {
-            if *cell != u32::MAX && !self.is_at(*cell, name) {
-                *cell = self.find(name).unwrap_or(u32::MAX);
-            }
+        let entries = cells
+            .iter()
+            .filter_map(|cell| self.entries.get(*cell)?.as_ref());
+        self.long.prefetch_all(entries.map(E::name));
+    }
+
+    /// Prefetches the entry at a cell, if there is one.
+    #[inline]
+    pub(crate) fn prefetch(&self, cell: u32) {
+        if let Some(entry) = self.entries.get(cell) {
+            cache::prefetch(entry);
         }
     }
 
-    /// Loads entries into the cache.
+    /// Prefetches the entries at some cells.
     #[inline]
-    pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
-        prefetch_entries(&self.entries, cells);
+    pub(crate) fn prefetch_all(&self, cells: impl Iterator<Item = u32>) {
+        self.entries.prefetch_all(cells);
     }
 
     /// Hashes a name, and leaves the search of the index for later.
     #[inline]
     pub(crate) fn begin_lookup(&self, name: &[u8]) -> PendingLookup<'_> {
-        PendingLookup {
-            index: &self.index,
-            hash: self.hasher.hash_one(name),
-        }
+        self.index.begin_lookup(self.hasher.hash_one(name))
     }
 
     /// Returns true if the entry at a cell has this name.
@@ -259,7 +239,7 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         } = self;
         let hashes_of = |cells: &[u32]| {
             // The entries lie all over the table.
-            prefetch_entries(entries, cells.iter().copied());
+            entries.prefetch_all(cells.iter().copied());
 
             let entries = cells.iter().map(|cell| entries.get(*cell)?.as_ref());
             let names = entries.map(|entry| entry.map_or(&[][..], |entry| long.get(entry.name())));
@@ -324,31 +304,6 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             .find(|cell| self.at(*cell).is_some());
         tried.or_else(|| self.used.random(rng))
     }
-}
-
-/// Loads the entries at some cells into the cache.
-#[inline]
-fn prefetch_entries<E: Clone, const BLOCK: usize>(
-    entries: &Slab<Option<E>, BLOCK>,
-    cells: impl Iterator<Item = u32>,
-) {
-    // An entry can reach into the cache line in which the next one begins.
-    let starts = cells.filter_map(|cell| entries.rest_of_block(cell));
-    prefetch_all(starts, |rest| {
-        let is_used = |at| rest.get(at).is_some_and(Option::is_some);
-        u8::from(is_used(0) ^ is_used(1))
-    });
-}
-
-/// Loads values into the cache by reading a byte of each.
-///
-/// Cache misses overlap only within the few hundred instructions that a CPU looks ahead. Finding an address takes
-/// dozens, so all addresses are found first, and then read in a short loop.
-#[inline]
-fn prefetch_all<'a, T: ?Sized + 'a>(values: impl Iterator<Item = &'a T>, read: impl Fn(&T) -> u8) {
-    let mut addresses = SmallVec::<[&T; 64]>::new();
-    addresses.extend(values);
-    black_box(addresses.iter().fold(0, |all, value| all ^ read(value)));
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use quipu_rdb::{put_text, type_byte};
 use super::fields::FieldIndex;
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of, stored_sinces};
 use crate::causal::{Dot, History, Incarnation, NEVER};
-use crate::collections::{Container, OVERHEAD, PendingLookup, SparseArray, Timeline};
+use crate::collections::{Container, OVERHEAD, PendingLookup, SparseArray, Timeline, cache};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, SingleExpiry};
@@ -268,20 +268,33 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Prefetches a compact value, or the entry at a cell of a large collection. The result depends on
-    /// the bytes read, so that the reads are not optimized away.
+    /// Prefetches a compact value and its expiry, or an object.
     #[inline]
-    pub(crate) fn touch(self, cell: u32) -> u64 {
+    pub(super) fn prefetch(self) {
+        if let Some(expiry) = self.stored_expiry {
+            cache::prefetch(expiry);
+        }
         match self.view {
-            View::Counter([_, .., last]) => last.total().cast_unsigned(),
-            View::WrittenCounter(counter) => counter.written().touch(),
-            View::String(string) => string.touch(),
-            View::Hash(fields) => fields.touch(cell, Scalar::touch),
-            View::Set(members) => members.touch(cell),
-            View::SortedSet(scores) => {
-                scores.touch(cell, |entry| entry.score().map_or(0, f64::to_bits))
+            View::WrittenCounter(counter) => counter.written().prefetch(),
+            View::Counter(sums @ [_, _, ..]) => cache::prefetch(sums),
+            View::String(string) => string.prefetch(),
+            View::Hash(Fields::Small(block)) | View::SortedSet(SortedSet::Small(block)) => {
+                block.prefetch();
             }
-            _ => 0,
+            View::Set(Members::Small(block)) => block.prefetch(),
+            View::Object(object) => cache::prefetch(object),
+            _ => {}
+        }
+    }
+
+    /// Prefetches the entry at a cell of a large collection.
+    #[inline]
+    pub(super) fn prefetch_member(self, cell: u32) {
+        match self.view {
+            View::Hash(fields) if let Some(table) = fields.table() => table.prefetch(cell),
+            View::Set(members) if let Some(table) = members.table() => table.prefetch(cell),
+            View::SortedSet(scores) if let Some(table) = scores.table() => table.prefetch(cell),
+            _ => {}
         }
     }
 

@@ -190,7 +190,7 @@ impl Keyspace {
         for (at, &(cell, before)) in pending.iter().enumerate() {
             if at.is_multiple_of(PREFETCHED) {
                 self.table
-                    .prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
+                    .prefetch_all(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
 
             let total = self

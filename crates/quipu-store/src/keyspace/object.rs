@@ -18,7 +18,7 @@ use serde_bytes::Bytes;
 
 use super::expired::Expired;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
-use crate::collections::{Container, OVERHEAD};
+use crate::collections::{Container, OVERHEAD, cache};
 use crate::number::Number;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
@@ -152,14 +152,14 @@ impl Object {
             && self.expired.is_none()
     }
 
-    /// Prefetches the object by reading each of its cache lines. The result depends on the bytes
-    /// read, so that the reads are not optimized away.
+    /// Prefetches what the object points to, except its collections.
     #[inline]
-    pub(super) fn touch(&self) -> bool {
-        self.scalar.is_empty()
-            ^ self.parts.is_empty()
-            ^ self.expiries.is_empty()
-            ^ self.expired.is_none()
+    pub(super) fn prefetch(&self) {
+        self.scalar.prefetch();
+        self.expiries.prefetch();
+        if let Some(expired) = &self.expired {
+            cache::prefetch(&**expired);
+        }
     }
 
     /// Returns the time from which the key is hidden, or [`NEVER`](super::NEVER).

@@ -2,8 +2,6 @@
 //!
 //! Prefetching changes no result. The cells that it finds are only hints, and a lookup checks the name at each.
 
-use std::hint::black_box;
-
 use smallvec::SmallVec;
 
 use super::Keyspace;
@@ -26,7 +24,7 @@ impl Keyspace {
         };
         if others.iter().any(|[key, _]| key != first) {
             let keys = names.iter().map(|[key, _]| *key);
-            self.table.find_all(keys, &mut self.prefetched_cells);
+            self.table.guess_all(keys, &mut self.prefetched_cells);
             return self.prefetch(&self.prefetched_cells, names);
         }
 
@@ -43,8 +41,8 @@ impl Keyspace {
     }
 
     /// Prefetches what the insertion of these keys reads.
-    pub(crate) fn prefetch_new<'a>(&mut self, names: impl Iterator<Item = &'a [u8]> + Clone) {
-        self.table.find_all(names, &mut self.prefetched_cells);
+    pub(crate) fn prefetch_new<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) {
+        self.table.guess_all(names, &mut self.prefetched_cells);
     }
 
     /// Loads the content at some cells into the cache, and the members in `names`, if any.
@@ -53,43 +51,24 @@ impl Keyspace {
     /// the CPU waits for many cache misses at the same time.
     fn prefetch(&self, cells: &[u32], names: &[[&[u8]; 2]]) {
         let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
-        let mut small_values = SmallVec::<[Content<'_>; PREFETCHED]>::new();
         let mut lookups = MemberLookups::new();
-        if !self.expiries.is_empty() {
-            let expiries = cells
-                .iter()
-                .filter_map(|cell| self.side.expiries.get(*cell));
-            black_box(expiries.fold(0, |all, expiry| all ^ expiry.until()));
-        }
         for (index, cell) in cells.iter().enumerate() {
             let Some(content) = self.content_at(*cell) else {
                 continue;
             };
-            match (content.view, names.get(index)) {
-                (View::Object(object), _) => objects.push(object),
-                (View::Counter([_]), _) | (_, None) => {}
-                (_, Some([_, member])) => match content.begin_lookup(member) {
-                    Some(lookup) => lookups.push((content, lookup)),
-                    None => small_values.push(content),
-                },
+            content.prefetch();
+            if let View::Object(object) = content.view {
+                objects.push(object);
+            } else if let Some([_, member]) = names.get(index)
+                && let Some(lookup) = content.begin_lookup(member)
+            {
+                lookups.push((content, lookup));
             }
         }
 
-        black_box(
-            objects
-                .iter()
-                .fold(false, |all, object| all ^ object.touch()),
-        );
-        black_box(objects.iter().fold(0, |all, object| {
-            let expired = object.expired.as_ref();
-            all ^ object.scalar.touch() ^ object.expiries.touch() ^ expired.map_or(0, |it| it.until)
-        }));
-
-        black_box(
-            small_values
-                .iter()
-                .fold(0, |all, value| all ^ value.touch(u32::MAX)),
-        );
+        for object in &objects {
+            object.prefetch();
+        }
         prefetch_members(&lookups);
     }
 
@@ -102,7 +81,7 @@ impl Keyspace {
             let batch: SmallVec<[(u64, u32); PREFETCHED]> =
                 entries.by_ref().take(PREFETCHED).collect();
             let cells: SmallVec<[u32; PREFETCHED]> = batch.iter().map(|(_, cell)| *cell).collect();
-            self.table.prefetch(cells.iter().copied());
+            self.table.prefetch_all(cells.iter().copied());
             self.prefetch(&cells, &[]);
             (!batch.is_empty()).then_some(batch)
         });
@@ -123,18 +102,14 @@ impl Keyspace {
 
 /// Prefetches the index buckets of members, and then their entries.
 fn prefetch_members(lookups: &MemberLookups<'_>) {
-    black_box(
-        lookups
-            .iter()
-            .fold(0, |all, (_, lookup)| all ^ lookup.touch()),
-    );
-
-    let cells: SmallVec<[u32; PREFETCHED]> = lookups
-        .iter()
-        .map(|(_, lookup)| lookup.guess_cell().unwrap_or(u32::MAX))
-        .collect();
-    let members = lookups.iter().zip(&cells);
-    black_box(members.fold(0, |all, ((content, _), cell)| all ^ content.touch(*cell)));
+    for (_, lookup) in lookups {
+        lookup.prefetch();
+    }
+    for (content, lookup) in lookups {
+        if let Some(cell) = lookup.guess_cell() {
+            content.prefetch_member(cell);
+        }
+    }
 }
 
 #[cfg(test)]

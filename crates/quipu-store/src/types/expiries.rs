@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, HELD, History, Incarnation, NEVER, interval, real_expiry};
-use crate::collections::memory;
+use crate::collections::{cache, memory};
 use crate::types::string::value::clock;
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every key with a TTL.
@@ -215,10 +215,9 @@ impl Expiries {
         self.0.iter()
     }
 
-    /// Prefetches the expiries by reading the last one.
     #[inline]
-    pub(crate) fn touch(&self) -> u64 {
-        self.0.last().map_or(0, |expiry| expiry.until)
+    pub(crate) fn prefetch(&self) {
+        cache::prefetch(&self.0[..]);
     }
 
     /// Returns the memory outside of this value, in bytes.

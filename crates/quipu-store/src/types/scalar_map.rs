@@ -82,16 +82,6 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Prefetches the block, or the entry at a cell by calling `read`. The result depends on the
-    /// bytes read, so that the reads are not optimized away.
-    #[inline]
-    pub(crate) fn touch(&self, cell: u32, read: impl FnOnce(&T::Entry) -> u64) -> u64 {
-        match self {
-            Self::Small(block) => block.touch(),
-            Self::Large(large) => large.table().value_at(cell).map_or(0, read),
-        }
-    }
-
     /// Returns the number of scalars that have a value.
     pub(crate) fn len(&self) -> usize {
         match self {

@@ -230,19 +230,6 @@ impl Members {
         }
     }
 
-    /// Prefetches the block, or the member at a cell. The result depends on the bytes read, so that
-    /// the reads are not optimized away.
-    #[inline]
-    pub(crate) fn touch(&self, cell: u32) -> u64 {
-        match self {
-            Self::Small(block) => block.touch(),
-            Self::Large(large) => large
-                .table
-                .value_at(cell)
-                .map_or(0, |[.., last]| (*last).into()),
-        }
-    }
-
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Small(block) => block.parts().count(),

@@ -59,7 +59,7 @@ use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::partial_sum::{PackedSum, PartialSum};
 use super::expiries::RANKED;
 use crate::causal::{Author, Dot, History, Incarnation};
-use crate::collections::memory;
+use crate::collections::{cache, memory};
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, record_latest};
 pub(crate) use edit_log::EditLog;
@@ -243,14 +243,15 @@ impl Scalar {
             || has_bits()
     }
 
-    /// Prefetches the written value and the increments by reading the start of each.
+    /// Prefetches what the scalar points to.
     #[inline]
-    pub(crate) fn touch(&self) -> u64 {
-        let byte = self
-            .write
-            .as_ref()
-            .and_then(|write| write.value.bytes().first());
-        byte.map_or(0, |byte| (*byte).into()) ^ self.increments().first().map_or(0, |sum| sum.first)
+    pub(crate) fn prefetch(&self) {
+        if let Some(write) = &self.write {
+            cache::prefetch(write.value.bytes());
+        }
+        if let Some(more) = &self.more {
+            cache::prefetch(&**more);
+        }
     }
 
     /// Returns true if there is neither a value nor metadata.

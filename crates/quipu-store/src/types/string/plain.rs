@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use super::Scalar;
 use super::value::{ScalarWrite, Value, clock};
 use crate::causal::{Dot, Incarnation, NEVER};
+use crate::collections::cache;
 use crate::types::expiries::{Expiry, SingleExpiry};
 use crate::varint;
 
@@ -126,12 +127,11 @@ impl PlainString {
         }
     }
 
-    /// Prefetches the string. The result depends on the bytes read, so that the reads are not optimized away.
     #[inline]
-    pub(crate) fn touch(&self) -> u64 {
+    pub(crate) fn prefetch(&self) {
         match self {
-            Self::Short(bytes) => (bytes[0] ^ bytes[bytes.len() - 1]).into(),
-            Self::Long(scalar) => scalar.touch(),
+            Self::Short(bytes) => cache::prefetch(&**bytes),
+            Self::Long(scalar) => scalar.prefetch(),
         }
     }
 }

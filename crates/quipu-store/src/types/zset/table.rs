@@ -140,6 +140,11 @@ impl Scores for Table<ScoreEntry> {
         self.at(cell).map_or(&[], |(name, _)| name)
     }
 
+    #[inline]
+    fn prefetch_at(&self, cell: u32) {
+        self.prefetch(cell);
+    }
+
     fn exceed_cache(&self) -> bool {
         self.end() > MAX_CACHED
     }
