@@ -88,6 +88,12 @@ impl File for OpenFile {
         self.0.sync_data()
     }
 
+    #[cfg(target_os = "linux")]
+    fn drop_cache(&self) {
+        // If the advice is refused, the pages stay until the system needs them.
+        let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     /// Returns the inode number and the creation time, which tell this file from a copy of it.
     fn mark(&self) -> io::Result<u128> {
         let metadata = self.0.metadata()?;

@@ -83,6 +83,8 @@ impl<F: Files> DataDirWriter<F> {
         let mut written = append_rope(file, &record, 0);
         if *size >= next_sync {
             written = written.and_then(|()| file.sync());
+            // The page cache would otherwise hold a second copy of the data.
+            file.drop_cache();
         }
         if let Err(error) = written {
             self.abort_snapshot(error);
@@ -196,5 +198,88 @@ impl<F: Files> DataDirWriter<F> {
     /// Returns true if the WAL files or the synced position differ from the manifest. A new snapshot does not count.
     pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
         self.manifest.synced != synced || self.manifest.segments != segments
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// A directory with one file, which only counts its bytes in the page cache.
+    #[derive(Default)]
+    struct PageCache {
+        dirty: Cell<u64>,
+        clean: Cell<u64>,
+    }
+
+    impl Files for &PageCache {
+        type File = Self;
+
+        fn list(&self) -> io::Result<Vec<String>> {
+            unreachable!()
+        }
+
+        fn open(&self, _: &str) -> io::Result<Self> {
+            unreachable!()
+        }
+
+        fn create(&self, _: &str) -> io::Result<Self> {
+            Ok(self)
+        }
+
+        fn rename(&self, _: &str, _: &str) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn remove(&self, _: &str) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    impl File for &PageCache {
+        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<usize> {
+            unreachable!()
+        }
+
+        fn append(&self, bytes: &[u8]) -> io::Result<()> {
+            self.dirty.update(|dirty| dirty + bytes.len() as u64);
+            Ok(())
+        }
+
+        fn cut(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            self.clean.update(|clean| clean + self.dirty.take());
+            Ok(())
+        }
+
+        fn drop_cache(&self) {
+            self.clean.set(0);
+        }
+
+        fn mark(&self) -> io::Result<u128> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn a_snapshot_does_not_fill_the_page_cache() {
+        let cache = PageCache::default();
+        let mut writer = DataDirWriter::new(&cache, Some(0));
+        let part = Rope::from(vec![1; CHUNK]);
+
+        writer.begin_snapshot();
+        while writer.unfinished_size().unwrap() < 3 * SYNC_EVERY {
+            writer.add_part(&part);
+            assert!(cache.dirty.get() + cache.clean.get() <= SYNC_EVERY);
+        }
     }
 }

@@ -102,6 +102,9 @@ pub trait File: Clone {
     /// Makes the content durable.
     fn sync(&self) -> io::Result<()>;
 
+    /// Advises the system to drop the synced content from its page cache, because it will not be read soon.
+    fn drop_cache(&self) {}
+
     /// Returns a fingerprint that differs for every copy of the file. A rename does not change it.
     fn mark(&self) -> io::Result<u128>;
 }
