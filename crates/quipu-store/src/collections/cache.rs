@@ -5,14 +5,17 @@ use smallvec::SmallVec;
 /// The size of a cache line on most CPUs, in bytes.
 const LINE: usize = 64;
 
-/// Maximum number of bytes that are prefetched of one value. The CPU detects a longer sequential read by itself.
+/// The locality hint that selects the L1 cache.
+const L1: i32 = 0;
+
+/// Maximum number of bytes to prefetch for one value. The CPU detects a longer sequential read by itself.
 const MAX_PREFETCHED: usize = 8 * LINE;
 
 /// Prefetches a value or a slice, but nothing that it points to.
 #[inline]
 pub(crate) fn prefetch<T: ?Sized>(value: &T) {
     let start = std::ptr::from_ref(value).cast::<u8>();
-    let prefetch_at = |offset| branches::prefetch_read_data::<u8, 0>(start.wrapping_add(offset));
+    let prefetch_at = |offset| branches::prefetch_read_data::<u8, L1>(start.wrapping_add(offset));
     let Some(last) = size_of_val(value).min(MAX_PREFETCHED).checked_sub(1) else {
         return;
     };
@@ -28,8 +31,9 @@ pub(crate) fn prefetch<T: ?Sized>(value: &T) {
 
 /// Prefetches values that lie far apart.
 ///
-/// A prefetch still waits for a TLB miss, and these overlap only within the few hundred instructions that a CPU looks
-/// ahead. Finding an address takes dozens, so all addresses are found first, and then prefetched in a short loop.
+/// A prefetch still stalls on a TLB miss. Such misses overlap only within the few hundred instructions that a CPU
+/// looks ahead, and finding an address takes dozens. So this finds all addresses first, and then prefetches them in a
+/// short loop.
 #[inline]
 pub(super) fn prefetch_all<'a, T: ?Sized + 'a>(values: impl Iterator<Item = &'a T>) {
     let mut addresses = SmallVec::<[&T; 64]>::new();

@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn splits_rehash_few_cells() {
-        // The first cells use up their split bits. Without these bits, an average cell would be rehashed 1.4 times.
+        // With this many cells, the oldest ones use up their split bits.
         let rehashed = fill(0..300_000);
         assert!(rehashed < 100_000, "{rehashed}");
     }

@@ -65,7 +65,7 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         }
     }
 
-    /// Prefetches those of some names that are long: first their pointers, and then their bytes.
+    /// Prefetches the long names among `names`: first their pointers, and then their bytes.
     #[inline]
     pub(super) fn prefetch_all<'a>(&self, names: impl Iterator<Item = &'a Name> + Clone) {
         let Some(long) = &self.0 else { return };
