@@ -38,6 +38,9 @@
 //! [fatal](Error::fatal) error, such as running out of memory. Infinite recursion raises an error and does not use
 //! the native stack. [`Machine::stop`] frees the objects that neither a global variable nor the host holds.
 //!
+//! The nesting of source code and data is limited too. In every build profile, the deepest program fits into the 2 MiB
+//! of stack that Rust gives a new thread.
+//!
 //! # Differences from Lua 5.1
 //!
 //! There are no files, no processes, no `debug` and no function environments. Metatables have no `__gc` and `__mode`.

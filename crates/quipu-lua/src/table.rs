@@ -319,14 +319,13 @@ impl Table {
     /// Returns all keys with their values.
     pub fn entries(&self) -> impl Iterator<Item = (Value, Value)> {
         let mut slot = 0;
-        std::iter::from_fn(move || {
-            let (key, value) = self.0.parts.borrow().next_from(&mut slot, &self.0.meter);
-            if key.is_nil() {
-                None
-            } else {
-                Some((key, value))
-            }
-        })
+        std::iter::from_fn(move || self.next_entry(&mut slot))
+    }
+
+    /// Returns the first entry at or after `slot`, and advances `slot` past it.
+    pub(crate) fn next_entry(&self, slot: &mut usize) -> Option<(Value, Value)> {
+        let (key, value) = self.0.parts.borrow().next_from(slot, &self.0.meter);
+        (!key.is_nil()).then_some((key, value))
     }
 
     /// Appends an element, which must not be `nil`. The table must contain only elements that were added this way.

@@ -467,6 +467,70 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     }
 }
 
+/// The depth limits must hold in an unoptimized build too, whose stack frames are several times as large.
+#[test]
+fn the_deepest_programs_fit_into_the_documented_stack() {
+    let check = || {
+        let mut machine = Machine::new(7);
+        // Native functions call each other directly, so the work begins deep in the stack.
+        let mut assert_succeeds = |call: &str| {
+            let program = format!(
+                "return type((select(-1, pcall({}{call}))))",
+                "pcall, ".repeat(190)
+            );
+            let result = run(&mut machine, &program, MAX_STEPS);
+            assert!(
+                matches!(&*result, r#"["function"]"# | r#"["table"]"#),
+                "{call:.80}: {result}"
+            );
+        };
+
+        for (open, close, depth) in [
+            ("(", ")", 185),
+            ("{x = ", "}", 185),
+            ("not ", "", 185),
+            ("x ^ ", "", 185),
+            ("f(", ")", 185),
+            ("function() return ", " end", 92),
+            ("function() if x then x = ", " end end", 61),
+        ] {
+            for two_steps in [
+                " + x + x",
+                " and x and x",
+                " == x == x",
+                ".x.x",
+                ".x()",
+                ".x:f()",
+                ":f():f()",
+            ] {
+                // Operators and calls around the chain count towards its height.
+                let height = if matches!(open, "x ^ " | "f(") {
+                    1000 - depth
+                } else {
+                    1000
+                };
+                let [open, chain, close] = [
+                    open.repeat(depth),
+                    two_steps.repeat(height / 2),
+                    close.repeat(depth),
+                ];
+                assert_succeeds(&format!("loadstring, 'return {open}(x{chain}){close}'"));
+            }
+        }
+
+        assert_succeeds(r"cmsgpack.unpack, ('\145'):rep(200) .. '\1'");
+        assert_succeeds(
+            "cjson.decode, cjson.encode(cjson.decode(('['):rep(1000) .. (']'):rep(1000)))",
+        );
+        assert_succeeds(
+            r#"cjson.decode, cjson.encode(cjson.decode(('{"a":'):rep(1000) .. 1 .. ('}'):rep(1000)))"#,
+        );
+    };
+
+    let thread = std::thread::Builder::new().stack_size(2 << 20).spawn(check);
+    thread.expect("a thread").join().expect("no failure");
+}
+
 /// Replaces random tokens of the recorded test scripts of `quipu-store`. No result may cause a panic.
 #[test]
 fn corrupt_programs_do_not_panic() {

@@ -114,10 +114,10 @@ impl Compiler<'_> {
     /// Compiles an expression into a newly allocated register, and returns that register.
     pub(super) fn push(&mut self, expr: &Expr) -> Result<u8, SyntaxError> {
         match expr {
-            Expr::Call(call) => return self.call(call, 1),
-            Expr::Single(inner) => return self.push(inner),
-            Expr::Function(function) => return self.function(function),
-            Expr::Table(fields, line) => return self.table(fields, *line),
+            Expr::Call(call) => self.call(call, 1),
+            Expr::Single(inner) => self.push(inner),
+            Expr::Function(function) => self.function(function),
+            Expr::Table(fields, line) => self.table(fields, *line),
             Expr::And(pair) | Expr::Or(pair) => {
                 let to = self.push(&pair.0)?;
                 let jump = self.emit(Op::If {
@@ -128,18 +128,36 @@ impl Compiler<'_> {
                 self.free = to;
                 self.push(&pair.1)?;
                 self.patch_to_here(&[jump]);
-                return Ok(to);
+                Ok(to)
             }
-            _ => {}
+            _ => self.push_computed(expr),
+        }
+    }
+
+    /// Like [`push`](Self::push), for the expressions that [`compute`](Self::compute) supports.
+    fn push_computed(&mut self, expr: &Expr) -> Result<u8, SyntaxError> {
+        // A chain such as `a.b.c + d + e` is as deep as it is long, so recursion would take much native stack.
+        let mut innermost = expr;
+        let mut outer = Vec::new();
+        while let Some((left, right)) = operand_pair(innermost)
+            && operand_pair(left).is_some()
+        {
+            outer.push((innermost, right));
+            innermost = left;
         }
 
         // Checks that the register exists, but leaves it free for the operands until the result is computed.
-        let to = self.free;
-        self.allocate(1)?;
+        let to = self.allocate(1)?;
         self.free = to;
-        self.compute(expr, to)?;
-        self.free = to;
-        self.allocate(1)
+        self.compute(innermost, to)?;
+        self.free = to + 1;
+
+        while let Some((operation, right)) = outer.pop() {
+            let y = self.operand(right)?;
+            self.emit_operation(operation, [to.into(), y], to);
+            self.free = to + 1;
+        }
+        Ok(to)
     }
 
     /// Compiles an expression into the register `to`. All operands are read before `to` is written, so `to` may be one
@@ -161,12 +179,6 @@ impl Compiler<'_> {
                 let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::GetGlobal { to, index });
             }
-            Expr::Index(pair, line) => {
-                let [x, y] = self.operands([&pair.0, &pair.1])?;
-                self.line = *line;
-                self.record_operand_name(0, &pair.0);
-                self.emit(Op::Get { to, x, y });
-            }
             Expr::Unary(operator, operand, line) if self.as_constant(expr).is_none() => {
                 let x = self.operand(operand)?;
                 self.line = *line;
@@ -178,7 +190,10 @@ impl Compiler<'_> {
                 });
             }
             Expr::Binary(Binary::Concat, ..) => self.concat(expr, to)?,
-            Expr::Binary(operator, pair, line) => self.binary(*operator, pair, *line, to)?,
+            Expr::Binary(_, pair, _) | Expr::Index(pair, _) => {
+                let operands = self.operands([&pair.0, &pair.1])?;
+                self.emit_operation(expr, operands, to);
+            }
             Expr::Varargs => _ = self.emit(Op::Varargs { to, count: 1 }),
             Expr::Nil => _ = self.emit(Op::Nil { to, count: 1 }),
             Expr::Bool(value) => _ = self.emit(Op::Bool { to, value: *value }),
@@ -191,38 +206,38 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Compiles arithmetic or a comparison into the register `to`.
-    fn binary(
-        &mut self,
-        operator: Binary,
-        pair: &(Expr, Expr),
-        line: u32,
-        to: u8,
-    ) -> Result<(), SyntaxError> {
-        if is_comparison(operator) {
-            self.compare(operator, pair, line, true)?;
-            let jump = self.emit(Op::Jump { to: 0 });
-            self.emit(Op::Bool { to, value: false });
-            let end = self.emit(Op::Jump { to: 0 });
-            self.patch_to_here(&[jump]);
-            self.emit(Op::Bool { to, value: true });
-            self.patch_to_here(&[end]);
-            return Ok(());
+    /// Emits the instructions of an expression whose [`operand_pair`] is compiled already. The result goes into `to`.
+    fn emit_operation(&mut self, expr: &Expr, [x, y]: [u16; 2], to: u8) {
+        match expr {
+            Expr::Index(pair, line) => {
+                self.line = *line;
+                self.record_operand_name(0, &pair.0);
+                self.emit(Op::Get { to, x, y });
+            }
+            Expr::Binary(operator, _, line) if is_comparison(*operator) => {
+                self.compare(*operator, [x, y], *line, true);
+                let jump = self.emit(Op::Jump { to: 0 });
+                self.emit(Op::Bool { to, value: false });
+                let end = self.emit(Op::Jump { to: 0 });
+                self.patch_to_here(&[jump]);
+                self.emit(Op::Bool { to, value: true });
+                self.patch_to_here(&[end]);
+            }
+            Expr::Binary(operator, pair, line) => {
+                self.line = *line;
+                self.record_operand_name(0, &pair.0);
+                self.record_operand_name(1, &pair.1);
+                self.emit(match operator {
+                    Binary::Add => Op::Add { to, x, y },
+                    Binary::Subtract => Op::Subtract { to, x, y },
+                    Binary::Multiply => Op::Multiply { to, x, y },
+                    Binary::Divide => Op::Divide { to, x, y },
+                    Binary::Modulo => Op::Modulo { to, x, y },
+                    _ => Op::Power { to, x, y },
+                });
+            }
+            _ => unreachable!("no other expression has a pair of operands"),
         }
-
-        let [x, y] = self.operands([&pair.0, &pair.1])?;
-        self.line = line;
-        self.record_operand_name(0, &pair.0);
-        self.record_operand_name(1, &pair.1);
-        self.emit(match operator {
-            Binary::Add => Op::Add { to, x, y },
-            Binary::Subtract => Op::Subtract { to, x, y },
-            Binary::Multiply => Op::Multiply { to, x, y },
-            Binary::Divide => Op::Divide { to, x, y },
-            Binary::Modulo => Op::Modulo { to, x, y },
-            _ => Op::Power { to, x, y },
-        });
-        Ok(())
     }
 
     /// Compiles a whole sequence such as `a .. b .. c` to one instruction.
@@ -253,17 +268,7 @@ impl Compiler<'_> {
     }
 
     /// Emits a comparison. The instruction after it runs only if the result equals `expected`.
-    fn compare(
-        &mut self,
-        operator: Binary,
-        pair: &(Expr, Expr),
-        line: u32,
-        expected: bool,
-    ) -> Result<(), SyntaxError> {
-        let free = self.free;
-        let [x, y] = self.operands([&pair.0, &pair.1])?;
-        self.free = free;
-
+    fn compare(&mut self, operator: Binary, [x, y]: [u16; 2], line: u32, expected: bool) {
         self.line = line;
         self.emit(match operator {
             Binary::Equal => Op::Equal { x, y, expected },
@@ -285,7 +290,6 @@ impl Compiler<'_> {
             },
             _ => Op::LessEqual { x, y, expected },
         });
-        Ok(())
     }
 
     /// Emits jumps that are taken if the truthiness of a condition equals `expected`, and adds them to `jumps` for
@@ -311,7 +315,10 @@ impl Compiler<'_> {
                 self.patch_to_here(&skips);
             }
             Expr::Binary(operator, pair, line) if is_comparison(*operator) => {
-                self.compare(*operator, pair, *line, expected)?;
+                let free = self.free;
+                let operands = self.operands([&pair.0, &pair.1])?;
+                self.free = free;
+                self.compare(*operator, operands, *line, expected);
                 jumps.push(self.emit(Op::Jump { to: 0 }));
             }
             _ => {
@@ -650,6 +657,15 @@ impl Compiler<'_> {
             _ => return Err(self.error(Reason::Syntax)),
         }
         Ok(())
+    }
+}
+
+/// Returns the two operands of an index expression, of arithmetic or of a comparison.
+fn operand_pair(expr: &Expr) -> Option<&(Expr, Expr)> {
+    match expr {
+        Expr::Binary(Binary::Concat, ..) => None,
+        Expr::Binary(_, pair, _) | Expr::Index(pair, _) => Some(pair),
+        _ => None,
     }
 }
 

@@ -1,6 +1,8 @@
 //! `cjson`: its settings and its encoder. The decoder is in `json_reader.rs`.
 
-use smallvec::smallvec;
+use std::ops::RangeInclusive;
+
+use smallvec::{SmallVec, smallvec};
 
 use super::json_reader::Reader;
 use crate::job::JobError;
@@ -17,8 +19,13 @@ const TABLE_STEPS: usize = 10;
 /// Bytes of a string that are escaped without a pause.
 const CHUNK: usize = 1 << 16;
 
-/// Maximum nesting depth, whatever the settings allow. Encoding and decoding use native stack for each level.
-pub(super) const MAX_DEPTH: i64 = 1000;
+/// Maximum nesting depth, whatever the settings allow.
+const MAX_DEPTH: i64 = 1000;
+
+/// True if a nesting depth exceeds the limit of a setting, or [`MAX_DEPTH`].
+pub(super) fn is_too_deep(depth: usize, limit: i64) -> bool {
+    depth > limit.min(MAX_DEPTH) as usize
+}
 
 /// The settings of `cjson`, with its defaults.
 #[derive(Clone, Copy)]
@@ -202,7 +209,7 @@ fn set_integer(
     call: &mut Call<'_>,
     index: usize,
     value: &mut i64,
-    range: std::ops::RangeInclusive<i64>,
+    range: RangeInclusive<i64>,
 ) -> Result<(), Error> {
     *value = call.integer_or(index, *value)?;
     if !range.contains(value) {
@@ -280,12 +287,24 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
             bytes: factory.0.buffer(),
             factory,
         };
-        writer.value(&value, 0).await?;
+        writer.document(value).await?;
         Ok(smallvec![writer.factory.text_from_buffer(writer.bytes)?])
     })
 }
 
-/// The JSON encoder.
+/// A table that the encoder has begun to write, with the position of its next element.
+enum OpenTable {
+    Array {
+        table: Table,
+        indices: RangeInclusive<i64>,
+    },
+    Object {
+        table: Table,
+        slot: usize,
+    },
+}
+
+/// The JSON encoder. It does not recurse, so nested tables take no native stack.
 struct Writer {
     settings: Settings,
     factory: Factory,
@@ -297,19 +316,45 @@ fn unsupported(value: &Value, reason: &str) -> JobError {
 }
 
 impl Writer {
-    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), JobError> {
+    /// Writes a value with everything that it contains.
+    async fn document(&mut self, root: Value) -> Result<(), JobError> {
+        let mut open = SmallVec::<[OpenTable; 4]>::new();
+        let mut next = Some(root);
+        loop {
+            match next {
+                Some(Value::Table(table)) => {
+                    open.push(self.open_table(table, open.len() + 1)?);
+                    self.factory.work(TABLE_STEPS).await;
+                }
+                Some(scalar) => {
+                    self.scalar(&scalar).await?;
+                    self.factory.work(VALUE_STEPS).await;
+                }
+                None => {
+                    let is_array = matches!(open.pop(), Some(OpenTable::Array { .. }));
+                    self.bytes.push(if is_array { b']' } else { b'}' });
+                    self.factory.work(VALUE_STEPS).await;
+                }
+            }
+            self.factory.check_memory(self.bytes.len())?;
+
+            let Some(innermost) = open.last_mut() else {
+                return Ok(());
+            };
+            next = self.begin_element(innermost).await?;
+        }
+    }
+
+    async fn scalar(&mut self, value: &Value) -> Result<(), JobError> {
         match value {
             Value::Nil | Value::Null => self.bytes.extend(b"null"),
             Value::False => self.bytes.extend(b"false"),
             Value::True => self.bytes.extend(b"true"),
             Value::Number(number) => self.number(number.get())?,
             Value::Text(text) => self.quoted(text.bytes()).await?,
-            Value::Table(table) => Box::pin(self.table(table, depth + 1)).await?,
             other => return Err(unsupported(other, "type not supported")),
         }
-
-        self.factory.work(VALUE_STEPS).await;
-        self.factory.check_memory(self.bytes.len())
+        Ok(())
     }
 
     fn number(&mut self, number: f64) -> Result<(), JobError> {
@@ -365,43 +410,62 @@ impl Writer {
         }
     }
 
-    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), JobError> {
-        if depth > self.settings.encode_depth.min(MAX_DEPTH) {
+    /// Writes the opening bracket of a table. The outermost one has the depth 1.
+    fn open_table(&mut self, table: Table, depth: usize) -> Result<OpenTable, JobError> {
+        if is_too_deep(depth, self.settings.encode_depth) {
             return Err(JobError::Raised(format!(
                 "Cannot serialise, excessive nesting ({depth})"
             )));
         }
-        self.factory.work(TABLE_STEPS).await;
 
-        let length = self.length(table)?;
-        if length > 0 {
-            for index in 1..=length {
-                self.bytes.push(if index == 1 { b'[' } else { b',' });
-                self.value(&table.get(&Value::from(index as f64)), depth)
-                    .await?;
-            }
-            self.bytes.push(b']');
-            return Ok(());
+        let indices = 1..=self.length(&table)?;
+        if indices.is_empty() {
+            self.bytes.push(b'{');
+            Ok(OpenTable::Object { table, slot: 0 })
+        } else {
+            self.bytes.push(b'[');
+            Ok(OpenTable::Array { table, indices })
         }
+    }
 
-        self.bytes.push(b'{');
-        for (index, (key, value)) in table.entries().enumerate() {
-            if index > 0 {
-                self.bytes.push(b',');
-            }
-            match &key {
-                Value::Text(text) => self.quoted(text.bytes()).await?,
-                Value::Number(number) => {
-                    self.bytes.push(b'"');
-                    self.number(number.get())?;
-                    self.bytes.push(b'"');
+    /// Writes the comma and the key before a table's next element, and returns the element.
+    async fn begin_element(&mut self, open: &mut OpenTable) -> Result<Option<Value>, JobError> {
+        match open {
+            OpenTable::Array { table, indices } => {
+                let Some(index) = indices.next() else {
+                    return Ok(None);
+                };
+                if index > 1 {
+                    self.bytes.push(b',');
                 }
-                other => return Err(unsupported(other, "table key must be a number or string")),
+                Ok(Some(table.get(&Value::from(index as f64))))
             }
-            self.bytes.push(b':');
-            self.value(&value, depth).await?;
+            OpenTable::Object { table, slot } => {
+                let is_first = *slot == 0;
+                let Some((key, value)) = table.next_entry(slot) else {
+                    return Ok(None);
+                };
+                if !is_first {
+                    self.bytes.push(b',');
+                }
+                self.key(&key).await?;
+                Ok(Some(value))
+            }
         }
-        self.bytes.push(b'}');
+    }
+
+    /// Writes the key of an object's member, and its colon.
+    async fn key(&mut self, key: &Value) -> Result<(), JobError> {
+        match key {
+            Value::Text(text) => self.quoted(text.bytes()).await?,
+            Value::Number(number) => {
+                self.bytes.push(b'"');
+                self.number(number.get())?;
+                self.bytes.push(b'"');
+            }
+            other => return Err(unsupported(other, "table key must be a number or string")),
+        }
+        self.bytes.push(b':');
         Ok(())
     }
 

@@ -1,9 +1,12 @@
 //! The decoder of `cjson`. Its error messages equal those in Redis.
 
-use super::json::{MAX_DEPTH, Settings};
+use smallvec::SmallVec;
+
+use super::json::{Settings, is_too_deep};
 use crate::job::JobError;
 use crate::native::Factory;
 use crate::number::parse_number;
+use crate::table::Table;
 use crate::text::PARSE_COST;
 use crate::value::Value;
 
@@ -18,7 +21,30 @@ enum Token {
     Error(&'static str),
 }
 
-/// A recursive descent JSON parser that can pause between values.
+/// An array or an object whose closing bracket has not been read yet.
+struct OpenTable {
+    table: Table,
+    is_object: bool,
+    /// In an object, the key of the value that is being read.
+    key: Value,
+}
+
+impl OpenTable {
+    fn insert(&self, value: Value) {
+        if self.is_object {
+            self.table.set(&self.key, value);
+        } else {
+            self.table.push(value);
+        }
+    }
+
+    const fn is_closed_by(&self, token: &Token) -> bool {
+        let bracket = if self.is_object { b'}' } else { b']' };
+        matches!(token, Token::Symbol(symbol) if *symbol == bracket)
+    }
+}
+
+/// A JSON parser that can pause between values. It does not recurse, so nested values take no native stack.
 pub(super) struct Reader<'a> {
     text: &'a [u8],
     at: usize,
@@ -41,8 +67,7 @@ impl<'a> Reader<'a> {
 
     /// Parses the whole input as one value.
     pub(super) async fn document(&mut self) -> Result<Value, JobError> {
-        let token = self.next();
-        let value = self.value(token, 0).await?;
+        let value = self.value().await?;
         match self.next() {
             Token::End => Ok(value),
             other => Err(self.unexpected("the end", &other)),
@@ -71,72 +96,83 @@ impl<'a> Reader<'a> {
         ))
     }
 
-    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, JobError> {
-        self.factory.check_memory(0)?;
-        self.factory.work(VALUE_STEPS).await;
-        match token {
-            Token::Value(value) => Ok(value),
-            Token::Symbol(b'{') => Box::pin(self.object(depth + 1)).await,
-            Token::Symbol(b'[') => Box::pin(self.array(depth + 1)).await,
-            other => Err(self.unexpected("value", &other)),
+    /// Reads a value with everything that it contains.
+    async fn value(&mut self) -> Result<Value, JobError> {
+        let mut open = SmallVec::<[OpenTable; 4]>::new();
+        let mut token = self.next();
+        loop {
+            if let Some(parent) = open.last_mut().filter(|parent| parent.is_object) {
+                parent.key = self.key(token)?;
+                token = self.next();
+            }
+
+            self.factory.check_memory(0)?;
+            self.factory.work(VALUE_STEPS).await;
+            let mut value = match token {
+                Token::Value(value) => value,
+                Token::Symbol(bracket @ (b'{' | b'[')) => {
+                    let child = self.open_table(bracket, open.len() + 1)?;
+                    token = self.next();
+                    if !child.is_closed_by(&token) {
+                        open.push(child);
+                        continue;
+                    }
+                    Value::Table(child.table)
+                }
+                other => return Err(self.unexpected("value", &other)),
+            };
+
+            // The last element of a table completes that table, which may be the last element of its parent.
+            loop {
+                let Some(parent) = open.last() else {
+                    return Ok(value);
+                };
+                parent.insert(value);
+                if self.has_more_elements(parent)? {
+                    break;
+                }
+                value = Value::Table(parent.table.clone());
+                open.pop();
+            }
+            token = self.next();
         }
     }
 
-    fn check_depth(&self, depth: i64) -> Result<(), JobError> {
-        if depth > self.settings.decode_depth.min(MAX_DEPTH) {
+    /// Creates the table for an opening bracket. The outermost one has the depth 1.
+    fn open_table(&self, bracket: u8, depth: usize) -> Result<OpenTable, JobError> {
+        if is_too_deep(depth, self.settings.decode_depth) {
             let at = self.begin + 1;
             return Err(JobError::Raised(format!(
                 "Found too many nested data structures ({depth}) at character {at}"
             )));
         }
-        Ok(())
+
+        Ok(OpenTable {
+            table: self.factory.table(0, 0),
+            is_object: bracket == b'{',
+            key: Value::Nil,
+        })
     }
 
-    async fn object(&mut self, depth: i64) -> Result<Value, JobError> {
-        self.check_depth(depth)?;
-        let table = self.factory.table(0, 0);
-        let mut token = self.next();
-        if matches!(token, Token::Symbol(b'}')) {
-            return Ok(Value::Table(table));
-        }
-
-        loop {
-            let key = match token {
-                Token::Value(key @ Value::Text(_)) => key,
-                other => return Err(self.unexpected("object key string", &other)),
-            };
-            match self.next() {
-                Token::Symbol(b':') => {}
-                other => return Err(self.unexpected("colon", &other)),
-            }
-
-            let value = self.next();
-            table.set(&key, self.value(value, depth).await?);
-            match self.next() {
-                Token::Symbol(b'}') => return Ok(Value::Table(table)),
-                Token::Symbol(b',') => token = self.next(),
-                other => return Err(self.unexpected("comma or object end", &other)),
-            }
+    /// Returns the key that `token` must be, and reads the colon after it.
+    fn key(&mut self, token: Token) -> Result<Value, JobError> {
+        let Token::Value(key @ Value::Text(_)) = token else {
+            return Err(self.unexpected("object key string", &token));
+        };
+        match self.next() {
+            Token::Symbol(b':') => Ok(key),
+            other => Err(self.unexpected("colon", &other)),
         }
     }
 
-    async fn array(&mut self, depth: i64) -> Result<Value, JobError> {
-        self.check_depth(depth)?;
-        let table = self.factory.table(0, 0);
-        let mut token = self.next();
-        if matches!(token, Token::Symbol(b']')) {
-            return Ok(Value::Table(table));
+    /// Reads the comma or the closing bracket after an element. Returns true for a comma.
+    fn has_more_elements(&mut self, parent: &OpenTable) -> Result<bool, JobError> {
+        match self.next() {
+            Token::Symbol(b',') => Ok(true),
+            token if parent.is_closed_by(&token) => Ok(false),
+            other if parent.is_object => Err(self.unexpected("comma or object end", &other)),
+            other => Err(self.unexpected("comma or array end", &other)),
         }
-
-        loop {
-            table.push(self.value(token, depth).await?);
-            match self.next() {
-                Token::Symbol(b']') => break,
-                Token::Symbol(b',') => token = self.next(),
-                other => return Err(self.unexpected("comma or array end", &other)),
-            }
-        }
-        Ok(Value::Table(table))
     }
 
     /// Reads the next token, and counts the steps for its bytes.

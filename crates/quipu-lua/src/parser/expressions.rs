@@ -10,7 +10,7 @@ use crate::syntax_error::{Reason, SyntaxError};
 /// Maximum number of binary operators and suffixes on a path through the syntax tree.
 ///
 /// The parser reads `a + b + c` or `a.b.c` in a loop, but each step adds a level to the tree, and the compiler
-/// recurses over those levels.
+/// recurses over some of those levels.
 const MAX_HEIGHT: usize = 1000;
 
 /// The precedence of unary operators.
