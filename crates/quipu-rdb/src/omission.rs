@@ -51,11 +51,6 @@ impl Omission {
             example: next().to_vec(),
         }
     }
-
-    /// Returns the omission of a file that Quipu has exported without notes.
-    pub(crate) fn unknown() -> Self {
-        Self::parse(b"any IDs, stocks, fencing tokens, users and modes, which exports before 0.1.5 do not list")
-    }
 }
 
 impl fmt::Display for Omission {

@@ -148,10 +148,9 @@ impl<R: Read> Reader<R> {
         self.stream_database
     }
 
-    /// Returns an omission if the file is an export of a release that did not note them. This is valid at the end of the
-    /// file.
-    pub fn unlisted_omission(&self) -> Option<Omission> {
-        (self.aux_fields == (2, 2)).then(Omission::unknown)
+    /// True if the file is an export of a release that did not note its omissions. This is valid at the end of the file.
+    pub fn is_export_without_notes(&self) -> bool {
+        self.aux_fields == (2, 2)
     }
 
     /// Returns the input, from which the rest can be read.

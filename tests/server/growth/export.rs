@@ -52,14 +52,24 @@ fn an_export_of_plain_data_lacks_nothing() {
 }
 
 #[test]
-fn an_export_of_an_earlier_release_may_lack_anything() {
+fn an_export_of_an_earlier_release_is_imported_with_a_warning() {
     let site = Site::start("new", "");
-    let file = b"REDIS0010\xfa\x09redis-ver\x067.0.15\xfa\x0aredis-bits\x0264\xff\0\0\0\0\0\0\0\0";
+    let header = b"REDIS0010\xfa\x09redis-ver\x067.0.15\xfa\x0aredis-bits\x0264";
+    let content = b"\xfe\0\0\x05likes\x017\xff\0\0\0\0\0\0\0\0";
+    let file = [&header[..], content].concat();
     std::fs::write(site.dir.path().join("old.rdb"), file).unwrap();
 
     let (code, output) = run_quipu_at(&site, "import old.rdb");
     assert!(
-        code == Some(1) && output.contains("before 0.1.5"),
+        code == Some(0) && output.contains("warning: old.rdb was exported by a Quipu before 0.1.5"),
+        "{output}"
+    );
+    site.client().expect(&[("GET likes", "\"7\"")]);
+
+    // Now the key exists, so a part of the file is left out.
+    let (code, output) = run_quipu_at(&site, "import old.rdb --json");
+    assert!(
+        code == Some(1) && output.contains(r#""warnings":["old.rdb was exported"#),
         "{output}"
     );
 }

@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use quipu_rdb::{Error, Input, Item, Reader};
+use quipu_rdb::{Error, Input, Reader};
 
 use super::error::ImportError;
 use super::import::{Batch, Import};
@@ -271,9 +271,12 @@ impl Dataset<'_, '_> {
             self.target().add(item, reader.version())?;
             self.report_progress(reader.offset())?;
         }
-        if let Some(omission) = reader.unlisted_omission() {
-            self.target()
-                .add(Item::Omitted(omission), reader.version())?;
+        if reader.is_export_without_notes() {
+            self.import.warn(format!(
+                "{} was exported by a Quipu before 0.1.5: if that server had IDs, stocks, fencing tokens, users or \
+                 modes, the file lacks them; `quipu backup` keeps them",
+                path.display()
+            ));
         }
         Ok(reader.into_input())
     }

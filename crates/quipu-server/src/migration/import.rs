@@ -244,6 +244,11 @@ impl Import {
         &self.summary
     }
 
+    /// Adds a warning to the summary.
+    pub(super) fn warn(&mut self, warning: String) {
+        self.summary.warnings.insert(warning);
+    }
+
     /// Waits for all replies.
     pub(super) fn wait_for_replies(&mut self) -> Result<(), ImportError> {
         while self.receive()? {}

@@ -1,6 +1,6 @@
 //! The result of an import or of following a Redis.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use quipu_rdb::Omission;
@@ -27,6 +27,8 @@ pub struct Summary {
     pub expired: u64,
     /// Everything that the server lacks, by reason.
     pub left_out: BTreeMap<String, LeftOut>,
+    /// Remarks on the files. Unlike `left_out`, they do not make the import incomplete.
+    pub warnings: BTreeSet<String>,
 }
 
 /// Keys or commands that are left out for one reason.
@@ -62,6 +64,7 @@ impl Summary {
         self.libraries = self.libraries.max(other.libraries);
         self.commands += other.commands;
         self.expired += other.expired;
+        self.warnings.extend(other.warnings.iter().cloned());
 
         for (reason, more) in &other.left_out {
             let left_out = self.left_out.entry(reason.clone()).or_default();

@@ -19,7 +19,8 @@ use crate::terminal::{ProgressLine, eprint_line, now, print_line};
 /// something was skipped, and 255 if a file is corrupt.
 ///
 /// A file that Quipu has exported lacks IDs, stocks, fencing tokens, users and modes. If the server had any, they are
-/// listed, and the exit code is 1. `quipu backup` and `quipu split` keep them.
+/// listed, and the exit code is 1. Exports before 0.1.5 have no such list, and cause only a warning. `quipu backup` and
+/// `quipu split` keep everything.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ImportCommand {
@@ -104,6 +105,9 @@ fn print_summary(summary: &Summary, seconds: f64) {
     for (reason, left_out) in &summary.left_out {
         eprint_line(format!("left out: {}", left_out.describe(reason)));
     }
+    for warning in &summary.warnings {
+        eprint_line(format!("warning: {warning}"));
+    }
 }
 
 fn json(summary: &Summary, error: Option<&ImportError>) -> String {
@@ -116,6 +120,7 @@ fn json(summary: &Summary, error: Option<&ImportError>) -> String {
         "commands": summary.commands,
         "expired": summary.expired,
         "left_out": left_out.collect::<Vec<_>>(),
+        "warnings": summary.warnings,
         "interrupted": interrupt::is_requested(),
         "error": error.map(ToString::to_string),
     })
