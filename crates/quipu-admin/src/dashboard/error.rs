@@ -1,7 +1,8 @@
 //! The failures of the dashboard's start.
 
-use std::error::Error;
 use std::io;
+
+use super::cluster::LaunchError;
 
 /// The reason why the dashboard cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -12,7 +13,7 @@ pub enum DashboardError {
     #[error("cannot create a temporary directory: {0}")]
     TempDir(io::Error),
     #[error(transparent)]
-    Launch(Box<dyn Error + Send + Sync>),
+    Launch(LaunchError),
     #[error("{site} exited during startup:\n{log}")]
     Exited { site: &'static str, log: String },
     #[error("the sites did not become ready in time")]

@@ -17,6 +17,7 @@ use quipu_server::{StartError, serve_router};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
+use super::cluster::Cluster;
 use super::error::DashboardError;
 use super::sites::Sites;
 use super::temp_dir::TempDir;
@@ -42,14 +43,14 @@ const SITES: usize = super::state::NAMES.len();
 /// Starts the sites and serves the page until Ctrl-C. Calls `ready` with the page's URL.
 ///
 /// The sites are child processes: this program, with the argument `serve`.
-pub fn show(port: Option<u16>, ready: &dyn Fn(&str)) -> Result<(), DashboardError> {
+pub fn show<C: Cluster>(port: Option<u16>, ready: &dyn Fn(&str)) -> Result<(), DashboardError> {
     let listener = listen(port)?;
     let port = listener.local_addr()?.port();
 
     let dir = TempDir::new().map_err(DashboardError::TempDir)?;
     // No signal handler is installed yet, so Ctrl-C ends this process. Child processes that wait for its end then
     // stop the sites and remove the directory.
-    let sites = Arc::new(Sites::start(&dir)?);
+    let sites = Arc::new(Sites::start::<C>(&dir)?);
 
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP])?;
     let polled = Arc::clone(&sites);

@@ -10,10 +10,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use quipu_harness::world::servers::{Cluster, Start};
 use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
+use super::cluster::Cluster;
 use super::error::DashboardError;
 use super::state::{Content, Fence, NAMES, Phase, State};
 use super::story::Story;
@@ -73,7 +73,7 @@ end)";
 
 /// The three running sites, and their state as the page shows it.
 pub(super) struct Sites {
-    cluster: Mutex<Cluster>,
+    cluster: Mutex<Box<dyn Cluster>>,
     ports: Vec<u16>,
     /// The page's view of the sites.
     board: Mutex<(State, Story)>,
@@ -86,21 +86,21 @@ pub(super) struct Sites {
 
 impl Sites {
     /// Starts the sites, and waits until they serve.
-    pub(super) fn start(dir: &TempDir) -> Result<Self, DashboardError> {
-        let sites = Self::launch(dir, Some(FIRST_PORT))?;
+    pub(super) fn start<C: Cluster>(dir: &TempDir) -> Result<Self, DashboardError> {
+        let sites = Self::launch::<C>(dir, Some(FIRST_PORT))?;
         if sites.initialize(dir).is_ok() {
             return Ok(sites);
         }
 
         // Another program may have taken a port before its site did.
         drop(sites);
-        let sites = Self::launch(dir, None)?;
+        let sites = Self::launch::<C>(dir, None)?;
         sites.initialize(dir)?;
         Ok(sites)
     }
 
     /// Spawns the servers, without waiting for them. Without `first_port`, they get any free ports.
-    fn launch(dir: &TempDir, first_port: Option<u16>) -> Result<Self, DashboardError> {
+    fn launch<C: Cluster>(dir: &TempDir, first_port: Option<u16>) -> Result<Self, DashboardError> {
         let program = std::env::current_exe()?.display().to_string();
 
         // Unset the user's own `QUIPU_*` variables, which are meant for other servers.
@@ -120,19 +120,14 @@ impl Sites {
             program.replace('\'', r"'\''")
         );
 
-        let start = Start {
-            command,
-            logs: dir.path.clone(),
-            directories: dir.path.clone(),
-        };
         let names = NAMES.map(str::to_owned).to_vec();
-        let cluster = Cluster::start(start, names, first_port)
-            .map_err(|error| DashboardError::Launch(error.into()))?;
+        let cluster =
+            C::start(command, names, &dir.path, first_port).map_err(DashboardError::Launch)?;
         let ports = cluster.ports().to_vec();
         let (updates, _) = watch::channel(String::new());
         let (wake_sender, wake_receiver) = channel();
         Ok(Self {
-            cluster: Mutex::new(cluster),
+            cluster: Mutex::new(Box::new(cluster)),
             ports,
             board: Mutex::default(),
             updates,
@@ -198,7 +193,10 @@ impl Sites {
 
     /// Kills the sites.
     pub(super) fn stop(&self) {
-        self.cluster().kill();
+        let mut cluster = self.cluster();
+        for site in 0..NAMES.len() {
+            cluster.kill(node_index(site));
+        }
     }
 
     /// Returns a receiver of the page's state as JSON, and wakes the polling thread.
@@ -283,7 +281,7 @@ impl Sites {
 
         self.board().1.record_kill(site);
         let killed = now();
-        self.cluster().kill_site(node_index(site));
+        self.cluster().kill(node_index(site));
         self.wake_poller();
 
         let Some(mut connection) = connection else {
@@ -303,7 +301,7 @@ impl Sites {
     /// Starts a site that has stopped.
     pub(super) fn restart(&self, site: usize) {
         // If this fails, the site is shown as stopped.
-        let _ = self.cluster().start_again(node_index(site));
+        let _ = self.cluster().restart(node_index(site));
         self.wake_poller();
     }
 
@@ -413,7 +411,7 @@ impl Sites {
         Ok(connection)
     }
 
-    fn cluster(&self) -> MutexGuard<'_, Cluster> {
+    fn cluster(&self) -> MutexGuard<'_, Box<dyn Cluster>> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -73,11 +73,6 @@ impl Cluster {
         self.slots[usize::from(site)].kill();
     }
 
-    /// Kills all servers.
-    pub fn kill(&mut self) {
-        self.slots.iter_mut().for_each(NodeSlot::kill);
-    }
-
     /// Cuts the link between two servers, which closes their connections, or restores it.
     pub fn set_cut(&self, one: u16, other: u16, is_cut: bool) {
         self.sites.links.set_closed(one, other, is_cut);
