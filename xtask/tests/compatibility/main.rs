@@ -12,6 +12,7 @@
 //! # Code map
 //!
 //! - `compare.rs`: the rules. `aliases.rs`: renamed types.
+//! - `releases.rs`: the files in `released`, which hold the differences between releases.
 //! - `rust.rs`, `bounds.rs`: the public items of the crates.
 //! - `npm.rs`: the entry points and classes of the npm package.
 //! - The example `offers` of the crate `quipu`, in `tests/offers`: commands, flags and settings.
@@ -22,12 +23,13 @@ mod aliases;
 mod bounds;
 mod compare;
 mod npm;
+mod releases;
 mod rust;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use compare::{Api, breaking_changes, parse_accepted};
@@ -75,7 +77,6 @@ fn the_npm_package_still_has_its_classes() {
 #[ignore = "run by the step promises"]
 fn the_programs_still_have_their_commands_flags_and_settings() {
     let name = "programs.txt";
-    let releases = releases(&root().join(RELEASED));
 
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.current_dir(root()).args(BUILD);
@@ -88,9 +89,13 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
     }
     assert!(build.status().unwrap().success());
 
-    let lists = releases.keys().filter(|file| file.ends_with(name));
+    let releases = releases::read(&root().join(RELEASED), name);
+    let all_lines: Vec<String> = releases.into_values().flatten().collect();
+    let list = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&list, all_lines.join("\n")).unwrap();
+
     let output = Command::new(root().join(CLI_LISTER))
-        .args(lists)
+        .arg(list.path())
         .output()
         .unwrap();
     assert!(
@@ -112,63 +117,41 @@ fn root() -> &'static Path {
 /// Compares each current API with the file of the same name in every release. If `QUIPU_RELEASE` names a commit,
 /// records the APIs as that release instead.
 fn check_or_record(current: &BTreeMap<String, Api>) {
-    if let Some(commit) = std::env::var_os("QUIPU_RELEASE") {
-        return record(&root().join(RELEASED).join(commit), current);
+    let directory = root().join(RELEASED);
+    if let Ok(commit) = std::env::var("QUIPU_RELEASE") {
+        let release = format!("{}+{commit}", env!("CARGO_PKG_VERSION"))
+            .parse()
+            .unwrap();
+        for (name, api) in current {
+            releases::record(&directory, &release, name, api);
+        }
+        return;
     }
 
     let text = fs::read_to_string(root().join(ACCEPTED)).unwrap();
     let accepted = parse_accepted(&text).unwrap_or_else(|error| panic!("{ACCEPTED}: {error}"));
     let mut report = String::new();
-    let releases = releases(&root().join(RELEASED));
-    let is_released = |name: &String| releases.keys().any(|file| file.ends_with(name));
-    assert!(current.keys().all(is_released), "{RELEASED} lacks a list");
+    for (name, api) in current {
+        let releases = releases::read(&directory, name);
+        assert!(!releases.is_empty(), "{RELEASED} lacks {name}");
 
-    for (file, released) in releases {
-        let Some(current) = current.get(&*file.file_name().unwrap().to_string_lossy()) else {
-            continue;
-        };
-        let broken = breaking_changes(&released, current)
-            .into_iter()
-            .filter(|broken| !accepted.contains(broken));
-        let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
-        if !broken.is_empty() {
-            let _ = writeln!(
-                report,
-                "Gone or changed since {}:\n{broken}",
-                file.strip_prefix(root()).unwrap().display()
-            );
+        for (release, released) in releases {
+            let broken = breaking_changes(&released, api)
+                .into_iter()
+                .filter(|broken| !accepted.contains(broken));
+            let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
+            if !broken.is_empty() {
+                let _ = writeln!(
+                    report,
+                    "Gone or changed in {name} since {release}:\n{broken}"
+                );
+            }
         }
     }
 
     assert!(report.is_empty(), "\n{report}{ADVICE}");
 }
 
-/// Reads the recorded APIs of all releases, by file path.
-fn releases(directory: &Path) -> BTreeMap<PathBuf, Api> {
-    let entries = |directory: &Path| -> BTreeSet<PathBuf> {
-        fs::read_dir(directory)
-            .into_iter()
-            .flatten()
-            .map(|entry| entry.unwrap().path())
-            .collect()
-    };
-    let files = entries(directory)
-        .into_iter()
-        .flat_map(|commit| entries(&commit));
-    files
-        .map(|file| (file.clone(), lines(&fs::read_to_string(&file).unwrap())))
-        .collect()
-}
-
 fn lines(text: &str) -> Api {
     text.lines().map(str::to_owned).collect()
-}
-
-/// Writes the lists of a release.
-fn record(directory: &Path, current: &BTreeMap<String, Api>) {
-    fs::create_dir_all(directory).unwrap();
-    for (name, api) in current {
-        let text: String = api.iter().flat_map(|line| [line, "\n"]).collect();
-        fs::write(directory.join(name), text).unwrap();
-    }
 }
