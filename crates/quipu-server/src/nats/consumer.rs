@@ -5,7 +5,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
+use async_nats::jetstream::consumer::{AckPolicy, Config, DeliverPolicy};
 use async_nats::jetstream::{self, Context};
 use async_nats::{Message, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
@@ -57,7 +57,8 @@ impl Consumer {
         filter: String,
         position: u64,
     ) -> Result<Self, NatsError> {
-        let config = pull::Config {
+        // Only `Config` has the field names of NATS, which refuses others since 2.12. `pull::Config` does not.
+        let config = Config {
             deliver_policy: match position {
                 0 => DeliverPolicy::All,
                 _ => DeliverPolicy::ByStartSequence {
@@ -69,7 +70,7 @@ impl Consumer {
             inactive_threshold: Duration::from_secs(30),
             num_replicas: 1,
             memory_storage: true,
-            ..pull::Config::default()
+            ..Config::default()
         };
 
         // NATS chooses a name and a node for each copy of this request, so one of them avoids a failed node.
