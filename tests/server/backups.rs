@@ -27,6 +27,7 @@ fn filled_site(options: &str) -> Site {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn an_interrupted_backup_is_refused_and_can_be_repeated() {
     let site = filled_site("");
     fs::create_dir(site.dir.path().join("existing")).unwrap();
@@ -94,6 +95,7 @@ fn a_damaged_directory_yields_no_backup() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn verification_finds_any_changed_truncated_or_missing_file() {
     let paris = filled_site("");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -132,6 +134,7 @@ fn verification_finds_any_changed_truncated_or_missing_file() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_backup_with_ranges_is_restored_only_with_all_of_them() {
     let mut site = filled_site("--ranges 3");
     expect_exit(&site, "backup saved --data data", 0);

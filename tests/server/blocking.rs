@@ -122,6 +122,7 @@ fn keyspace_events_report_the_pops_of_blocked_clients() {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn each_element_has_one_receiver() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);

@@ -27,6 +27,7 @@ pub(crate) fn peak_memory_mb(site: &Site) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_reply_beyond_the_hard_limit_disconnects_only_its_client() {
     let (site, mut other) = site_with_a_large_value("");
     other.expect(&[(
@@ -77,6 +78,7 @@ fn maxmemory_limits_a_reply_by_default() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn output_may_exceed_the_soft_limit_only_for_a_while() {
     let (site, mut client) = site_with_a_large_value("");
     client.expect(&[(
@@ -171,6 +173,7 @@ fn a_smaller_maximum_argument_is_enforced() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: large data"]
 fn short_commands_with_large_changes_wait_for_the_disk() {
     let copies = "COPY big copy REPLACE\r\n".repeat(150);
     for input in [
@@ -196,6 +199,7 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: large data"]
 fn evicted_clients_free_their_memory_before_others_run() {
     let (site, mut client) = site_with_a_large_value("");
     client.expect(&[
@@ -214,6 +218,7 @@ fn evicted_clients_free_their_memory_before_others_run() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_transaction_cannot_exceed_maxmemory_by_far() {
     for is_forwarded in [false, true] {
         let paris = Site::start("paris", "--maxmemory 20mb");
@@ -235,6 +240,7 @@ fn a_transaction_cannot_exceed_maxmemory_by_far() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn names_and_tracked_keys_take_little_memory() {
     let site = Site::start("paris", "--maxmemory 8mb");
     let mut client = site.client();

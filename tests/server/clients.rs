@@ -145,6 +145,7 @@ fn a_delayed_command_counts_once() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn an_idle_client_is_disconnected_unless_it_is_blocked_or_subscribed() {
     let site = Site::start("paris", "");
     let mut blocked = site.client();
@@ -211,6 +212,7 @@ fn a_huge_lfu_log_factor_stops_the_growth_of_frequencies() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn replies_keep_their_order_around_a_long_script() {
     let site = Site::start("paris", "--fsync always");
     let long = "EVAL \"for i = 1, 3000000 do end return 2\" 0";

@@ -46,6 +46,7 @@ fn a_site_keeps_its_data_across_a_clean_stop() {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn a_kill_loses_nothing_that_was_acknowledged() {
     for fsync in ["always", "everysec", "no"] {
         kill_while_clients_write(&format!("--fsync {fsync}"));
@@ -54,6 +55,7 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: sustained load"]
 fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
     for fsync in ["always", "everysec", "no"] {
         let mut site = Site::start("paris", &format!("--fsync {fsync}"));
@@ -128,6 +130,7 @@ fn zeros_at_the_end_of_the_log_are_an_incomplete_write() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_missing_or_truncated_file_prevents_the_start_and_is_named() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
@@ -238,6 +241,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_server_that_stops_with_a_full_disk_logs_the_lost_keys() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);

@@ -252,6 +252,7 @@ impl Template {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
     let orders = [
         [0, 1, 2],
@@ -267,6 +268,7 @@ fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
     let template = Template::kubernetes();
@@ -313,6 +315,7 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_site_without_a_majority_rejects_pushes_to_queues_and_accepts_plain_writes() {
     // The probe of Kubernetes takes the site out of the service.
     let cases = [(Template::compose(), true), (Template::kubernetes(), false)];

@@ -66,6 +66,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     let tools = temp_dir();
     let wrapper = build_failing_sync_wrapper(&tools);
@@ -154,6 +155,7 @@ fn info_reports_the_disk_errors_of_every_range() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_that_cannot_write_still_sends_what_a_returning_site_lacks() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);

@@ -54,6 +54,7 @@ fn a_site_in_its_reserve_refuses_only_commands_that_add_data_and_says_so() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_leader_in_its_reserve_hands_over_and_keeps_replicating() {
     let voters = Voters::start_with(["--failover", "", ""]);
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
@@ -66,6 +67,7 @@ fn a_leader_in_its_reserve_hands_over_and_keeps_replicating() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn sites_in_their_reserves_elect_a_leader_and_forget_a_lost_one() {
     let mut voters = Voters::start_with(["--failover", "", ""]);
     let [leader, first, second] = voters.roles();
@@ -84,6 +86,7 @@ fn sites_in_their_reserves_elect_a_leader_and_forget_a_lost_one() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_log_for_an_absent_site_is_reported_before_its_limit_and_dropped_beyond_it() {
     let paris = Site::start("paris", "--wal-retention 4mb");
     let mut tokyo = Site::join("tokyo", &paris);

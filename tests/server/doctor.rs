@@ -103,6 +103,7 @@ impl ProxiedPair {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
     let mut cluster = ProxiedPair::start();
     let batch = [
@@ -192,6 +193,7 @@ fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_doctor_does_not_reset_a_server_that_it_does_not_report() {
     let stranger = ProxiedPair::start();
     stranger.race(&["ZADD tick:report:done 1 noon"]);

@@ -13,6 +13,7 @@ fn info_number(client: &mut Client, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_cache_evicts_old_keys_and_rejects_no_write() {
     const LIMIT: u64 = 12 << 20;
     let site = Site::start("paris", "--maxmemory 12 --maxmemory-policy allkeys-lru");
@@ -101,6 +102,7 @@ fn consumer_groups_can_be_removed_while_memory_is_full() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let site = Site::start("paris", "");
     let mut client = site.client();
@@ -119,6 +121,7 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn spare_capacity_of_the_wal_buffer_does_not_count_as_used_memory() {
     let site = Site::start("paris", "");
     let mut client = site.client();
@@ -133,6 +136,7 @@ fn spare_capacity_of_the_wal_buffer_does_not_count_as_used_memory() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_range_without_old_keys_gets_the_memory_of_the_others() {
     let site = Site::start(
         "paris",

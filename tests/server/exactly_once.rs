@@ -158,6 +158,7 @@ fn until_counted(site: &Site, min: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
     const LAST: u64 = 20_000;
     let ([mut paris, mut tokyo], proxies) = start_proxied_sites();

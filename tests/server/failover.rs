@@ -224,16 +224,19 @@ fn check_failover_time(fail_over: impl Fn() -> Duration) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn clients_get_one_reply_within_three_seconds_of_a_kill() {
     check_failover_time(|| measure_failover(80, Signal::KILL));
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn clients_get_one_reply_within_three_seconds_when_a_distant_leader_freezes() {
     check_failover_time(|| measure_failover(200, Signal::STOP));
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn decisions_survive_the_kill_of_all_sites() {
     let mut voters = Voters::start_with(["--failover --fsync no", "--fsync no", "--fsync no"]);
     add_jobs(&voters.sites[0], 3);
@@ -266,6 +269,7 @@ fn decisions_survive_the_kill_of_all_sites() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_deposed_leader_hands_out_nothing_twice() {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
@@ -283,6 +287,7 @@ fn a_deposed_leader_hands_out_nothing_twice() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_large_value_on_a_slow_link_causes_no_election() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
@@ -307,6 +312,7 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
     let voters = Voters::start();
     let mut client = voters.sites[voters.roles()[1]].client();
@@ -332,6 +338,7 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn election_is_switched_on_and_off_under_load() {
     let voters = Voters::launch([""; 3]);
     let [paris, tokyo, oslo] = &voters.sites;

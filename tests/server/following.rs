@@ -128,6 +128,7 @@ fn the_reported_offset_counts_only_executed_changes() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn promotion_can_interrupt_the_first_snapshot() {
     let site = Site::start("paris", "");
     let (source, mut client) = FakeRedis::attach(&site);
@@ -229,6 +230,7 @@ fn promotion_reports_a_missing_permission() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn deletions_are_reported_only_if_another_site_can_evict() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);

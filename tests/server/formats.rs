@@ -38,21 +38,25 @@ fn directories_of_earlier_releases_are_read_completely() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn links_of_earlier_releases_replicate_all_data() {
     check_sets_with("link-accepted", check_link);
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn backups_of_earlier_releases_are_read_completely() {
     check_sets_with("backup", check_backup);
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn ranges_of_earlier_releases_are_read_completely() {
     check_sets_with("ranges", check_ranges);
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn elected_homes_of_earlier_releases_keep_their_decisions() {
     check_sets_with("elected", elected::check);
 }

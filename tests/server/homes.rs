@@ -63,6 +63,7 @@ fn run_concurrently<T: Send>(
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
@@ -170,6 +171,7 @@ fn read_plus_one(client: &mut Client, key: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn scripts_and_watched_keys_are_decided_at_the_home() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
@@ -250,6 +252,7 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);

@@ -188,6 +188,7 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_write_right_after_a_deletion_can_use_the_freed_memory() {
     let site = Site::start("paris", "--maxmemory 8mb");
     let mut client = site.client();

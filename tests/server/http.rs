@@ -534,6 +534,7 @@ fn events_begin_with_the_current_value_and_show_changes_of_all_sites() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_slow_reader_of_events_misses_no_final_value() {
     let site = Site::start("paris", "--http 0");
     let mut client = site.client();

@@ -27,6 +27,7 @@ fn a_body_that_does_not_end_gets_a_timeout() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_client_that_does_not_read_its_response_is_disconnected() {
     let site = Site::start("paris", "--http 0");
     let mut client = site.client();
@@ -109,6 +110,7 @@ fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn unread_events_count_against_maxmemory_clients() {
     let site = Site::start("paris", "--http 0");
     let mut client = site.client();

@@ -49,6 +49,7 @@ fn check_value_and_memory(site: &Site, idle: u64, read: &str, value: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_string_is_written_replicated_replaced_saved_and_recovered() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -79,6 +80,7 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_string_is_not_copied_when_it_is_received_sent_or_skipped_for_a_restarted_site() {
     let proxy = Proxy::start();
     let announce = format!("--announce 127.0.0.1:{}", proxy.port);
@@ -127,6 +129,7 @@ fn a_string_is_not_copied_when_it_is_received_sent_or_skipped_for_a_restarted_si
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_field_is_written_in_a_transaction_and_recovered() {
     let mut site = Site::start("paris", "");
     let idle = peak_memory_mb(&site);
@@ -143,6 +146,7 @@ fn a_field_is_written_in_a_transaction_and_recovered() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_list_element_is_pushed_replaced_saved_and_recovered() {
     let mut site = Site::start("paris", "");
     let idle = peak_memory_mb(&site);
@@ -174,6 +178,7 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
 
 /// The store and the frame share the allocation of a large value.
 #[test]
+#[ignore = "slow: large data"]
 fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     let site = Site::start("paris", "");
     let mut client = site.client();

@@ -4,7 +4,7 @@
 //! paris, is its home. A `Proxy` between sites adds delays and partitions.
 //!
 //! A test that needs another program is marked `ignore`, and fails if it runs without that program. `cargo xtask setup`
-//! provides the programs, and `cargo xtask test` runs the tests whose programs are present.
+//! provides the programs, and `cargo xtask test` runs the tests whose programs are present. It also runs the slow ones.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 

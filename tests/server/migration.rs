@@ -362,6 +362,7 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_backup_is_a_consistent_snapshot() {
     let mut site = Site::start("paris", "");
     let mut client = site.client();

@@ -48,6 +48,19 @@ fn check_replication(dir: &TempDir, options: &str) {
     );
 }
 
+/// Since 2.12, NATS refuses a request with an unknown field.
+#[test]
+#[ignore = "needs nats-server-2.12"]
+fn sites_replicate_through_a_nats_that_validates_requests() {
+    let dir = temp_dir();
+    let port = free_port();
+    let arguments = format!("-a 127.0.0.1 -p {port} --jetstream --store_dir nats");
+    let nats = spawn_tool(&dir, "nats-server-2.12", &arguments);
+    nats.client(port);
+
+    check_replication(&dir, &format!("--shared-log nats://127.0.0.1:{port}"));
+}
+
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_log_in_with_a_token_or_an_nkey() {

@@ -280,6 +280,7 @@ fn a_pipeline_of_any_depth_is_answered_in_order() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_client_may_write_a_large_pipeline_before_it_reads() {
     let site = Site::start("paris", "");
     let mut stream = connect(site.port);

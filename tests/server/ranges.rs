@@ -161,6 +161,7 @@ pub(crate) fn cluster_call(mut port: u16, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn each_process_has_the_keys_of_its_range() {
     let mut machine = Machine::start("--cores 3");
     for (range, key) in (0..).zip(KEYS) {
@@ -354,6 +355,7 @@ fn wait_counts_the_sites_of_each_range_that_the_client_has_written_to() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_killed_process_starts_again() {
     let machine = Machine::start("--cores 2");
     let mut client = machine.client(1);
@@ -634,6 +636,7 @@ fn a_moved_range_does_not_bring_back_older_users_and_functions() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_burst_of_messages_reaches_another_process() {
     let machine = Machine::start("--cores 2");
     crate::shared_log::check_burst(machine.client(0), machine.client(1));
@@ -699,6 +702,7 @@ fn a_forwarded_script_publishes_once_at_every_server() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
     let site = Site::start("paris", "--ranges 2");
     let mut client = site.client();

@@ -51,6 +51,7 @@ fn log_out_after_a_backlog(site: &Site) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
     let (paris, mut tokyo, proxy, port) = two_sites("");
     tokyo
@@ -72,6 +73,7 @@ fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_is_not_ready_while_it_is_far_behind_the_home() {
     let (paris, _tokyo, proxy, port) = two_sites("");
     proxy.shape(0, Some(100_000));

@@ -136,6 +136,7 @@ fn config_rewrite_and_acl_save_leave_other_files_alone() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() {
     let dir = temp_dir();
     write(&dir, "old/dump.rdb", "REDIS");

@@ -82,6 +82,7 @@ fn a_repaired_member_gets_what_is_missing_from_the_others() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_repaired_member_without_its_snapshot_starts_only_with_another_site() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
@@ -171,6 +172,7 @@ fn a_bad_sector_in_the_wal_lists_every_counter_that_is_too_low() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_bad_sector_in_a_snapshot_loses_only_its_records_and_lists_their_keys() {
     const COUNT: usize = 30_000;
     let paris = Site::start("paris", "");
@@ -268,6 +270,7 @@ fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_backup_that_is_opened_alone_with_a_peer_is_told_that_the_clusters_differ() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -309,6 +312,7 @@ fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() 
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");

@@ -42,6 +42,7 @@ fn restore_by_hand(site: &mut Site) {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_new_cluster_has_the_old_data_and_higher_fencing_tokens() {
     let (paris, _tokyo) = backed_up_pair("");
     let lock = |site: &Site| {
@@ -105,6 +106,7 @@ fn a_renamed_site_replaces_its_old_name_and_keeps_its_home_and_stock() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn only_a_moved_directory_keeps_its_stock() {
     let mut paris = Site::start("paris", "");
     paris
@@ -137,6 +139,7 @@ fn a_restored_site_cannot_get_a_name_with_the_stream_ids_of_a_member() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_refused_restore_names_its_cause_and_leaves_nothing() {
     let (paris, _tokyo) = backed_up_pair("");
     for (arguments, cause) in [
@@ -178,6 +181,7 @@ fn a_leftover_alone_is_ignored_at_a_restart() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_leftover_alone_is_refused_after_the_restore_of_one_site() {
     let (mut paris, _tokyo) = backed_up_pair("--alone");
     expect_exit(&paris, "restore saved --data restored", 0);
@@ -194,6 +198,7 @@ fn a_leftover_alone_is_refused_after_the_restore_of_one_site() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
     let mut paris = Site::start("paris", "--moved");
     paris

@@ -8,6 +8,7 @@ fn eval(script: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
     let site = Site::start("paris", "");
     let mut admin = site.client();
@@ -31,6 +32,7 @@ fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn commands_wait_for_a_script_if_the_busy_threshold_is_zero() {
     let site = Site::start("paris", "--busy-reply-threshold 0");
     let [mut admin, mut worker, mut reader] = [(); 3].map(|()| site.client());
@@ -190,6 +192,7 @@ fn the_flags_of_a_script_have_their_effect() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_home_that_runs_a_script_stays_reachable() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);

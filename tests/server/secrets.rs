@@ -37,6 +37,7 @@ fn replace(site: &Site, secrets: &str) {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn sites_that_are_one_step_apart_link_in_both_directions() {
     for pair in STEPS.windows(2) {
         for (accepting, dialing) in [(pair[0], pair[1]), (pair[1], pair[0])] {
@@ -47,6 +48,7 @@ fn sites_that_are_one_step_apart_link_in_both_directions() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_rotation_keeps_the_links_and_locks_out_the_old_secret() {
     let paris = start("paris", STEPS[0], "");
     let tokyo = Site::start("tokyo", &format!("--secret old {}", peer(&paris)));

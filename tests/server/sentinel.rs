@@ -54,6 +54,7 @@ fn field_values(client: &mut Client, subcommand: &str, field: &str) -> Vec<Strin
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     // In this mode, subscriptions to other channels end with the home.
     let mut paris = Site::start("paris", "--consistency strong,cart:=local");
@@ -132,6 +133,7 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
     let mut paris = Site::start("paris", "--consistency strong");
     let tokyo = Site::join("tokyo", &paris);
@@ -141,6 +143,7 @@ fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn one_of_two_sites_stands_in_for_the_home_only_without_strong_keys() {
     check_concurrently(
         [("local", true), ("local,ids:=strong", false)],

@@ -301,6 +301,7 @@ fn a_prefix_is_refused_unless_the_asked_server_has_all_its_keys() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_read_that_a_busy_script_has_rejected_is_retried() {
     for (processes, holder) in [(1, 0), (2, 1)] {
         let machine = start(processes, "");
@@ -320,6 +321,7 @@ fn a_read_that_a_busy_script_has_rejected_is_retried() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_scan_that_a_busy_script_has_rejected_is_retried() {
     let site = crate::Site::start("paris", "--http 0");
@@ -451,6 +453,7 @@ fn states_and_presence_reach_the_pages_of_all_processes() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn all_streams_share_one_connection() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
@@ -581,6 +584,7 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn each_command_counts_once_however_its_retries_are_batched() {
     for seed in 0..3 {
         let machine = start(2, "--ranges 3");
@@ -589,6 +593,7 @@ fn each_command_counts_once_however_its_retries_are_batched() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
@@ -636,6 +641,7 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn requests_to_a_frozen_holder_time_out() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
@@ -761,6 +767,7 @@ fn a_new_range_reports_changes_to_earlier_streams() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn an_outbox_counts_once_across_splits() {
     let mut machine = start(1, "");
     let page = Page::at(&machine, 0);

@@ -5,13 +5,70 @@ mod links;
 use std::io::Write;
 use std::net::TcpListener;
 
-use quipu_testkit::{Run, Site, accept, quipu_command, wait_for};
+use quipu_testkit::{Proxy, Run, Site, accept, quipu_command, wait_for};
 
 /// Waits until a site is linked to this many others.
 fn until_linked(site: &Site, others: usize) {
     site.client().until("INFO replication", |text| {
         text.matches("link=up").count() == others
     });
+}
+
+/// Starts a site that other sites can reach only through the returned proxy.
+fn start_behind_proxy(name: &str, options: &str) -> (Site, Proxy) {
+    let proxy = Proxy::start();
+    let site = Site::start(
+        name,
+        &format!("--announce 127.0.0.1:{} {options}", proxy.port),
+    );
+    proxy.set_target(site.port);
+    site.client().until("EXISTS k", |reply| reply == ":0");
+    (site, proxy)
+}
+
+#[test]
+fn three_sites_count_exactly_through_a_partition_and_a_kill() {
+    let paris = start_behind_proxy("paris", "");
+    let join = format!("--peer 127.0.0.1:{}", paris.1.port);
+    let tokyo = start_behind_proxy("tokyo", &join);
+    let oslo = start_behind_proxy("oslo", &join);
+    let (mut sites, proxies): (Vec<_>, Vec<_>) = [paris, tokyo, oslo].into_iter().unzip();
+
+    sites[0].client().expect(&[("INCR likes", ":1")]);
+    for site in &sites {
+        until_linked(site, 2);
+        site.client().until("GET likes", |reply| reply == "\"1\"");
+    }
+
+    // Each site keeps counting, and sees only its own new increment.
+    proxies.iter().for_each(Proxy::cut);
+    for (site, amount) in sites.iter().zip([10, 100, 1000]) {
+        until_linked(site, 0);
+        let reply = site.client().call(&format!("INCRBY likes {amount}"));
+        assert_eq!(reply, format!(":{}", 1 + amount));
+    }
+
+    // Only oslo's own disk has its increment.
+    sites[2].kill();
+    sites[2].restart();
+    proxies[2].set_target(sites[2].port);
+    sites[2]
+        .client()
+        .until("GET likes", |reply| reply == "\"1001\"");
+    sites[2]
+        .client()
+        .expect(&[("INCRBY likes 10000", ":11001")]);
+
+    proxies.iter().for_each(Proxy::heal);
+    for site in &sites {
+        site.client().until("INFO replication", |info| {
+            info.matches("link=up,lag_bytes=0,").count() == 2
+        });
+    }
+    for site in &sites {
+        site.client()
+            .until("GET likes", |reply| reply == "\"11111\"");
+    }
 }
 
 #[test]
@@ -89,6 +146,7 @@ fn waitaof_makes_sites_sync_what_the_client_wrote() {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn only_one_site_wins_a_compare_and_set() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
@@ -143,6 +201,7 @@ fn fields_expire_at_all_sites_and_after_a_restart() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_client_that_changes_sites_reads_its_own_writes() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -190,6 +249,7 @@ fn used_memory(site: &Site) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_flush_empties_all_sites_and_their_memory() {
     const KEYS: usize = 50_000;
     let paris = Site::start("paris", "");
@@ -233,6 +293,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: large data"]
 fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     const MB: u64 = 1 << 20;
     let paris = Site::start("paris", "");
@@ -264,6 +325,7 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_new_site_gets_a_snapshot_while_the_others_serve() {
     let paris = Site::start("paris", "");
     let mut client = paris.client();
@@ -306,6 +368,7 @@ fn a_site_reports_each_time_that_another_one_is_in_sync_again() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_that_cannot_join_says_why() {
     let paris = Site::start("paris", "");
     let _tokyo = Site::join("tokyo", &paris);
@@ -334,6 +397,7 @@ fn a_site_that_cannot_join_says_why() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_forgotten_site_that_returns_gets_a_snapshot_and_keeps_its_writes() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -401,6 +465,7 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
     let first = Site::start("checkout-prod-quipu-0", "");
     let second = Site::join("checkout-prod-quipu-1", &first);

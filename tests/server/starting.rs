@@ -17,6 +17,7 @@ fn fill(site: &Site, keys: usize) {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn clients_get_loading_and_the_progress_while_a_site_reads_its_directory() {
     let mut site = Site::start("paris", "");
     fill(&site, 100);
@@ -64,6 +65,7 @@ fn the_first_client_of_a_small_directory_gets_no_error() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_joining_site_shows_its_progress_and_does_not_warn_of_another_new_site() {
     let paris = Site::start("paris", "");
     fill(&paris, 100);
@@ -90,6 +92,7 @@ fn a_joining_site_shows_its_progress_and_does_not_warn_of_another_new_site() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_failed_transfer_of_a_snapshot_is_reported() {
     let mut paris = Site::start("paris", "");
     fill(&paris, 100);
@@ -103,6 +106,7 @@ fn a_failed_transfer_of_a_snapshot_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_that_replaces_a_dead_machine_is_not_taken_for_a_second_site() {
     let paris = Site::start("paris", "");
     let lost = Site::join("tokyo", &paris);
@@ -117,6 +121,7 @@ fn a_site_that_replaces_a_dead_machine_is_not_taken_for_a_second_site() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn new_sites_that_wait_for_each_other_say_so() {
     let paris = Site::start("paris", &format!("--peer 127.0.0.1:{}", free_ports(1)));
     let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.port));

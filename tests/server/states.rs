@@ -313,6 +313,7 @@ fn a_rejection_is_reported_until_a_response_arrives_although_its_batch_grows() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_rejection_is_stored_although_the_client_leaves_during_its_batch() {
     let [to_paris, to_tokyo] = [Proxy::start(), Proxy::start()];
     let home = Site::start(
@@ -411,6 +412,7 @@ fn an_outbox_is_never_evicted() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
     let mut voters = Voters::start_with([
         &format!("{OPTIONS} --failover --consistency cart=strong"),
@@ -453,6 +455,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_value_always_matches_the_positions_in_its_event() {
     const LIKES: u64 = 150;
     let [paris, tokyo] = two_sites();
@@ -582,6 +585,7 @@ fn a_token_gives_its_rights_and_no_others() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_stream_ends_when_its_token_expires() {
     let site = Site::start("paris", OPTIONS);
     let ada = Page::expiring(&site, "ada", 3);

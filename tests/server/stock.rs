@@ -26,6 +26,7 @@ fn sell_out(sites: &[&Site]) -> usize {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn each_unit_is_sold_once_and_at_every_site() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -85,6 +86,7 @@ fn replace_by_a_copy(site: &mut Site) {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
@@ -101,6 +103,7 @@ fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_none() {
     let mut paris = Site::start("paris", "");
     paris.client().expect(&[

@@ -68,6 +68,7 @@ fn removing_a_group_unblocks_its_consumers_with_an_error() {
 }
 
 #[test]
+#[ignore = "slow: sustained load"]
 fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);

@@ -272,6 +272,7 @@ fn check_undeclared_reads(site: &Site, other: &Site) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn forwarded_scripts_track_the_keys_that_they_do_not_declare() {
     let (paris, tokyo, _proxy) = strong_sites();
     check_undeclared_reads(&tokyo, &paris);
@@ -290,6 +291,7 @@ fn forwarded_scripts_track_their_keys_and_noloop_skips_forwarded_writes() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
     let mut voters = Voters::start_with(["--failover --consistency strong", "", ""]);
     let [leader, one, other] = voters.roles();

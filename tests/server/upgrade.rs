@@ -8,7 +8,7 @@ use quipu_testkit::{Site, program, temp_dir, tool, wait_for};
 
 use crate::run_then_stop;
 
-/// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test upgrade`.
+/// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test old-upgrades`.
 const OLDEST_RELEASE: &str = "quipu-a41cb8c";
 
 /// Runs `change` while clients write at these sites. Returns the number of acknowledged writes.
@@ -86,6 +86,7 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
 
 /// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, this is a rolling restart.
 #[test]
+#[ignore = "slow: sustained load"]
 fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
     let was_older = AtomicBool::new(false);
@@ -99,7 +100,7 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 }
 
 #[test]
-#[ignore = "run by the step upgrade"]
+#[ignore = "run by the step old-upgrades"]
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDEST_RELEASE).into_os_string();
     let mut sites = upgrade(&previous, |sites| {
@@ -130,7 +131,7 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
 }
 
 #[test]
-#[ignore = "run by the step upgrade"]
+#[ignore = "run by the step old-upgrades"]
 fn sites_of_two_releases_read_the_secret_of_one_file() {
     let previous = tool(OLDEST_RELEASE).into_os_string();
     let dir = temp_dir();

@@ -8,6 +8,7 @@ use crate::tls::create_certificates;
 use crate::{run_quipu, spawn_server, spawn_tool};
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn urls_log_in_and_no_message_shows_their_passwords() {
     let dir = temp_dir();
     let site = Site::start("paris", "--requirepass hunter2@ --secret one");

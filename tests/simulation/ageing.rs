@@ -77,6 +77,7 @@ struct Increment {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_cluster_lives_without_an_operator() {
     let seed = setting("QUIPU_SEED").unwrap_or(1);
     let restarts = setting("QUIPU_RESTARTS").unwrap_or(RESTARTS);

@@ -9,7 +9,7 @@ use crate::faults::Fault::{self, *};
 use crate::faults::directories;
 use crate::faults::releases::{self, LAST_PATCH_FORMAT};
 use crate::profile::{NEVER, Profile};
-use crate::search::search;
+use crate::search::{sample, search};
 use crate::workloads::Workload;
 use crate::workloads::random::SKEW;
 
@@ -190,26 +190,55 @@ const fn with_strings(profile: &Profile) -> [Profile; 3] {
 }
 
 #[test]
+fn a_few_seeds_of_each_fault() {
+    sample(&[
+        MESSAGES,
+        KILLS,
+        POWER_CUTS,
+        CORRUPTION,
+        BACKUPS,
+        ABSENCE,
+        JOINS,
+        WRONG_CLOCK,
+    ]);
+}
+
+#[test]
+fn a_few_seeds_of_each_feature() {
+    let with_faults = |profile| Profile {
+        faults: &[Kill, CutOff, Heal],
+        ..profile
+    };
+    sample(&[HOMES, STRONG, STOCKS, SHARED_LOG].map(with_faults));
+    sample(&[EXPIRY, PIPELINES]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
 fn partitions() {
     search(SEEDS, &[PARTITIONS]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn messages() {
     search(SEEDS, &[MESSAGES]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn kills() {
     search(SEEDS, &[KILLS]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn power_cuts() {
     search(SEEDS, &[POWER_CUTS]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn disk_errors() {
     let profile = Profile {
         name: "full and failing disks",
@@ -220,16 +249,19 @@ fn disk_errors() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn corruption() {
     search(SEEDS, &[CORRUPTION]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn backups() {
     search(SEEDS, &[BACKUPS]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn twins() {
     let profile = Profile {
         name: "copied directories that run twice",
@@ -240,11 +272,13 @@ fn twins() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn absence() {
     search(SEEDS, &[ABSENCE]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn long_outages() {
     let profile = Profile {
         name: "a member that writes while it is cut off for longer than the WAL is retained",
@@ -276,6 +310,7 @@ fn long_outages() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn splits() {
     let profile = Profile {
         name: "halves that forget each other",
@@ -292,11 +327,13 @@ fn splits() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn joins() {
     search(SEEDS, &[JOINS]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn clocks() {
     let profile = Profile {
         name: "clocks that jump, and partitions",
@@ -320,11 +357,13 @@ fn clocks() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn wrong_clock() {
     search(SEEDS, &[WRONG_CLOCK]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn wrong_clock_of_two() {
     let profile = Profile {
         name: "a wrong clock at one of two sites",
@@ -335,6 +374,7 @@ fn wrong_clock_of_two() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn wrong_clock_and_shared_log() {
     let profile = Profile {
         name: "a wrong clock and a shared log",
@@ -346,6 +386,7 @@ fn wrong_clock_and_shared_log() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn upgrades() {
     let profile = Profile {
         name: "releases that change one site at a time",
@@ -358,26 +399,31 @@ fn upgrades() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn patches_and_kills() {
     search(SEEDS, &with_strings(&KILLS));
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn patches_and_absence() {
     search(SEEDS, &with_strings(&ABSENCE));
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn patches_and_joins() {
     search(SEEDS, &with_strings(&JOINS));
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn expiry() {
     search(SEEDS, &[EXPIRY]);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn homes() {
     let profile = Profile {
         name: "elements and locks that a home hands out",
@@ -389,6 +435,7 @@ fn homes() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn moves() {
     let profile = Profile {
         name: "homes that move while clocks differ",
@@ -399,6 +446,7 @@ fn moves() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stops() {
     let profile = Profile {
         name: "clean stops and lost messages",
@@ -410,6 +458,7 @@ fn stops() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn homes_and_backups() {
     let profile = Profile {
         name: "homes and restored old directories",
@@ -422,6 +471,7 @@ fn homes_and_backups() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn strong() {
     let profile = Profile {
         name: "strong mode, killed processes and partitions",
@@ -432,6 +482,7 @@ fn strong() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn strong_and_stops() {
     let profile = Profile {
         name: "strong mode and clean stops",
@@ -442,6 +493,7 @@ fn strong_and_stops() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn pipelines() {
     let profile = Profile {
         name: "pipelines and killed processes",
@@ -451,6 +503,7 @@ fn pipelines() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn pipelines_and_stops() {
     let profile = Profile {
         name: "pipelines and clean stops",
@@ -461,6 +514,7 @@ fn pipelines_and_stops() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn mixed_pipelines() {
     let profile = Profile {
         name: "pipelines with local commands",
@@ -471,6 +525,7 @@ fn mixed_pipelines() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stocks() {
     let profile = Profile {
         name: "stocks, partitions and killed processes",
@@ -483,6 +538,7 @@ fn stocks() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stocks_and_power() {
     let profile = Profile {
         name: "stocks and power cuts",
@@ -493,6 +549,7 @@ fn stocks_and_power() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stocks_and_backups() {
     let profile = Profile {
         name: "stocks and restored old directories",
@@ -503,6 +560,7 @@ fn stocks_and_backups() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stocks_and_twins() {
     let profile = Profile {
         name: "stocks and copied directories that run twice",
@@ -513,6 +571,7 @@ fn stocks_and_twins() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn stocks_and_absence() {
     let profile = Profile {
         name: "stocks and long absence of a forgotten site",
@@ -523,6 +582,7 @@ fn stocks_and_absence() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log() {
     let profile = Profile {
         name: "a shared log, lost answers and killed processes",
@@ -534,6 +594,7 @@ fn shared_log() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_joins() {
     let profile = Profile {
         name: "a shared log and sites that join",
@@ -544,6 +605,7 @@ fn shared_log_and_joins() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_expiry() {
     let profile = Profile {
         name: "a shared log and expiry",
@@ -555,6 +617,7 @@ fn shared_log_and_expiry() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_power() {
     let profile = Profile {
         name: "a shared log that loses its end",
@@ -565,6 +628,7 @@ fn shared_log_and_power() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_a_size_limit() {
     let with_disks = Profile {
         name: "a full shared log",
@@ -581,6 +645,7 @@ fn shared_log_and_a_size_limit() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_no_disks() {
     let profile = Profile {
         name: "a shared log and sites without disks",
@@ -592,6 +657,7 @@ fn shared_log_and_no_disks() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_patches() {
     search(
         SEEDS,
@@ -604,6 +670,7 @@ fn shared_log_and_patches() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn shared_log_and_links() {
     let profile = Profile {
         name: "sites that change from links to a shared log and back",
@@ -614,6 +681,7 @@ fn shared_log_and_links() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn everything() {
     let profile = Profile {
         name: "everything but corruption",

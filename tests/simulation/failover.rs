@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::faults::Fault::{self, *};
 use crate::faults::{outages, traps};
 use crate::profile::{NEVER, Profile};
-use crate::search::{search, search_with};
+use crate::search::{sample, search, search_with};
 use crate::workloads::Workload;
 use crate::workloads::failover::Work::{self, *};
 
@@ -19,21 +19,30 @@ const SEEDS: u64 = 34;
 pub(crate) const TICK: u64 = 100;
 
 #[test]
+fn a_few_seeds() {
+    sample(&[USUAL, WITNESSED, ON_SHARED_LOG]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
 fn three_voters() {
     search(SEEDS, &THREE_VOTERS);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn other_voters() {
     search(SEEDS, &OTHER_VOTERS);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn switches() {
     search(SEEDS, &SWITCHES);
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn single_faults() {
     let mut table = outages::Table::default();
     search_with(SEEDS, outages::profile, |cluster, seed| {
@@ -44,6 +53,7 @@ fn single_faults() {
 
 /// A trap that always gives up would test nothing.
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_trap_reaches_its_end_with_some_seed() {
     for profile in THREE_VOTERS.iter().chain(&OTHER_VOTERS) {
         let without_faults = Profile {

@@ -2,9 +2,12 @@
 //! networks, injects faults, and checks what the clients have seen. A run depends only on its profile and its seed.
 //!
 //! ```sh
-//! cargo test -p quipu-simulation                                    # all classes of faults
-//! QUIPU_SEEDS=10000 cargo test -p quipu-simulation class::kills     # more seeds, from QUIPU_FIRST_SEED on
-//! QUIPU_SEED=7 cargo test -p quipu-simulation -- --nocapture --exact class::kills   # one seed, with its events
+//! cargo test -p quipu-simulation                                         # a few seeds
+//! cargo test-optimized -p quipu-simulation -- --ignored                  # all classes of faults
+//! # More seeds, from QUIPU_FIRST_SEED on:
+//! QUIPU_SEEDS=10000 cargo test-optimized -p quipu-simulation -- --ignored class::kills
+//! # One seed, with its events:
+//! QUIPU_SEED=7 cargo test -p quipu-simulation -- --ignored --nocapture --exact class::kills
 //! ```
 //!
 //! - `class.rs`, `failover.rs`: the tests, for a fixed and for an elected home. Each is a list of profiles.

@@ -35,6 +35,7 @@ const TWO_SITES: Profile = Profile {
 const FILLED: usize = 200_000;
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn sites_converge_after_partitions() {
     play(&SCRIPTED, |cluster| {
         for round in 0..4 {
@@ -60,6 +61,7 @@ fn sites_converge_after_partitions() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn counters_converge_while_a_site_is_killed_and_restarted() {
     play(&SCRIPTED, |cluster| {
         cluster.call_and_commit(1, "INCRBY likes 1");
@@ -88,6 +90,7 @@ fn a_forgotten_site_that_returns_soon_is_a_member_again() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
     let profile = Profile {
         faults: &[Fault::Schism],
@@ -116,6 +119,7 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_blackout_right_after_a_join_leaves_the_member_known() {
     let profile = Profile {
         snapshots: &[NEVER],
@@ -131,6 +135,7 @@ fn a_blackout_right_after_a_join_leaves_the_member_known() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_joining_site_gets_the_data_once() {
     play(&SCRIPTED, |cluster| {
         fill(cluster, &[0])?;
@@ -140,6 +145,7 @@ fn a_joining_site_gets_the_data_once() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_returning_site_gets_its_backlog_once() {
     let profile = Profile {
         roles: &[Voter; 4],
@@ -156,6 +162,7 @@ fn a_returning_site_gets_its_backlog_once() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
     play(&SCRIPTED, |cluster| {
         fill(cluster, &[0])?;
@@ -193,6 +200,7 @@ fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
     let by_dataset = Profile {
         min_wal_limit: 0,
@@ -232,6 +240,7 @@ fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_source() {
     let profile = Profile {
         min_wal_limit: 0,
@@ -275,6 +284,7 @@ fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_sour
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn expired_keys_are_freed_while_a_site_is_away_and_the_others_restart() {
     let profile = Profile {
         tick: 500,
@@ -296,6 +306,7 @@ fn expired_keys_are_freed_while_a_site_is_away_and_the_others_restart() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_site_that_has_returned_for_a_moment_can_extend_a_ttl() {
     let profile = Profile {
         tick: 500,
@@ -324,6 +335,7 @@ fn a_site_that_has_returned_for_a_moment_can_extend_a_ttl() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_traffic_for_a_write_grows_linearly_with_the_sites() {
     let [few, many] = [&[Voter; 3][..], &[Voter; 9]].map(|roles| {
         let profile = Profile {

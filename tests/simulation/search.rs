@@ -8,6 +8,9 @@ use crate::profile::Profile;
 /// The number of events that are shown before a failure. `QUIPU_SEED` prints all of them.
 const SHOWN_EVENTS: usize = 60;
 
+/// The seeds of plain `cargo test`. An ordinary run of the slow tests does not repeat them.
+const SAMPLED_SEEDS: Range<u64> = 501..503;
+
 /// Runs `count` seeds, unless the environment asks for others. The seed selects the profile, round robin.
 pub(crate) fn search(count: u64, profiles: &[Profile]) {
     let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
@@ -16,9 +19,29 @@ pub(crate) fn search(count: u64, profiles: &[Profile]) {
     });
 }
 
+/// Runs each profile with the [`SAMPLED_SEEDS`]. This is quick also without optimization.
+pub(crate) fn sample(profiles: &[Profile]) {
+    for profile in profiles {
+        let seeds = setting("QUIPU_SEED").map_or(SAMPLED_SEEDS, |seed| seed..seed + 1);
+        run_seeds(
+            seeds,
+            |_| *profile,
+            |cluster, _| (profile.scenario)(cluster),
+        );
+    }
+}
+
 /// Like [`search`], with a function for the profile of a seed, and one in place of the profile's scenario.
 pub(crate) fn search_with(
     count: u64,
+    profile: impl Fn(u64) -> Profile,
+    scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
+) {
+    run_seeds(seeds(count), profile, scenario);
+}
+
+fn run_seeds(
+    seeds: Range<u64>,
     profile: impl Fn(u64) -> Profile,
     mut scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
 ) {
@@ -29,7 +52,7 @@ pub(crate) fn search_with(
     };
 
     let mut tally = Tally::new();
-    for seed in seeds(count) {
+    for seed in seeds {
         let (result, cluster) = run(seed, setting("QUIPU_SEED").is_some());
         for event in cluster.events.iter().flatten() {
             println!("{event}");
@@ -43,7 +66,7 @@ pub(crate) fn search_with(
             let thread = std::thread::current();
             panic!(
                 "{}\nseed {seed} ({}): {violation}\n\
-                 To replay it: QUIPU_SEED={seed} cargo test -p quipu-simulation -- --exact {}",
+                 To replay it: QUIPU_SEED={seed} cargo test -p quipu-simulation -- --include-ignored --exact {}",
                 events[events.len().saturating_sub(SHOWN_EVENTS)..].join("\n"),
                 cluster.profile.name,
                 thread.name().unwrap_or_default(),

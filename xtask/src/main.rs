@@ -1,7 +1,7 @@
 //! Development tasks of the repository, run as `cargo xtask TASK`.
 //!
 //! ```sh
-//! cargo xtask test                 # builds and runs the tests
+//! cargo xtask test                 # all tests, also the slow ones that `cargo test` leaves out
 //! cargo xtask check                # the rest of continuous integration
 //! cargo xtask test npm course      # only these steps
 //! ```
@@ -59,14 +59,16 @@ Usage: cargo xtask <TASK> [--yes]
 A task lists the programs that it will install, and asks first on a terminal. --yes answers in advance.
 
 Tasks:
-  test            Build and run the tests. Installs nothing, and names the tests that lack a tool; with the environment
-                  variable CI, that is a failure
+  test            Run all tests, also the slow ones, on an optimized build. Installs nothing, and names the tests that
+                  lack a tool; with the environment variable CI, that is a failure
+  test slow       Like `test`, without the tests that plain `cargo test` runs
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
   check           Run the rest of continuous integration: linters, proofs, JavaScript, macOS, earlier releases
   setup check     Only install the tools of `check`
+  prebuild        After `setup check`: compile for WebAssembly and macOS, so that `check` need not
   test STEP...    Run only these steps, of any of the lists below
   test --all      Run `test`, `check` and the long steps (hours), except the steps whose inputs have passed before
-  test quick      Test the packages that changed since the last commit, and their dependents, with few seeds
+  test quick      The part of `cargo test` for the packages that changed since the last commit, and their dependents
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
   bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 50 minutes); `bench server --help`
@@ -161,6 +163,7 @@ fn main() -> ExitCode {
         ["check", names @ ..] => run_steps(Suite::Check, names),
         ["setup"] => exit_code(setup(&root(), Suite::Test)),
         ["setup", "check"] => exit_code(setup(&root(), Suite::Check)),
+        ["prebuild"] => exit_code(ci::prebuild(&root())),
         ["bench", rest @ ..] => run_delegated(BENCH, rest),
         ["growth"] => exit_code(growth::print(&root())),
         ["fuzz"] => exit_code(fuzz::search(&root(), "60")),

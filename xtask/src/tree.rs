@@ -5,13 +5,20 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result};
-use cargo_metadata::{MetadataCommand, Package};
+use cargo_metadata::{Metadata, MetadataCommand, Package};
 
 /// Directories that contain build output or test results, relative to the root of the repository.
 const OUTPUT_DIRS: [&str; 4] = [".git", "store", "target", "web/module"];
 
 /// Directories anywhere that contain what npm installed or what was built for it.
 const GENERATED_DIRS: [&str; 2] = ["dist", "node_modules"];
+
+/// The crate whose tests plain `cargo test` runs through a stand-in, and that stand-in. Its manifest says why.
+pub(crate) const NODE: &str = "quipu-node";
+pub(crate) const NODE_STAND_IN: &str = "quipu-node-tests";
+
+/// The arguments of cargo that select all code of the workspace, and none of it twice.
+pub(crate) const WORKSPACE: [&str; 3] = ["--workspace", "--exclude", NODE_STAND_IN];
 
 /// Returns the source files under `directory`, which is relative to `root`, in the order of their paths.
 pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
@@ -33,8 +40,23 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
 
 /// Returns the packages of the workspace at `root`.
 pub(crate) fn members(root: &Path) -> Result<Vec<Package>> {
+    Ok(metadata(root)?.packages)
+}
+
+/// Returns the names of the packages that only developers need. Plain `cargo test` runs none of their tests.
+pub(crate) fn development_packages(root: &Path) -> Result<Vec<String>> {
+    let metadata = metadata(root)?;
+    let packages = metadata.packages.iter();
+    Ok(packages
+        .filter(|package| !metadata.workspace_default_members.contains(&package.id))
+        .map(|package| package.name.to_string())
+        .filter(|name| name != NODE)
+        .collect())
+}
+
+fn metadata(root: &Path) -> Result<Metadata> {
     let metadata = MetadataCommand::new().current_dir(root).no_deps().exec();
-    Ok(metadata.context("cannot list the packages")?.packages)
+    metadata.context("cannot list the packages")
 }
 
 /// Returns the directory of a package, and those of its targets that lie outside it.

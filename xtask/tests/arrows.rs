@@ -5,7 +5,7 @@
 
 mod layers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -30,6 +30,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["quipu-crdt", "quipu-rdb", "quipu-store", "quipu-site"],
     ),
     ("quipu-node", &["quipu-crdt", "quipu-store", "quipu-site"]),
+    ("quipu-node-tests", &["quipu-crdt", "quipu-node"]),
     ("quipu-maelstrom", &["quipu-node"]),
     ("quipu-sim", &["quipu-node"]),
     ("quipu-engines", &["quipu-node"]),
@@ -42,7 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "quipu-sim",
         ],
     ),
-    ("quipu-admin", &["quipu-harness", "quipu-server"]),
+    ("quipu-admin", &["quipu-server"]),
     (
         "quipu-study",
         &["quipu-crdt", "quipu-harness", "quipu-node", "quipu-sim"],
@@ -80,6 +81,8 @@ const ARROWS: &[(&str, &[&str])] = &[
             "quipu-node",
             "quipu-server",
             "quipu-sim",
+            "quipu-site",
+            "quipu-store",
             "quipu-study",
             "quipu-testkit",
         ],
@@ -349,6 +352,47 @@ fn a_maelstrom_node_can_leave_out_the_store() {
             );
         }
     }
+}
+
+/// Returns the lines of `cargo tree`, which begin with the name of a package.
+fn tree(args: &str) -> BTreeSet<String> {
+    let tree = cargo(&format!("tree --prefix none {args}"));
+    let lines = tree.lines().filter(|line| !line.is_empty());
+    lines.map(|line| line.replace(" (*)", "")).collect()
+}
+
+fn package_names(tree: &BTreeSet<String>) -> BTreeSet<&str> {
+    tree.iter()
+        .filter_map(|line| line.split(' ').next())
+        .collect()
+}
+
+#[test]
+fn in_the_default_build_only_the_program_depends_on_both_course_and_server() {
+    let course = tree("--invert quipu-node --invert quipu-histories");
+    let server = tree("--invert quipu-store");
+    assert_eq!(package_names(&(&course & &server)), ["quipu"].into());
+}
+
+#[test]
+fn plain_cargo_test_covers_every_crate_of_the_product() {
+    let tested = tree("--depth 0");
+    let tested = package_names(&tested);
+    for entry in std::fs::read_dir(root().join("crates")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(
+            tested.contains(&*name) || tested.contains(&*format!("{name}-tests")),
+            "add {name} to `default-members` in Cargo.toml"
+        );
+    }
+}
+
+/// A dependency with other features is compiled again, and so is everything that uses it.
+#[test]
+fn both_test_builds_share_their_dependencies() {
+    let mut unshared = &tree("--format {p}:{f}") - &tree("--format {p}:{f} --workspace");
+    unshared.retain(|line| !is_workspace_crate(line));
+    assert!(unshared.is_empty(), "{unshared:#?}");
 }
 
 /// Fails with all violations that `check` finds in the source of the given crates.

@@ -93,6 +93,7 @@ fn every_recorded_state_is_decoded_joined_and_synchronized() {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_bytes_are_an_error_or_a_state() {
     let mut random = fastrand::Rng::with_seed(1);
     for states in recorded_states() {

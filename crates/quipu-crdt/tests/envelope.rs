@@ -123,6 +123,7 @@ fn input_above_the_size_limit_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_list_filled_from_the_middle_stays_small() -> Result<(), DocumentError> {
     let a = ReplicaId::new(NodeName::new("a"), 1);
     let mut document = Causal::<Document>::default();

@@ -65,6 +65,7 @@ fn the_laws_hold_for_every_order_of_the_counts() {
 /// A *row* has the rights that one replica created, consumed and gave away. This checks whole states, whose
 /// differences contain the rows on which others depend. `bounded_counter/row.rs` checks single rows for all orders.
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn the_laws_hold_for_every_order_of_rights() {
     let [n0, n1, n2] = ["n0", "n1", "n2"].map(replica);
     let mut cases = every_order(|consumed, given| {

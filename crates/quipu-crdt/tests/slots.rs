@@ -87,6 +87,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 500, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow: large data"]
     fn a_join_is_that_of_two_maps((ours, theirs) in models()) {
         let a = counter(&ours);
         let b = counter(&theirs);
@@ -102,6 +103,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn changes_of_many_replicas_find_their_own_slots(
         changes in proptest::collection::vec((0_u16..200, 0_u64..3, any::<bool>()), 0..300),
     ) {

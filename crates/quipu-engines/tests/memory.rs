@@ -9,6 +9,7 @@ use quipu_engines::conformance::{self, Case, InMemory};
 use broken::{Broken, Mistake};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits in real time"]
 async fn memory_passes_every_case() {
     for (case, outcome) in conformance::run(&InMemory::new(), "memory").await {
         assert_eq!(outcome, Ok(()), "{}", case.name());
@@ -16,6 +17,7 @@ async fn memory_passes_every_case() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits in real time"]
 async fn each_mistake_is_found_by_its_case() {
     for (mistake, case) in [
         (Mistake::SwapsWithoutComparing, Case::Semantics),

@@ -66,9 +66,20 @@ impl Failure {
             .filter(|name| *name != "main")
             .unwrap_or_default();
 
-        let args = ["cargo test", &package, self.arguments, test]
-            .into_iter()
-            .filter(|arg| !arg.is_empty());
+        // Without this flag, the replay of an ignored test would pass without running.
+        let has_separator = self.arguments.split(' ').any(|word| word == "--");
+        let separator = if has_separator { "" } else { "--" };
+
+        let args = [
+            "cargo test",
+            &package,
+            self.arguments,
+            test,
+            separator,
+            "--include-ignored",
+        ]
+        .into_iter()
+        .filter(|arg| !arg.is_empty());
         let command = args.collect::<Vec<_>>().join(" ");
         format!("QUIPU_LAWS_SEED={seed} QUIPU_LAWS_EXECUTIONS=1 {command}")
     }

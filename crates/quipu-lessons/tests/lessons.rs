@@ -19,6 +19,7 @@ fn text(lesson: &Lesson, report: &Report) -> String {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_lesson_says_the_same_on_every_run_and_on_any_number_of_threads() {
     let lesson = quipu_lessons::find("maximum").unwrap();
     let once = lesson
@@ -31,6 +32,7 @@ fn a_lesson_says_the_same_on_every_run_and_on_any_number_of_threads() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn stories_have_pictures_that_stand_alone() {
     for name in ["maximum", "laws", "amnesia"] {
         let report = quipu_lessons::find(name)

@@ -71,6 +71,7 @@ fn endless_programs_are_paused() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn programs_that_exceed_a_limit_are_stopped() {
     let mut machine = Machine::new(7);
     let before = machine.memory();
@@ -240,6 +241,7 @@ fn nested_sequences_count_together() {
 
 /// Each program works for many steps in one call. The machine must pause between them, and give the right result.
 #[test]
+#[ignore = "slow: large data"]
 fn long_library_calls_pause() {
     let mut machine = Machine::new(7);
     let tree = "local t = {1} for i = 1, 8 do t = {t, t, t, t} end";
@@ -313,6 +315,7 @@ fn long_library_calls_pause() {
 
 /// An operation that reads a long text or table costs steps in proportion.
 #[test]
+#[ignore = "slow: large data"]
 fn large_operands_cost_steps() {
     let mut machine = Machine::new(7);
     for operation in [

@@ -158,6 +158,10 @@
 //! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
 //! - `deprecated.rs`: the older names of types.
 
+// For `nodes/store.rs`, which another crate compiles too.
+#[cfg(feature = "store")]
+extern crate self as quipu_node;
+
 mod alarm;
 mod coroutine;
 mod deprecated;

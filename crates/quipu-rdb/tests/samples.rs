@@ -117,6 +117,7 @@ fn the_files_of_all_versions_have_the_same_values() {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corruption_is_detected() {
     let mut rng = fastrand::Rng::with_seed(1);
     for (name, file) in samples() {

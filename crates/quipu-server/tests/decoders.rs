@@ -59,6 +59,7 @@ fn corrupt(valid: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
 
 // This is a single test, because the allocator counts the memory of all threads.
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn no_bytes_make_the_server_panic_or_take_much_memory() {
     let mut rng = fastrand::Rng::with_seed(1);
     for (name, source) in FuzzSource::ALL {

@@ -161,6 +161,7 @@ fn usual_cost() -> usize {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn pastes_and_deletions_leave_keystrokes_cheap() {
     let _guard = lock_allocator();
     let usual = usual_cost();
@@ -183,6 +184,7 @@ fn pastes_and_deletions_leave_keystrokes_cheap() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
     let _guard = lock_allocator();
     let usual = usual_cost();
@@ -200,6 +202,7 @@ fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() {
     let _guard = lock_allocator();
     let usual = usual_cost();
@@ -225,6 +228,7 @@ fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() 
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_deletion_makes_room_in_a_full_text() {
     let _guard = lock_allocator();
     let mut book = Book::with(LARGE);
@@ -245,6 +249,7 @@ fn a_deletion_makes_room_in_a_full_text() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_refused_paste_is_not_tried_again_and_again() {
     let _guard = lock_allocator();
     let mut book = Book::with(LARGE);
@@ -283,6 +288,7 @@ fn a_full_state_of_another_type_can_shrink_and_grow_again() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_keystroke_that_arrives_at_two_sites_is_cheap() {
     let _guard = lock_allocator();
     let usual = usual_cost();

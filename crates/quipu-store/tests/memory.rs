@@ -59,6 +59,7 @@ fn size_of_key(commands: &[&str]) -> usize {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn small_keys_take_no_more_memory_than_in_redis() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     // Redis 7.0 takes 171 bytes for the hash, 363 for the set, 139 for the sorted set and 266 for the
@@ -89,6 +90,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_small_set_stores_numeric_ids_in_half_their_length() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let integers = size_of_key(&["SADD KEY 1000000001 1000000002"]);
@@ -97,6 +99,7 @@ fn a_small_set_stores_numeric_ids_in_half_their_length() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_ttl_adds_at_most_50_bytes_to_a_key() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (write, max) in [
@@ -119,6 +122,7 @@ fn a_ttl_adds_at_most_50_bytes_to_a_key() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_counter_that_begins_with_a_written_value_is_compact() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (write, max) in [("SET KEY 100", 115), ("SET KEY 0 EX 3600 NX", 165)] {
@@ -128,6 +132,7 @@ fn a_counter_that_begins_with_a_written_value_is_compact() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn memory_usage_adds_up_to_the_allocated_memory() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let mut misses = Vec::new();
@@ -205,6 +210,7 @@ fn reported_share(commands: &str, elements: usize) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() {
     /// The size in Redis 7.4 of a hash of 4 fields, of which one has a TTL.
     const REDIS: usize = 188;
@@ -231,6 +237,7 @@ fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() 
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn shrinking_frees_the_buffers_of_a_large_frame_and_keeps_the_open_frame() {
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let mut store = empty_store();
@@ -281,6 +288,7 @@ fn size_of_element(command: &str, other: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn an_element_of_a_long_list_takes_few_bytes_beside_its_value() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (name, other) in [("RPUSH", "GET l"), ("LPUSH", "GET l"), ("RPUSH", "INCR n")] {
@@ -291,6 +299,7 @@ fn an_element_of_a_long_list_takes_few_bytes_beside_its_value() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn an_entry_of_a_long_stream_takes_few_bytes_beside_its_content() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (texts, other) in [
@@ -333,6 +342,7 @@ fn size_of_member(members: usize, grows: bool) -> usize {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn large_sorted_sets_take_half_the_memory_of_redis() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     // Redis 7.0 takes 112 bytes.
@@ -347,6 +357,7 @@ fn large_sorted_sets_take_half_the_memory_of_redis() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
     const MEMBERS: usize = 20_000;
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
@@ -385,6 +396,7 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
 /// With `QUIPU_ELEMENTS=200000`, `--release` and `--nocapture`, this prints the time and the memory that a draft needs
 /// for a large key. A *block* is here a piece of a collection that is copied on write.
 #[test]
+#[ignore = "slow: large data"]
 #[expect(clippy::disallowed_methods, reason = "the times are only printed")]
 fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idle() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);

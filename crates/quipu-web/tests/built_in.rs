@@ -147,6 +147,7 @@ fn a_lesson_is_html_with_its_pictures() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_shortest_failure_of_a_lossy_counter_ends_with_its_cause() {
     let lossy = built_in("lossy").unwrap();
     for seed in 0..5 {

@@ -265,7 +265,7 @@ impl NodeFlags {
     pub(crate) fn constructor(&self, workload: Workload) -> MakeNode {
         let kind = self.kind(workload);
         let settings = self.settings.settings();
-        Arc::new(move || kind.build(&settings))
+        Arc::new(move || server::build_node(kind, &settings))
     }
 
     /// Checks that the node serves the workload and has the safeguard that `--without` names.
@@ -337,7 +337,7 @@ impl ServeFlags {
             seed: self.seed,
             records_in,
         };
-        Ok(serve_with(&options, |_| kind.build(settings)))
+        Ok(serve_with(&options, |_| server::build_node(kind, settings)))
     }
 }
 

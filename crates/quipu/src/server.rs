@@ -1,5 +1,6 @@
 //! The parts of the command line that need the feature `server`: the flags and the output of its commands, tests of
-//! Redis-compatible servers, and the allocator. `quipu-server` and `quipu-admin` do the work of the commands.
+//! Redis-compatible servers, the nodes that contain the store, and the allocator. `quipu-server` and `quipu-admin` do
+//! the work of the commands.
 //!
 //! The rest of the crate uses only the items of this file. `without_server.rs` has a stand-in for each.
 
@@ -16,6 +17,8 @@ mod restore;
 mod serve;
 mod sites;
 mod split;
+#[expect(unreachable_pub, reason = "`quipu-node` exports the node of this file")]
+mod store_node;
 mod testing;
 mod token;
 
@@ -34,8 +37,11 @@ pub(crate) use testing::{check_workload, run_test};
 pub(crate) use token::TokenCommand;
 
 use quipu_admin::AdminError;
+use quipu_node::Node;
+use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
 
 use crate::exit::Exit;
+use store_node::{Serves, StoreNode};
 
 /// Returns the server's part of `--version`.
 pub(crate) fn version() -> String {
@@ -46,6 +52,15 @@ pub(crate) fn version() -> String {
 #[expect(clippy::unnecessary_wraps, reason = "the stand-in fails")]
 pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())
+}
+
+/// Creates a built-in node. Unlike [`BuiltIn::build`], it has `store` and `store-set` without a feature of `quipu-node`.
+pub(crate) fn build_node(node: BuiltIn, settings: &Settings) -> Box<dyn Node> {
+    match node {
+        BuiltIn::Kind(NodeKind::Store) => Box::new(StoreNode::new(settings, Serves::Counter)),
+        BuiltIn::Kind(NodeKind::StoreSet) => Box::new(StoreNode::new(settings, Serves::Set)),
+        other => other.build(settings),
+    }
 }
 
 impl From<AdminError> for Exit {

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use clap::Args;
 use quipu_harness::history::{Options, Run, Workload};
 use quipu_harness::report::store::RunDirectory;
+use quipu_node::Node;
+use quipu_node::nodes::{BuiltIn, Settings};
 
 use crate::exit::{Exit, Status};
 
@@ -62,6 +64,10 @@ pub(crate) fn require(usage: &str) -> Result<(), Exit> {
 /// Returns the arguments unchanged. With the server, this rewrites the flags of `serve` in clap's spelling.
 pub(crate) const fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
+}
+
+pub(crate) fn build_node(node: BuiltIn, settings: &Settings) -> Box<dyn Node> {
+    node.build(settings)
 }
 
 pub(crate) fn show_dashboard(_port: Option<u16>, _open_browser: bool) -> Result<Status, Exit> {

@@ -39,6 +39,7 @@ const BLOCKING_COMMANDS: [(&str, &str); 4] = [
 ];
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn jobs_in_transit_reach_their_clients_when_the_site_of_the_clients_stops() {
     let (paris, mut tokyo, proxy) = start_proxied_sites();
     let mut producer = paris.client();
@@ -76,6 +77,7 @@ fn jobs_in_transit_reach_their_clients_when_the_site_of_the_clients_stops() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_job_for_a_disconnected_client_returns_to_the_home_before_its_site_stops() {
     let (paris, mut tokyo, proxy) = start_proxied_sites();
     let worker = connect_and_send(&tokyo, "BLPOP jobs 0");
@@ -94,6 +96,7 @@ fn a_job_for_a_disconnected_client_returns_to_the_home_before_its_site_stops() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_home_that_stops_sends_its_results_over_a_slow_link() {
     let (mut paris, tokyo, proxy) = start_proxied_sites();
     let [mut served, mut waiting] =
@@ -119,6 +122,7 @@ fn a_home_that_stops_sends_its_results_over_a_slow_link() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_pending_reply_reaches_a_slow_reader_during_a_shutdown() {
     const SIZE: usize = 16 << 20;
     let paris = Site::start("paris", "");
@@ -140,6 +144,7 @@ fn a_pending_reply_reaches_a_slow_reader_during_a_shutdown() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     let (paris, mut tokyo, proxy) = start_proxied_sites();
     let _workers = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| connect_and_send(&tokyo, line));
@@ -169,6 +174,7 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_copy_of_a_directory_does_not_return_the_jobs_of_its_original() {
     let (paris, mut tokyo, proxy) = start_proxied_sites();
     let _worker = connect_and_send(&tokyo, "BLPOP jobs 0");

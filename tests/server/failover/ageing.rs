@@ -19,6 +19,7 @@ const KEYS: usize = 5000;
 const WRITES: u64 = 100;
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn an_old_cluster_costs_what_a_new_one_does() {
     let restarts = std::env::var("QUIPU_RESTARTS").map_or(RESTARTS, |count| count.parse().unwrap());
     let mut voters = Voters::start();

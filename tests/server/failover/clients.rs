@@ -6,6 +6,7 @@ use super::{Voters, quipu, replication_field, retry_while_loading, until_field};
 use crate::check_concurrently;
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn sentinel_clients_follow_the_leader() {
     let mut voters = Voters::start();
     let [leader, one, other] = voters.roles();
@@ -44,6 +45,7 @@ fn sentinel_clients_follow_the_leader() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
     check_concurrently([0, 1], |survivor| {
         let mut voters = Voters::start();
@@ -64,6 +66,7 @@ fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn strong_channels_follow_the_leader() {
     let mut voters = Voters::start_with(["--failover --consistency lock:=strong", "", ""]);
     let [leader, one, other] = voters.roles();
@@ -90,6 +93,7 @@ fn strong_channels_follow_the_leader() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn blocked_clients_and_wait_work_across_a_change_of_the_leader() {
     let voters = Voters::start();
     let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
@@ -110,6 +114,7 @@ fn blocked_clients_and_wait_work_across_a_change_of_the_leader() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
     let voters = Voters::start();
     let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
@@ -127,6 +132,7 @@ fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_paused_script_causes_no_election() {
     let voters = Voters::start();
@@ -166,6 +172,7 @@ pub(super) fn check_long_script(site: &Site) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_long_script_causes_no_election() {
     let voters = Voters::start();
     check_long_script(&voters.sites[voters.roles()[1]]);

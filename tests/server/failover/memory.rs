@@ -4,6 +4,7 @@ use super::{Voters, retry_while_loading};
 
 /// `LREM` removes an element from every chunk of the list, so the speculative store copies the whole list.
 #[test]
+#[ignore = "slow: large data"]
 fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory() {
     for policy in ["allkeys-lru", "noeviction"] {
         let voters = Voters::start();

@@ -15,6 +15,7 @@ use crate::settings::startup_error;
 use crate::{check_concurrently, run_quipu, run_quipu_at};
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_operator_sees_the_leader_the_term_and_the_voters() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
@@ -85,6 +86,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_clean_stop_hands_the_leadership_over() {
     // With this election timeout, only a handover can finish in time.
     let slow = "--failover-after 60000";
@@ -103,6 +105,7 @@ fn a_clean_stop_hands_the_leadership_over() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_leader_with_a_full_disk_resigns() {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
@@ -125,6 +128,7 @@ fn a_leader_with_a_full_disk_resigns() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
@@ -162,6 +166,7 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
@@ -225,6 +230,7 @@ fn copy_files(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
     check_concurrently(["backup", "copy", "truncation"], |loss| {
@@ -282,6 +288,7 @@ fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     let mut voters = Voters::start();
     let [leader, lost, _] = voters.roles();
@@ -313,6 +320,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 1);
@@ -347,6 +355,7 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     let voters = Voters::start();
     add_jobs(&voters.sites[1], 2);
@@ -370,6 +379,7 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
     let mut voters = Voters::launch(["", "--failover", "--vote no"]);
     voters.sites[1]
@@ -429,6 +439,7 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn having_only_two_voters_is_reported() {
     let mut voters = Voters::start();
     voters.sites[2].stop();
@@ -442,6 +453,7 @@ fn having_only_two_voters_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn the_debug_log_shows_each_step_of_a_failover() {
     let voters = Voters::start();
     let [leader, first, second] = voters.roles();

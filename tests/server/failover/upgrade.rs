@@ -14,6 +14,7 @@ fn elect(site: &Site) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_directory_of_format_5_opens_and_elects() {
     let dir = temp_dir();
     copy_directory(
@@ -37,6 +38,7 @@ fn a_directory_of_format_5_opens_and_elects() {
 
 /// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, all sites are new.
 #[test]
+#[ignore = "slow: waits in real time"]
 fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
     let mut paris = Site::start_as(&previous, NAMES[0], "");

@@ -11,6 +11,7 @@ fn start_with_witness() -> Voters {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn either_site_can_fail() {
     let mut voters = start_with_witness();
     add_jobs(&voters.sites[0], 2);
@@ -37,6 +38,7 @@ fn either_site_can_fail() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
     let mut voters = start_with_witness();
     let leader = voters.until_healthy();
@@ -64,6 +66,7 @@ fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_witness_has_no_data_and_is_never_offered_to_clients() {
     let mut voters = start_with_witness();
     let [paris, _, witness] = &voters.sites;

@@ -15,6 +15,7 @@ fn export_and_import(site: &Site) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn an_export_and_its_import_name_what_they_leave_out() {
     for (command, omission) in [
         (

@@ -26,6 +26,7 @@ fn token(port: u16, key: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_split_keeps_all_state_of_a_server() {
     let mut ann = Machine::start("--site ann");
     let mut ledger = Ledger::open(ann.port);
@@ -74,6 +75,7 @@ fn a_split_keeps_all_state_of_a_server() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_split_continues_from_each_state_that_a_kill_can_leave() {
     let mut ann = Machine::start("--site ann --ranges 2");
     let mut ledger = Ledger::open(ann.port);

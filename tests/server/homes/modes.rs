@@ -22,6 +22,7 @@ fn mode_and_home(site: &Site, prefix: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     let far = DistantPair::start("--consistency strong,cart:=local");
     let [mut paris, mut tokyo] = [&far.paris, &far.tokyo].map(Site::client);
@@ -79,6 +80,7 @@ fn a_client_that_caches_a_strong_key_learns_of_its_next_change() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     let mut paris = Site::start("paris", "");
     assert_eq!(mode_and_home(&paris, "*"), "decisions paris");
@@ -127,6 +129,7 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_start_sets_only_the_modes_that_have_changed_in_its_settings() {
     const FLAG: &str = "--consistency a:=strong,b:=strong";
     let modes = |site: &Site| ["a:", "b:"].map(|prefix| mode_and_home(site, prefix));

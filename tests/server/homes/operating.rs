@@ -68,6 +68,7 @@ fn start_proxied_sites(options: &str) -> (Site, Site, Proxy) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
     let (mut paris, tokyo, proxy) = start_proxied_sites("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
@@ -133,6 +134,7 @@ fn fencing_tokens_keep_growing_in_a_cluster_that_is_restored_alone() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn an_unreachable_home_is_shown_everywhere() {
     let (mut paris, tokyo, _proxy) = start_proxied_sites("--http 0");
     assert!(http_get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 1\n"));
@@ -215,6 +217,7 @@ fn the_home_of_a_prefix_is_removed_from_any_site() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     let (mut paris, tokyo, proxy) = start_proxied_sites("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
@@ -266,6 +269,7 @@ fn a_home_with_a_full_disk_moves_through_the_shared_log() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_home_whose_log_is_torn_waits_for_every_member() {
     let (mut paris, _tokyo, proxy) = start_proxied_sites("");
     paris.kill();

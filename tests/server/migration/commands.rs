@@ -71,6 +71,7 @@ fn commands_of_a_file_combine_keys_of_several_shards() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn keys_expire_after_an_import_that_a_signal_has_ended() {
     for (signal, code) in [(Signal::TERM, Some(143)), (Signal::KILL, None)] {
         let site = Site::start("paris", "");
@@ -107,6 +108,7 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn corruption_and_evicted_keys_are_reported() {
     let site = Site::start("paris", "");
     let dir = temp_dir();
@@ -134,6 +136,7 @@ fn corruption_and_evicted_keys_are_reported() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn keys_that_another_site_evicts_are_reported() {
     let paris = Site::start("paris", "");
     let dir = temp_dir();

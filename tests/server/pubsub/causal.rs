@@ -31,6 +31,7 @@ fn expect_value(subscriber: &mut Client, reader: &mut Client, key: &str) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_message_follows_the_writes_of_its_pipeline_transaction_or_script() {
     let cluster = Cluster::<2>::start("");
     let mut subscriber = cluster.subscribe(1, "changed");
@@ -103,6 +104,7 @@ fn a_forwarded_message_follows_an_earlier_one_of_its_publisher() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn publishers_wait_while_the_other_site_holds_their_messages() {
     let cluster = Cluster::<2>::start("");
     let mut subscriber = cluster.subscribe(1, "changed");

@@ -42,6 +42,7 @@ fn drain_events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client
 const ALL_EVENTS: &str = "notify-keyspace-events EA";
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     let cluster = Cluster::<3>::start("");
     let mut subscribers = subscribe_to_events(&cluster, [ALL_EVENTS; 3]);
@@ -73,6 +74,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys() {
     let cluster = Cluster::<3>::start("--consistency order:=strong");
     let all = format!("{ALL_EVENTS} notify-remote-writes yes");

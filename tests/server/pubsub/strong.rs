@@ -8,6 +8,7 @@ use super::{Cluster, message, send_all};
 const STRONG: &str = "--consistency lock:=strong";
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_forwarded_publish_counts_the_receivers_at_all_sites() {
     let cluster = Cluster::<3>::start("");
     let mut subscribers = [0, 1, 2].map(|index| cluster.subscribe(index, "wake"));
@@ -63,6 +64,7 @@ fn a_subscriber_is_disconnected_when_its_home_no_longer_counts_it() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn all_subscribers_see_one_order_and_all_sites_one_count() {
     let cluster = Cluster::<3>::start("--consistency strong");
     let [mut paris, mut tokyo, mut oslo] = cluster.clients();
@@ -102,6 +104,7 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn at_least_one_of_two_concurrent_subscribers_counts_both_in_the_default_mode() {
     let cluster = Cluster::<3>::start("");
     for (channel, sites) in [("near", [0, 1]), ("far", [1, 2])] {

@@ -75,6 +75,7 @@ fn encode_command(args: &[&str]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_burst_of_messages_arrives_completely_and_in_order() {
     let pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
@@ -99,6 +100,7 @@ fn a_burst_of_messages_arrives_completely_and_in_order() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     let pair = Pair::start("--maxmemory 8mb --maxmemory-policy allkeys-lru");
     let _subscriber = pair.subscribe("news");
@@ -162,6 +164,7 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
     for ending in ["crash", "stop", "stop before the message", "new directory"] {
         let mut pair = Pair::start("--consistency lock:=strong");
@@ -236,6 +239,7 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_large_value_crosses_a_link_that_keeps_breaking() {
     let pair = Pair::start("");
     pair.limit_bandwidth(1_000_000);

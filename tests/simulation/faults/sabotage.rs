@@ -79,6 +79,7 @@ impl Sabotage {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_search_finds_a_loss_for_each_violated_assumption() {
     let mut undetected = Vec::new();
     for (sabotage, profile) in SABOTAGES {

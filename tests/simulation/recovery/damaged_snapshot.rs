@@ -143,6 +143,7 @@ fn differing_keys(one: &mut Store, other: &mut Store, prefix: &str) -> Vec<Strin
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_complete_wal_replaces_a_damaged_snapshot() {
     let (disk, mut original) = directory(false);
     for_each_damage(&disk, |record, report, store| {
@@ -157,6 +158,7 @@ fn a_complete_wal_replaces_a_damaged_snapshot() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_trimmed_wal_restores_its_keys_and_incomplete_keys_are_listed() {
     let (disk, mut original) = directory(true);
     for_each_damage(&disk, |record, report, store| {

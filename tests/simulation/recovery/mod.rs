@@ -219,14 +219,24 @@ fn run(seed: u64) -> Result<usize, String> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn confirmed_writes_survive_all_disk_faults() {
+    run_each(seeds(SEEDS));
+}
+
+#[test]
+fn a_few_seeds() {
+    run_each(SEEDS + 1..SEEDS + 11);
+}
+
+fn run_each(seeds: std::ops::Range<u64>) {
     let mut faults = 0;
-    for seed in seeds(SEEDS) {
+    for seed in seeds {
         match run(seed) {
             Ok(count) => faults += count,
             Err(error) => {
                 panic!(
-                    "{error}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-simulation recovery::"
+                    "{error}\nrepeat: QUIPU_SEED={seed} cargo test -p quipu-simulation -- --ignored recovery::confirmed"
                 )
             }
         }

@@ -8,19 +8,17 @@ use anyhow::Result;
 use crate::command::{remove_package_env, run};
 use crate::tools::toolchain::{self, MACOS};
 use crate::tools::{Tool, python_program};
+use crate::tree::WORKSPACE;
 
 /// cargo-zigbuild and Zig, which compiles the C code of dependencies.
 pub(crate) const ZIG: Tool = Tool::Python("zig");
 
 pub(crate) fn check(root: &Path) -> Result<()> {
     let mut check = Command::new(python_program(root, "zig", "cargo-zigbuild"));
-    check.current_dir(root).args([
-        "check",
-        "--quiet",
-        "--locked",
-        "--workspace",
-        "--all-targets",
-    ]);
+    check
+        .current_dir(root)
+        .args(["check", "--quiet", "--locked", "--all-targets"]);
+    check.args(WORKSPACE);
     check.args(["--target", MACOS, "--target-dir", "target/macos"]);
 
     check.env(

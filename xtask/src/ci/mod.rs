@@ -27,8 +27,9 @@ use crate::release::{packages, previous};
 use crate::style::{format, lint};
 use crate::tools::toolchain::{MACOS, WASM};
 use crate::tools::{
-    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+    self, CC, CHROMIUM, GIT, GO, NATS, NEXTEST, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
 };
+use crate::tree::WORKSPACE;
 use crate::verify::{museum, proofs};
 use inputs::{ALL_FILES, CODE, Inputs, LIBRARY, PROOFS};
 pub(crate) use run::{Mode, run as run_steps, tools_of};
@@ -56,7 +57,7 @@ impl Step {
 /// A group of steps. Every test of the repository belongs to one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Suite {
-    /// The README's test command. It needs neither Git nor root, and installs nothing.
+    /// All tests of the workspace, optimized. It needs neither Git nor root, and installs nothing.
     Test,
     /// The rest of continuous integration: linters, proofs, other targets and earlier releases.
     Check,
@@ -103,6 +104,27 @@ const TESTS: Step = step(
     &[],
     rust_tests::check,
 );
+const DOCTESTS: Step = step(
+    "doctests",
+    "Run the examples in the documentation",
+    &[],
+    rust_tests::check_doctests,
+);
+
+/// The steps that `test slow` runs in place of those with the same names.
+const SLOW: [Step; 2] = [
+    Step {
+        description: "Run the tests that `cargo test` leaves out",
+        tools: &[NEXTEST],
+        check: rust_tests::check_slow,
+        ..TESTS
+    },
+    Step {
+        description: "Run the examples that `cargo test` leaves out",
+        check: rust_tests::check_testkit_doctests,
+        ..DOCTESTS
+    },
+];
 
 const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 const NPM_MODULES: Tool = Tool::NodeModules("npm");
@@ -137,7 +159,7 @@ const TEST: &[Step] = &[
         &[CC, NODE, PYTHON], end_to_end::check),
     step("views", "Count the events of examples/views while its consumers are killed",
         &[NATS, PYTHON, PYTHON_CLIENTS], views::check),
-    step("doctests", "Run the examples in the documentation", &[], rust_tests::check_doctests),
+    DOCTESTS,
     step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates),
     step("page", "Compare the committed page of the course with its sources and the program",
         &[NODE], web::check_committed),
@@ -156,7 +178,7 @@ const CHECK: &[Step] = &[
     step("course", "Build the course, and test it in Node, Chromium and Firefox", COURSE_TOOLS, web::check),
     step("npm", "Build the npm package, and test it in Node and Chromium",
         &[NODE, NPM, CHROMIUM, NATS, NGINX, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)], npm::check),
-    step("upgrade", "Upgrade clusters of each release, one site at a time and under load",
+    step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
         &[GIT], previous::check_upgrades).reading(CODE),
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check),
@@ -196,6 +218,8 @@ const LONG: &[Step] = &[
         .reading(CODE),
     step("failover", "Run `quipu test` against an elected home under faults",
         &[], |root| check_interop(root, &["failover"])).reading(CODE),
+    step("old-upgrades", "Upgrade clusters of the releases before the latest one", &[GIT], previous::check_old_upgrades)
+        .reading(CODE),
     step("pairs", "Run every pair of the server's features through each operation",
         &[NATS, Tool::Debian("openssl", "openssl")], pairs).reading(CODE),
     step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time",
@@ -228,7 +252,8 @@ pub(crate) fn help() -> String {
     text
 }
 
-/// Selects the steps that `args` name, all steps for `--all`, or those of `default` if `args` is empty.
+/// Selects the steps that `args` name, all steps for `--all`, or those of `default` if `args` is empty. `slow` selects
+/// the test suite without the tests of plain `cargo test`.
 ///
 /// The step `build` is always selected, because most steps run what it has compiled.
 pub(crate) fn select(default: Suite, args: &[&str]) -> Result<Vec<(Suite, Step)>> {
@@ -237,6 +262,18 @@ pub(crate) fn select(default: Suite, args: &[&str]) -> Result<Vec<(Suite, Step)>
 
     if args == ["--all"] {
         return Ok(steps);
+    }
+    if args == ["slow"] {
+        let narrowed = |step: &Step| {
+            *SLOW
+                .iter()
+                .find(|slow| slow.name == step.name)
+                .unwrap_or(step)
+        };
+        return Ok(TEST
+            .iter()
+            .map(|step| (Suite::Test, narrowed(step)))
+            .collect());
     }
     if let Some(unknown) = args
         .iter()
@@ -256,6 +293,14 @@ pub(crate) fn select(default: Suite, args: &[&str]) -> Result<Vec<(Suite, Step)>
     Ok(steps)
 }
 
+/// `cargo xtask prebuild`: compiles for the other targets of `check`. These builds have their own directories, so they
+/// can run beside the tests.
+pub(crate) fn prebuild(root: &Path) -> Result<String> {
+    web::prebuild(root)?;
+    macos::check(root)?;
+    Ok("the builds for WebAssembly and macOS are cached".to_owned())
+}
+
 fn workflows(root: &Path) -> Result<()> {
     // Without file names, actionlint needs a Git repository.
     run(tools::command(root, "actionlint")?.args(crate::tree::files(root, ".github/workflows")?))
@@ -263,7 +308,7 @@ fn workflows(root: &Path) -> Result<()> {
 
 fn clippy(root: &Path) -> Result<()> {
     let selections: [&[&str]; 3] = [
-        &["--workspace", "--all-targets", "--all-features"],
+        &[&WORKSPACE[..], &["--all-targets", "--all-features"]].concat(),
         &["--package=quipu", "--all-targets", "--no-default-features"],
         &["--package=quipu-crdt"],
     ];
@@ -345,7 +390,8 @@ fn laws(root: &Path) -> Result<()> {
         "quipu-crdt",
         "--all-features",
     ]);
-    tests.args(["--test", "laws", "--test", "cases", "--", "--nocapture"]);
+    tests.args(["--test", "laws", "--test", "cases"]);
+    tests.args(["--", "--include-ignored", "--nocapture"]);
     run(tests
         .env("QUIPU_LAWS_SEARCH", "long")
         .env("QUIPU_LAWS_EXECUTIONS", "1000"))
@@ -372,7 +418,7 @@ fn seeds(root: &Path) -> Result<()> {
         "--test",
         "integration",
     ]);
-    nodes.args(["--", "exploring::", "searching::"]);
+    nodes.args(["--", "--include-ignored", "exploring::", "searching::"]);
     run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
 
     let mut sites = cargo(root);
@@ -384,6 +430,7 @@ fn seeds(root: &Path) -> Result<()> {
         "--test",
         "faults",
     ]);
+    sites.args(["--", "--include-ignored"]);
     run(sites.env("QUIPU_SEEDS", "1000"))
 }
 
@@ -391,7 +438,8 @@ fn seeds(root: &Path) -> Result<()> {
 fn ageing(root: &Path) -> Result<()> {
     for (program, restarts) in [("faults", "10000"), ("serve", "200")] {
         run(rust_tests::cargo_test(root)
-            .args(["--test", program, "--", "--nocapture", "ageing::"])
+            .args(["--test", program])
+            .args(["--", "--include-ignored", "--nocapture", "ageing::"])
             .env("QUIPU_RESTARTS", restarts))?;
     }
     Ok(())
@@ -455,6 +503,26 @@ mod tests {
     }
 
     #[test]
+    fn slow_has_every_step_of_the_test_suite() {
+        assert_eq!(names(Suite::Test, &["slow"]), names(Suite::Test, &[]));
+    }
+
+    #[test]
+    fn only_the_test_kit_has_examples_that_plain_cargo_test_leaves_out() {
+        let root = crate::root();
+        let names = crate::tree::development_packages(&root).unwrap();
+        let mut packages = crate::tree::members(&root).unwrap();
+        packages.retain(|package| names.contains(&package.name.to_string()));
+        packages.retain(|package| package.targets.iter().any(|target| target.doctest));
+
+        let names: Vec<_> = packages
+            .iter()
+            .map(|package| package.name.as_str())
+            .collect();
+        assert_eq!(names, ["quipu-testkit"]);
+    }
+
+    #[test]
     fn named_steps_run_in_the_fixed_order_after_the_build() {
         assert_eq!(
             names(Suite::Test, &["docs", "format"]),
@@ -477,8 +545,10 @@ mod tests {
         let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
         assert!(!steps.is_empty());
         for name in steps {
+            // CI opens the recorded data of old releases, but does not build their programs.
+            let suite = if name == "old-upgrades" { LONG } else { CHECK };
             assert!(
-                CHECK.iter().any(|step| step.name == name),
+                suite.iter().any(|step| step.name == name),
                 "`{name}` is not a step of `check`"
             );
         }

@@ -1,8 +1,8 @@
-//! `cargo xtask test quick`: tests the changed packages and their dependents, with few seeds and on the main build.
+//! `cargo xtask test quick`: tests the changed packages and their dependents, on the build of plain `cargo test`.
 //!
 //! A package counts as changed if it has uncommitted changes. If none has, the packages of the last commit are tested.
-//! A changed package runs all tests that need no other program. A dependent one runs its unit tests, and the fault
-//! search if it has one. The tests of server processes take minutes, so only a change to the server runs them.
+//! A changed package runs all tests that are not ignored. A dependent one runs its unit tests, and the fault search if
+//! it has one. Only a change to the server runs the tests of server processes.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,14 +14,7 @@ use cargo_metadata::Package;
 use super::rust_tests;
 use crate::command::{run, run_quietly};
 use crate::tools::{self, GIT, NEXTEST};
-use crate::tree;
-
-/// The sample sizes of the longest randomized tests.
-const SAMPLES: [(&str, &str); 3] = [
-    ("QUIPU_LAWS_EXECUTIONS", "5"),
-    ("QUIPU_SEEDS", "3"),
-    ("QUIPU_COMBINATIONS", "1"),
-];
+use crate::tree::{self, NODE, NODE_STAND_IN};
 
 /// The test binary with the fault search of replication.
 const FAULT_SEARCH: &str = "faults";
@@ -57,11 +50,16 @@ pub(crate) fn check(root: &Path) -> Result<String> {
     println!("changed: {}", names.join(", "));
 
     let mut tests = rust_tests::nextest(root)?;
-    tests.args(["--lib", "--bins", "--filterset", &changes.filter()]);
+    tests.args(["--workspace", "--exclude", NODE]);
+    for name in tree::development_packages(root)? {
+        if !changes.packages.contains(&name) {
+            tests.args(["--exclude", &name]);
+        }
+    }
+    tests.args(["--lib", "--bins", "--filterset", &changes.filter(&members)]);
     for binary in changes.test_binaries(&members) {
         tests.args(["--test", &binary]);
     }
-    rust_tests::set_samples(&mut tests, SAMPLES);
     run(&mut tests)?;
 
     Ok("PASSED: the tests of what changed; `cargo xtask test` and `cargo xtask check` have the rest".to_owned())
@@ -100,20 +98,41 @@ impl Changes {
         };
         let is_of_server = |path: &str| SERVER_PATHS.iter().any(|start| path.starts_with(start));
 
+        let mut packages: BTreeSet<String> = paths.clone().filter_map(package).collect();
+        // These two have the same files.
+        if packages.contains(NODE) || packages.contains(NODE_STAND_IN) {
+            packages.extend([NODE, NODE_STAND_IN].map(str::to_owned));
+        }
+
         Self {
-            packages: paths.clone().filter_map(package).collect(),
+            packages,
             touches_server: paths.clone().any(is_of_server),
         }
     }
 
+    /// Returns the changed packages, and all that depend on them in this build.
+    fn affected<'a>(&'a self, members: &'a [Package]) -> BTreeSet<&'a str> {
+        let mut affected = BTreeSet::new();
+        let mut pending: Vec<&str> = self.packages.iter().map(String::as_str).collect();
+        while let Some(name) = pending.pop() {
+            if affected.insert(name) {
+                let dependents = members.iter().filter(|member| depends_on(member, name));
+                pending.extend(dependents.map(|member| member.name.as_str()));
+            }
+        }
+        affected
+    }
+
     /// Selects the tests, in the language of cargo-nextest.
-    fn filter(&self) -> String {
-        let of_package = |name| {
-            format!(
-                "package(={name}) | rdeps(={name}) & (not kind(test) | binary(={FAULT_SEARCH}))"
-            )
+    fn filter(&self, members: &[Package]) -> String {
+        let of_package = |name: &str| {
+            if self.packages.contains(name) {
+                format!("package(={name})")
+            } else {
+                format!("package(={name}) & (not kind(test) | binary(={FAULT_SEARCH}))")
+            }
         };
-        let tests: Vec<String> = self.packages.iter().map(of_package).collect();
+        let tests: Vec<String> = self.affected(members).into_iter().map(of_package).collect();
         let operator = if self.touches_server { '+' } else { '-' };
         format!(
             "({}) {operator} binary(={PROCESS_TESTS})",
@@ -121,7 +140,7 @@ impl Changes {
         )
     }
 
-    /// The integration tests to compile. The whole workspace stays selected, because fewer packages would have other
+    /// The integration tests to compile. The whole product stays selected, because fewer packages would have other
     /// features, and so need another build.
     fn test_binaries(&self, members: &[Package]) -> BTreeSet<String> {
         let mut binaries: BTreeSet<String> = members
@@ -135,6 +154,13 @@ impl Changes {
         binaries.extend(self.touches_server.then(|| PROCESS_TESTS.to_owned()));
         binaries
     }
+}
+
+/// True if a package uses another one directly. This build enables no optional dependency of [`NODE`].
+fn depends_on(package: &Package, name: &str) -> bool {
+    let is_node = package.name.as_str() == NODE;
+    let mut dependencies = package.dependencies.iter();
+    dependencies.any(|other| other.name == name && !(is_node && other.optional))
 }
 
 #[cfg(test)]
@@ -168,6 +194,22 @@ mod tests {
                 .iter()
                 .eq(["quipu", "quipu-fuzz-pack"])
         );
+    }
+
+    #[test]
+    fn a_change_affects_only_its_own_wing() {
+        let members = members();
+        for (changed, affected, unaffected) in [
+            ("quipu-store", "quipu-admin", "quipu-harness"),
+            ("quipu-node", "quipu-lessons", "quipu-admin"),
+        ] {
+            let changes = parse(&format!(" M crates/{changed}/src/lib.rs"));
+            let names = changes.affected(&members);
+            assert!(
+                names.contains(affected) && !names.contains(unaffected),
+                "{names:?}"
+            );
+        }
     }
 
     #[test]

@@ -20,7 +20,9 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 
 /// The CI step `engines`: runs the tests that need the engines' client libraries, and then [`check`].
 pub(crate) fn check_all(root: &Path) -> Result<()> {
-    run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
+    run(cargo(root)
+        .args(["test", "--package", "quipu-engines", "--all-features"])
+        .args(["--", "--include-ignored"]))?;
     // A separate target directory keeps this build of `quipu` from replacing the one that other steps run.
     let command_line = [
         "--package=quipu",

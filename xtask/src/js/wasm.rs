@@ -22,7 +22,7 @@ pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path
 }
 
 /// Compiles the crate and returns the path of its module.
-fn compile(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
+pub(super) fn compile(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
     let mut build = cargo(directory);
     build
         .args(["build", "--release", "--lib", "--locked", "--target", WASM])

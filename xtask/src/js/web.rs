@@ -19,6 +19,9 @@ use crate::tools::{self, NODE, NPM, Tool};
 /// The compressed page.
 const PAGE: &str = "crates/quipu/src/commands/learn/course.html.z";
 
+/// The crate of the simulator.
+const SIMULATOR: &str = "crates/quipu-web";
+
 /// `cargo xtask web`: rewrites the committed page.
 pub(crate) fn build(root: &Path) -> Result<String> {
     build_simulator(root)?;
@@ -51,6 +54,11 @@ pub(crate) fn check_committed(root: &Path) -> Result<()> {
         .env("QUIPU", root.join(QUIPU)))
 }
 
+/// Compiles the simulator, so that a later step finds it in cargo's cache.
+pub(crate) fn prebuild(root: &Path) -> Result<()> {
+    wasm::compile(root, &root.join(SIMULATOR), &[]).map(drop)
+}
+
 /// Builds the simulator in `web/module`, once for all steps of a run.
 fn build_simulator(root: &Path) -> Result<()> {
     static BUILD: SharedBuild = SharedBuild::new();
@@ -59,11 +67,6 @@ fn build_simulator(root: &Path) -> Result<()> {
             root,
             &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("web")],
         )?;
-        wasm::build(
-            root,
-            &root.join("crates/quipu-web"),
-            &[],
-            &root.join("web/module"),
-        )
+        wasm::build(root, &root.join(SIMULATOR), &[], &root.join("web/module"))
     })
 }

@@ -8,32 +8,43 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow};
 
-use crate::ci::rust_tests;
+use crate::ci::rust_tests::{self, ignored};
 use crate::command::{cargo, compiled_files, run, run_quietly};
 use crate::{dirs, tools, tree};
 
 /// The oldest release. Some tests find its program as `target/tools/bin/quipu-a41cb8c`.
 const OLDEST: &str = "a41cb8c";
 
-/// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
-const PREVIOUS: [&str; 2] = ["1318f10", "27baa1b"];
+/// The other releases before the latest one from which a running cluster is upgraded.
+const OLDER: [&str; 2] = ["1318f10", "27baa1b"];
 
-/// Step `upgrade`: runs the upgrade tests from each of the [`PREVIOUS`] releases.
+const LATEST: &str = "26a1567";
+
+/// Step `upgrade`: runs the upgrade tests from the [`LATEST`] release.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
+    upgrade_from(root, LATEST, "upgrade")
+}
+
+/// Step `old-upgrades`: runs them from each of the [`OLDER`] releases, and also the tests with the [`OLDEST`] one.
+pub(crate) fn check_old_upgrades(root: &Path) -> Result<()> {
     install(root, OLDEST)?;
-    for commit in PREVIOUS {
-        install(root, commit)?;
-        run(rust_tests::runner(root)?
-            .arg("upgrade::")
-            .env("QUIPU_PREVIOUS", program(root, commit)))?;
+    for commit in OLDER {
+        upgrade_from(root, commit, "old-upgrades")?;
     }
     Ok(())
 }
 
+fn upgrade_from(root: &Path, commit: &str, step: &str) -> Result<()> {
+    install(root, commit)?;
+    run(rust_tests::runner(root)?
+        .arg("upgrade::")
+        .args(ignored::skip_arguments(root, step)?)
+        .env("QUIPU_PREVIOUS", program(root, commit)))
+}
+
 /// True if these paths have not changed since the latest release, which has passed all checks. False without Git.
 pub(crate) fn is_as_released(root: &Path, paths: &[&str]) -> bool {
-    let [.., latest] = PREVIOUS;
-    is_unchanged(root, latest, paths)
+    is_unchanged(root, LATEST, paths)
 }
 
 fn is_unchanged(root: &Path, commit: &str, paths: &[&str]) -> bool {

@@ -14,7 +14,13 @@ use crate::tools::{self, CHROMIUM, NATS};
 
 /// The arguments of `cargo test` for each test that writes a recording when `QUIPU_RECORD` or `QUIPU_RELEASE` is set.
 const TESTS: [&[&str]; 4] = [
-    &["--test", "laws", "every_released_state"],
+    &[
+        "--test",
+        "laws",
+        "--",
+        "--include-ignored",
+        "every_released_state",
+    ],
     &["--test", "cli", "--", "--include-ignored", "saved_runs"],
     &["--test", "serve", "--", "--ignored", "this_release_records"],
     &["--test", "compatibility", "--", "--ignored"],

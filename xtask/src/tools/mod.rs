@@ -59,6 +59,7 @@ pub(crate) const GIT: Tool = Tool::Debian("git", "git");
 pub(crate) const GO: Tool = Tool::Conda("go");
 pub(crate) const NATS: Tool = Tool::Unpacked("nats-server", "nats-server");
 pub(crate) const NATS_CLUSTER: Tool = Tool::UnpackedVersion("nats-server", "2.10", "trixie");
+pub(crate) const NATS_STRICT: Tool = Tool::UnpackedVersion("nats-server", "2.12", "forky");
 pub(crate) const NEXTEST: Tool = Tool::Conda("cargo-nextest");
 pub(crate) const NGINX: Tool = Tool::Unpacked("nginx", "nginx");
 pub(crate) const NODE: Tool = Tool::Debian("node", "nodejs");

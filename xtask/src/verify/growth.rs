@@ -17,7 +17,7 @@ const TABLE_HEADER: &str = "\
 pub(crate) fn print(root: &Path) -> Result<String> {
     let mut tests = cargo(root);
     tests.args([
-        "test",
+        "test-optimized",
         "--quiet",
         "--package",
         "quipu-crdt",
@@ -27,7 +27,7 @@ pub(crate) fn print(root: &Path) -> Result<String> {
         "--",
     ]);
     tests
-        .args(["--nocapture", "--test-threads=1"])
+        .args(["--include-ignored", "--nocapture", "--test-threads=1"])
         .stderr(Stdio::inherit());
     tests.env("QUIPU_GROWTH_DOUBLINGS", "4");
     let output = tests

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::ci::rust_tests::WRAPPER;
+use crate::ci::rust_tests::{WRAPPER, ignored};
 use crate::command::{Finished, cargo, in_parallel, run, run_quietly};
 use crate::tools::path_with_tools;
 use crate::tree;
@@ -273,6 +273,11 @@ impl<'a> Checkout<'a> {
 
         let mut tests = self.cargo()?;
         tests.args(of_cargo).arg("--").args(of_program);
+        // Many finders are slow tests.
+        if !of_program.iter().any(|word| word.ends_with("-ignored")) {
+            tests.arg("--include-ignored");
+            tests.args(ignored::skip_arguments(self.root, "museum")?);
+        }
         tests.args(["--test-threads=1", "-Zunstable-options", "--fail-fast"]);
         tests.envs(case.variables.iter().cloned());
         if let Some(test) = &case.test {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
+use crate::ci::rust_tests::WRAPPER;
 use crate::command::{cargo, run, run_quietly};
 use crate::tools::{self, Tool};
 
@@ -27,6 +28,7 @@ pub(crate) fn test(root: &Path, commit: &str) -> Result<String> {
 
     run(cargo(root)
         .args(["mutants", "--output", "target", "--in-diff"])
-        .arg(file))?;
+        .arg(file)
+        .env(WRAPPER.0, WRAPPER.1))?;
     Ok("a test detects every mutant".to_owned())
 }

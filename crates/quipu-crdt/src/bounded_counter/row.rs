@@ -90,6 +90,7 @@ mod tests {
     /// Checks three rows of two numbers each. Numbers from 0 to 6 cover every weak order of six, absent
     /// numbers included.
     #[test]
+    #[ignore = "slow: exhaustive search"]
     fn the_laws_hold_for_every_order_of_the_numbers() {
         let [n1, n2] = ["n1", "n2"].map(|name| ReplicaId::new(NodeName::new(name), 1));
         let shapes: [Shape; 4] = [

@@ -96,6 +96,7 @@ fn random_runs_and_model(rng: &mut Rng) -> (DotRuns<u8>, Model) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn runs_match_a_map_from_each_dot_to_its_value() {
     for seed in 0..2_000 {
         let mut rng = Rng::with_seed(seed);

@@ -209,6 +209,7 @@ mod tests {
 
     /// Compares random ranges with a list that has one entry for each number.
     #[test]
+    #[ignore = "slow: many random cases"]
     fn a_range_overwrites_earlier_entries() {
         let mut state = 7_u32;
         let mut random = |below: u32| {

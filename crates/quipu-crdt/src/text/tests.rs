@@ -162,6 +162,7 @@ fn edit(text: &mut Text, who: ReplicaId, last: &mut usize, rng: &mut Rng) -> Tex
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn all_parts_of_a_sequence_agree_after_every_change() {
     for seed in 0..6 {
         let mut rng = Rng::with_seed(seed);

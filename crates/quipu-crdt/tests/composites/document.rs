@@ -469,6 +469,7 @@ mod wire {
 
     /// Binary formats have no limit of their own. A million levels are rejected at the thirty-third.
     #[test]
+    #[ignore = "slow: large data"]
     fn unbounded_nesting_is_rejected_in_the_binary_encoding() {
         // A map of one key "a" to a node with one part, `fields`, which is again such a map, and so on.
         let bytes: Vec<u8> = [1, 1, b'a', 1, 1]

@@ -206,6 +206,7 @@ impl Device {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn each_item_that_nobody_removed_is_there_once_and_whole() -> Outcome {
     for seed in 0..40 {
         let mut rng = fastrand::Rng::with_seed(seed);

@@ -71,6 +71,7 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
 
 /// Each state is compared with a copy that never forgets a replica. Both must have the same elements at all times.
 #[test]
+#[ignore = "slow: many seeds"]
 fn forgetting_changes_no_element() {
     let mut forgotten = 0;
     let mut refused = 0;
@@ -173,6 +174,7 @@ fn simulate_restarts(seed: u64, check: bool) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn an_ended_id_is_continued_without_losing_an_element() {
     let total = |check| {
         (0..500)

@@ -27,6 +27,7 @@ fn different_steps_of_one_counter() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn steps_of_counters_in_a_map() {
     for keys in [2, 100] {
         let work = format!("map of counters: n steps, {keys} keys in turn");
@@ -45,6 +46,7 @@ fn steps_of_counters_in_a_map() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn additions_to_a_cart() {
     assert_growth(
         "cart: n additions, two products in turn",

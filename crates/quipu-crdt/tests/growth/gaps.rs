@@ -56,6 +56,7 @@ fn assert_gaps_are_cheap<S: DotStore>(
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_counter_with_gaps() {
     assert_gaps_are_cheap::<ResettableCounter>("counter", |counter, writer, _| {
         counter.add(writer, 1)
@@ -68,6 +69,7 @@ fn a_set_with_gaps() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_map_of_counters_with_gaps() {
     assert_gaps_are_cheap::<OrMap<u64, ResettableCounter>>(
         "map of counters",
@@ -80,6 +82,7 @@ fn a_map_of_counters_with_gaps() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_map_of_registers_with_gaps() {
     assert_gaps_are_cheap::<OrMap<u64, MvRegister<u64>>>(
         "map of registers",

@@ -63,16 +63,19 @@ fn assert_state_is_linear_and_delta_is_flat(order: &str, authors: &[&str], at: f
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn items_appended() {
     assert_state_is_linear_and_delta_is_flat("n items appended", &["a"], |number| number);
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn items_inserted_in_the_middle() {
     assert_state_is_linear_and_delta_is_flat("n items in the middle", &["a"], |number| number / 2);
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn nested_pairs_of_markers() {
     assert_state_is_linear_and_delta_is_flat("n nested markers, in pairs", &["a"], |number| {
         number.div_ceil(2)
@@ -81,6 +84,7 @@ fn nested_pairs_of_markers() {
 
 /// Groups of three items. Each group goes between the first two items of the one before.
 #[test]
+#[ignore = "slow: large data"]
 fn nested_groups_of_three() {
     assert_state_is_linear_and_delta_is_flat("n items in nested groups of 3", &["a"], |number| {
         number / 3 + number % 3
@@ -88,6 +92,7 @@ fn nested_groups_of_three() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn three_authors_inserting_in_the_middle_in_turn() {
     assert_state_is_linear_and_delta_is_flat(
         "n items in the middle, 3 authors",
@@ -102,6 +107,7 @@ fn three_authors_inserting_in_the_middle_in_turn() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn ten_authors_inserting_in_turn() {
     let authors = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
     assert_state_is_linear_and_delta_is_flat(
@@ -115,6 +121,7 @@ fn ten_authors_inserting_in_turn() {
 /// Each pair is a run of its own, nested in the previous one. The path in a delta therefore names all earlier runs, and
 /// only the size of the state is checked.
 #[test]
+#[ignore = "slow: large data"]
 fn three_authors_inserting_pairs_in_the_middle_in_turn() {
     let authors = ["a", "a", "b", "b", "c", "c"];
     assert_state_is_linear(
@@ -126,6 +133,7 @@ fn three_authors_inserting_pairs_in_the_middle_in_turn() {
 
 /// Each delta contains the whole path of its item. The receiver keeps only the new part.
 #[test]
+#[ignore = "slow: large data"]
 fn deep_paths_at_a_receiver() {
     let work = "list: n items in the middle, 3 authors, in pairs, a receiver of deltas";
     assert_growth(work, "bytes kept", Growth::Linear, 125, |count| {
@@ -150,6 +158,7 @@ fn deep_paths_at_a_receiver() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn walking_through_a_list() {
     assert_growth(
         "list: walk through n items",

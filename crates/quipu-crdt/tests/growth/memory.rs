@@ -24,6 +24,7 @@ fn thinned(count: u64, step: u64) -> Set {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn memory_follows_the_live_elements() {
     let few = retained_bytes(|| thinned(4, 1));
     for count in [40, 100, 10_000] {

@@ -14,6 +14,7 @@ fn sale(mut stock: BoundedCounter, seller: ReplicaId) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_sale_after_transfers_elsewhere() {
     assert_growth(
         "stock: a sale after n transfers among others",
@@ -35,6 +36,7 @@ fn a_sale_after_transfers_elsewhere() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_sale_of_a_right_that_was_passed_on() {
     assert_growth(
         "stock: a sale of a right passed on n times",

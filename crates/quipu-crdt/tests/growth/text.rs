@@ -39,11 +39,13 @@ fn assert_joining_is_cheap(position: &str, at: fn(usize, u64) -> usize) {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn both_write_on_top() {
     assert_joining_is_cheap("both on top", |_, _| 0);
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn both_write_below_a_heading() {
     assert_joining_is_cheap("both below a heading", |_, _| 6);
 }
@@ -54,11 +56,13 @@ fn both_write_at_the_end() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn both_write_in_the_middle() {
     assert_joining_is_cheap("both inwards", |len, _| len / 2);
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn both_write_on_top_and_at_the_end_in_turn() {
     assert_joining_is_cheap("both on top and at the end", |len, line| {
         if line % 2 == 0 { 0 } else { len }

@@ -21,6 +21,7 @@ fn bytes(value: &impl serde::Serialize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_version_and_its_answer() {
     assert_growth(
         "version of a set after n adds",

@@ -32,6 +32,16 @@ pub(crate) fn laws<S: Subject>(name: &str) {
     assert_checked::<S>(name, &Settings::from_environment());
 }
 
+/// Checks three random executions, with other seeds than [`laws`].
+pub(crate) fn a_few_executions<S: Subject>(name: &str) {
+    let few = Settings {
+        seed: 5000,
+        executions: 3,
+        ..Settings::default()
+    };
+    assert_checked::<S>(name, &few.or_from_environment());
+}
+
 /// Checks random executions with commands that have no specification, if the type has any.
 pub(crate) fn laws_without_specification<T: Kind>(name: &str) {
     if !T::unspecified_commands().is_empty() {

@@ -3,6 +3,7 @@
 //! One file per family says which commands a type has, how they are carried out, and which value the type should show
 //! after a given history. From this, each type gets those of these tests that apply to it:
 //! - `laws`: random executions, checked by the crate `quipu-laws`. `search`: all short executions.
+//! - `a_few_executions`: a sample of `laws` that is quick enough for plain `cargo test`.
 //! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a negative control, in which a replica
 //!   loses changes but keeps its id. `tests!` runs it only for types without `ALWAYS_JOINS`.
 //! - `oracle`: executions that are compared with the definitions proved in Coq, see `tests/oracle`.
@@ -29,22 +30,31 @@ macro_rules! tests {
             const NAME: &str = stringify!($name);
 
             #[test]
+            fn a_few_executions() {
+                examine::a_few_executions::<KindReplica<$type>>(NAME);
+            }
+
+            #[test]
+            #[ignore = "slow: many random cases"]
             fn laws() {
                 examine::laws::<KindReplica<$type>>(NAME);
                 examine::laws_without_specification::<$type>(NAME);
             }
 
             #[test]
+            #[ignore = "slow: exhaustive search"]
             fn search() {
                 examine::search::<KindReplica<$type>>(NAME);
             }
 
             #[test]
+            #[ignore = "slow: many random cases"]
             fn shared_ids() {
                 examine::shared_ids::<$type>(NAME);
             }
 
             #[test]
+            #[ignore = "slow: many random cases"]
             fn amnesia() {
                 if !<$type>::ALWAYS_JOINS {
                     examine::amnesia::<KindReplica<$type>>(NAME);
@@ -65,6 +75,7 @@ macro_rules! tests {
 
             $(
                 #[test]
+                #[ignore = "slow: many random cases"]
                 fn oracle() {
                     crate::oracle::$compare::<$type>();
                 }

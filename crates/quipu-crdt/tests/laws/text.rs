@@ -233,22 +233,31 @@ impl Subject for TextWithOracles {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_text_obeys_its_laws() {
     examine::laws::<TextWithOracles>("Text");
     examine::search::<TextWithOracles>("Text");
 }
 
 #[test]
+fn a_few_executions() {
+    examine::a_few_executions::<TextWithOracles>("Text");
+}
+
+#[test]
+#[ignore = "slow: many random cases"]
 fn amnesia() {
     examine::amnesia::<TextWithOracles>("Text");
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn shared_ids() {
     examine::shared_ids::<Text>("Text");
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn oracle() {
     crate::oracle::compare::<Text>();
 }

@@ -23,6 +23,7 @@ fn registers() -> Vec<LwwRegister<u8>> {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn all_order_types_of_three_registers_obey_the_laws() {
     let registers = registers();
     let mut triples = 0;

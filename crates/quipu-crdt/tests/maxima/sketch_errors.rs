@@ -59,6 +59,7 @@ impl Errors {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_error_of_added_elements_is_within_theory() {
     let mut sizes = Errors::at([10, 100, 1000, 10_000, 100_000]);
     for seed in 0..SEEDS {
@@ -78,6 +79,7 @@ fn the_error_of_added_elements_is_within_theory() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_error_of_drawn_registers_is_within_theory() {
     let mut sizes = Errors::at([1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]);
     for seed in 0..SEEDS {

@@ -82,6 +82,7 @@ proptest! {
 
     /// Uses sparse and dense sketches. A dense one has several blocks of 32 packed registers at this precision.
     #[test]
+    #[ignore = "slow: many random cases"]
     fn joins_take_the_larger_of_each_register(sizes in [0..90_u64, 0..90, 0..2000], start in any::<u32>()) {
         let mut start = u64::from(start);
         let [a, b, c] = sizes.map(|size| {
@@ -102,6 +103,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn a_hash_raises_the_register_of_its_first_bits_to_the_position_of_the_next_1(hash in any::<u64>(), shift in 0..64) {
         fn one<const P: u8>(hash: u64) -> (usize, usize) {
             let mut sketch = HyperLogLog::<P>::default();
@@ -176,6 +178,7 @@ fn the_representation_is_a_function_of_the_registers() {
 
 /// Tests both sides of the sizes at which the sparse representation becomes a hash table and the table grows.
 #[test]
+#[ignore = "slow: large data"]
 fn the_order_of_adding_leaves_no_trace() {
     let hasher = foldhash::fast::FixedState::default();
     for size in [

@@ -13,6 +13,7 @@ const NOT_AFTER: u64 = 150;
 /// Enumerates all states with at most one event in each of seven buckets. A join drops old buckets, and the triples of
 /// these states cover every way in which that can happen.
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn joins_with_dropping_are_exhaustively_associative() {
     let mut states: Vec<Small> = Vec::new();
     for buckets in 0..128_u64 {

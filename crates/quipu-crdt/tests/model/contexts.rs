@@ -23,6 +23,7 @@ fn some_dots(rng: &mut Rng, replicas: u64) -> Dots {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn contexts_are_sets() {
     for seed in 0..4_000 {
         let mut rng = Rng::with_seed(seed);

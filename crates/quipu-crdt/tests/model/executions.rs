@@ -295,11 +295,13 @@ impl<S: Set> Execution<S> {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn or_set_matches_the_reference() {
     (0..25).for_each(Execution::<OrSet<u64>>::run);
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn dot_fun_matches_the_reference() {
     (0..25).for_each(Execution::<DotFun<u64>>::run);
 }

@@ -128,6 +128,7 @@ fn record() {
 
 /// The decoder of documents reads the positions of the first release as well.
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_documents_of_the_first_release_are_safe() {
     let (_, samples) = sets()
         .find(|(commit, _)| commit == "c777c60")

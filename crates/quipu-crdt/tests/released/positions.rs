@@ -44,6 +44,7 @@ fn paths(rng: &mut StableRng) -> BTreeSet<Vec<Segment>> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn items_of_the_first_release_keep_their_order() {
     for seed in 0..20 {
         let paths = paths(&mut StableRng(seed));

@@ -245,6 +245,7 @@ fn random_edit(editor: &mut Editor, random: &mut fastrand::Rng) -> Text {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_single_user_undoes_and_redoes_through_the_earlier_texts() {
     for seed in 0..300 {
         let mut alice = Editor::new("alice", "abab");
@@ -284,6 +285,7 @@ fn a_single_user_undoes_and_redoes_through_the_earlier_texts() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn replicas_that_undo_concurrently_converge() {
     for seed in 0..150 {
         let mut random = fastrand::Rng::with_seed(seed);

@@ -138,6 +138,7 @@ fn replay_concurrent(name: &str) {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn concurrent_sessions_converge_for_every_agent() {
     for name in ["friendsforever", "clownschool"] {
         replay_concurrent(&format!("concurrent/{name}"));
@@ -146,6 +147,7 @@ fn concurrent_sessions_converge_for_every_agent() {
 
 /// The limits come from the sizes that other libraries need for the same history.
 #[test]
+#[ignore = "slow: large data"]
 fn full_histories_stay_small() {
     let sessions = [
         ("friendsforever_flat", 22_000),
@@ -196,6 +198,7 @@ fn full_histories_stay_small() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn sequential_sessions_end_with_the_recorded_text() {
     let sessions = [
         "friendsforever_flat",

@@ -84,6 +84,7 @@ fn decodes_to_usable_text(bytes: &[u8], valid: &Text) -> bool {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_bytes_are_rejected_or_are_a_text() {
     let valid = rich();
     let delta = valid.difference(&Text::default());

@@ -271,6 +271,7 @@ mod tests {
 
     /// Neither the reader nor the destructor may recurse without limit.
     #[test]
+    #[ignore = "slow: large data"]
     fn deep_nesting_is_an_error() {
         let deep = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
         assert_eq!(

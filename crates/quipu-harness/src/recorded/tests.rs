@@ -13,6 +13,7 @@ use crate::world::MakeNode;
 
 /// The history of every workload that can be simulated contains all that the checks need.
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_written_history_reads_back_as_it_was() {
     for (name, workload) in Workload::NAMES
         .iter()

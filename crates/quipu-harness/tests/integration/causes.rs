@@ -84,6 +84,7 @@ fn assert_first_causes(
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_stale_read_is_named_with_the_change_that_it_missed() {
     let cas = built_in(NodeKind::Cas, |_| {});
     let found = assert_first_causes(
@@ -145,6 +146,7 @@ fn a_stale_read_is_named_with_the_change_that_it_missed() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn an_overwritten_change_is_named_and_all_losses_add_up() {
     let lossy = built_in(NodeKind::Lossy, |_| {});
     let found = assert_first_causes(
@@ -255,6 +257,7 @@ fn a_merge_by_the_absolute_value_is_named_and_is_not_a_rounding_error() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
     let retrying = built_in(NodeKind::Cas, |settings| {
         settings.fence = Fence::Fresh;
@@ -275,6 +278,7 @@ fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn an_update_that_a_killed_node_had_not_sent_is_named() {
     let gossip = built_in(NodeKind::Gossip, |_| {});
     let kills = Options {
@@ -426,6 +430,7 @@ impl Node for Alone {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_node_that_receives_no_updates_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
     let found = assert_first_causes(&make, &counter_options(), CauseKind::NeverSent, "g-counter");
@@ -438,6 +443,7 @@ fn a_node_that_receives_no_updates_is_named() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_node_that_only_computes_wrongly_gets_an_unexplained_cause() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 1 }));
     let one_node = Options {
@@ -513,6 +519,7 @@ impl Node for GivesUp {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn giving_up_after_three_swaps_marks_the_acknowledgement() {
     let make: MakeNode = Arc::new(|| Box::new(GivesUp::default()));
     let options = Options {
@@ -546,6 +553,7 @@ fn giving_up_after_three_swaps_marks_the_acknowledgement() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_register_read_from_an_old_state_is_explained() {
     let options = Options {
         workload: Workload::LinKv,
@@ -564,6 +572,7 @@ fn a_register_read_from_an_old_state_is_explained() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_message_that_another_node_overwrote_is_named() {
     let options = Options {
         workload: Workload::Kafka,
@@ -584,6 +593,7 @@ fn a_message_that_another_node_overwrote_is_named() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn anomalies_of_transactions_are_explained() {
     let options = Options {
         workload: Workload::TxnRwRegister,
@@ -674,6 +684,7 @@ fn read_add_write(me: &str, request: &Request, values: &[Value]) -> ControlFlow<
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_keys_that_a_read_left_out_are_named() {
     let found = assert_first_causes(
         &scripted(read_add_write),
@@ -690,6 +701,7 @@ fn the_keys_that_a_read_left_out_are_named() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
     let write_through = scripted(|_, request, values| {
         let Request::Transact(steps) = request else {
@@ -734,6 +746,7 @@ fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
     let script: Handler = |_, request, values| match (request, values) {
         (Request::Log(LogRequest::CommitOffsets(offsets)), []) => {

@@ -78,6 +78,7 @@ impl World for StallingWorld {
 /// The gaps between operations are uniform from 0 to 20 ms, so 1.5 % are below 0.3 ms. If each operation were due
 /// relative to the due time of the last one, 20 of them would come at once after every delay.
 #[test]
+#[ignore = "slow: long simulation"]
 fn operations_do_not_come_in_a_burst_after_a_delay() {
     let options = Options {
         workload: Workload::Echo,

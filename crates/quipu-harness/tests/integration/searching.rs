@@ -137,6 +137,7 @@ fn chain_bounds() -> Bounds {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn chain_is_linearizable_on_every_sequentially_consistent_store() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         assert_right(NodeKind::Chain, &settings(), rule, chain_bounds());
@@ -152,6 +153,7 @@ fn chain_is_linearizable_on_every_sequentially_consistent_store() {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn chain_is_linearizable_with_three_nodes() {
     let bounds = Bounds {
         nodes: 3,
@@ -166,6 +168,7 @@ fn chain_is_linearizable_with_three_nodes() {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn chain_is_linearizable_when_an_answer_is_lost() {
     let bounds = Bounds {
         operations: 2,
@@ -239,6 +242,7 @@ fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
     let unfenced = Settings {
         fencing: false,
@@ -256,6 +260,7 @@ fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
     assert_right(
@@ -285,6 +290,7 @@ fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost()
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn a_lost_answer_breaks_blind_writes_and_blind_retries() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
     let keys = counterexample(

@@ -57,6 +57,7 @@ fn is_cycle(dependencies: &[Dependency]) -> bool {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn the_worst_cycle_is_found_exactly_if_one_exists() {
     let mut rng = Rng::with_seed(1);
     let names = [

@@ -35,6 +35,7 @@ fn assert_passes<S: Subject>(restarts: u8) {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn without_a_mistake_nothing_is_found() {
     assert_passes::<DotSet<{ index_of(Mistake::None) }>>(1);
     assert_passes::<Register<false>>(0);

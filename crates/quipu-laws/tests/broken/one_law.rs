@@ -291,6 +291,7 @@ fn a_failure_shows_a_short_execution() {
         lines[2].starts_with("after these steps (3, shrunk from "),
         "{story}"
     );
+    assert!(lines.last().unwrap().ends_with(" -- --include-ignored"));
     assert!(
         lines.last().unwrap().contains("QUIPU_LAWS_SEED="),
         "{story}"

@@ -384,6 +384,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: long simulation"]
     fn the_merge_that_loses_an_update_is_marked() {
         let maximum = TestNode::gossiping("", || Gossiping::in_rounds(OneNumber::default(), ROUND));
         let last_writer =

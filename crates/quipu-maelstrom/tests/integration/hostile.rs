@@ -200,6 +200,7 @@ fn fuzz(kind: BuiltIn, seed: u64) {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn any_input_yields_only_valid_messages_to_known_receivers() {
     let chosen = std::env::var("QUIPU_SEED")
         .ok()
@@ -209,7 +210,7 @@ fn any_input_yields_only_valid_messages_to_known_receivers() {
             let run = catch_unwind(AssertUnwindSafe(|| fuzz(kind, seed)));
             assert!(
                 run.is_ok(),
-                "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration hostile"
+                "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration -- --ignored hostile"
             );
         }
     }

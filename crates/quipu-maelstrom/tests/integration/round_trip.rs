@@ -1,7 +1,7 @@
 //! Written messages are read back unchanged, and no input can crash a reader.
 //!
 //! Each case is made from one seed. A failure names it; replay it alone with
-//! `QUIPU_SEED=<seed> cargo test -p quipu-maelstrom --test integration round_trip`.
+//! `QUIPU_SEED=<seed> cargo test -p quipu-maelstrom --test integration -- --include-ignored round_trip`.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -29,7 +29,7 @@ fn for_each_seed(case: impl Fn(&mut Rng)) {
             #[expect(clippy::print_stderr, reason = "how to replay a failure")]
             {
                 eprintln!(
-                    "replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration round_trip"
+                    "replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration -- --include-ignored round_trip"
                 );
             }
             std::panic::resume_unwind(panic);
@@ -295,6 +295,7 @@ fn through_a_line(body: &[u8]) -> Message {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn random_messages_round_trip() {
     for_each_seed(|rng| {
         let msg_id = int(rng);
@@ -367,6 +368,7 @@ fn hostile_line(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_lines_crash_no_parser_and_the_session_continues() {
     for_each_seed(|rng| {
         let make = |_: &Identity| Box::new(quipu_node::nodes::Echo) as Box<dyn Node>;

@@ -1,19 +1,23 @@
 //! `store`: the keyspace of `quipu-store`, replicated between the nodes.
+//!
+//! Two crates compile this file: `quipu-node` with its feature `store`, and the program `quipu` through a symbolic link.
+//! If the program enabled the feature instead, each edit of the store would recompile the harness and the course. The
+//! file may therefore use only public items of `quipu-node`.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
+use quipu_node::nodes::{Safeguard, Settings as NodeSettings};
+use quipu_node::{
+    Change, ChangeKind, Cx, ErrorKind, Event, Node, NodeId, PeerMessage, Record, Reply, ReplyTo,
+    Request, Time, Timer, Value,
+};
 use quipu_site::{
     CausalBuffer, Effect, Hello, Input, MemoryWal, MonotonicTime, Now, Opened, Peer, Settings,
     Site, Wal, WallTime,
 };
 use quipu_store::{Database, Frame, Replies, Reply as Answer, Store};
-
-use super::settings::Settings as NodeSettings;
-use crate::message::{Change, ChangeKind, ErrorKind};
-use crate::node::Record;
-use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, ReplyTo, Request, Time, Timer, Value};
 
 /// The interval at which a node tells its peers which frames it has.
 const ROUND: Duration = Duration::from_millis(200);
@@ -50,7 +54,7 @@ pub struct StoreNode {
     /// The number of the scheduled round. Timers with another number are stale.
     rounds: u64,
     is_flush_scheduled: bool,
-    /// True without [`Safeguard::Incarnation`](super::Safeguard::Incarnation): nothing is persisted, and every start is
+    /// True without [`Safeguard::Incarnation`]: nothing is persisted, and every start is
     /// incarnation 0.
     lacks_incarnation: bool,
 }
@@ -79,7 +83,7 @@ impl StoreNode {
             peers: Vec::new(),
             rounds: 0,
             is_flush_scheduled: false,
-            lacks_incarnation: !settings.has(super::Safeguard::Incarnation),
+            lacks_incarnation: settings.without == Some(Safeguard::Incarnation),
         }
     }
 

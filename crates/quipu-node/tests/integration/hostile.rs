@@ -638,12 +638,13 @@ fn fuzz(kind: BuiltIn) {
         let run = catch_unwind(AssertUnwindSafe(|| World::new(kind, seed).run()));
         assert!(
             run.is_ok(),
-            "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-node --test integration hostile"
+            "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-node --test integration -- --ignored hostile"
         );
     }
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn nodes_survive_any_event_and_answer_each_request_once_and_in_time() {
     for kind in BuiltIn::all() {
         fuzz(kind);

@@ -92,6 +92,7 @@ fn every_model_is_found_by_its_name() {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_first_read_after_100_foreign_writes_is_current_in_4_of_100() {
     let current = fraction_of_seeds(20_000, |seed| {
         let mut services = after_writes(SeqKvModel::Maelstrom, seed, 100);
@@ -118,6 +119,7 @@ fn consecutive_reads(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn readers_far_behind_go_back_in_time_as_often_as_in_maelstrom() {
     for (count, expected) in [(31, 0.0), (40, 0.18), (100, 0.45), (300, 0.70)] {
         let backwards = fraction_of_seeds(4000, |seed| {
@@ -185,6 +187,7 @@ fn a_swap_refused_by_the_newest_state_leaves_a_duplicate_state() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
     for seed in 0..1000 {
         let mut rng = Rng::new(seed);

@@ -333,6 +333,7 @@ fn every_order_of_starting_forms_one_cluster() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn no_fault_creates_a_cluster_while_another_one_exists() {
     let mut recreated = 0;
     for seed in 0..300 {

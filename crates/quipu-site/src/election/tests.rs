@@ -516,6 +516,7 @@ fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
     let mut cluster = Cluster::of_three();
     cluster.decide(1, "SET lock tokyo NX PX 500");

@@ -156,6 +156,7 @@ mod tests {
 
     /// This takes a second, and would take many minutes if all waiting frames were tried after each arrival.
     #[test]
+    #[ignore = "slow: large data"]
     fn thousands_of_frames_can_wait_for_others() {
         let mut sites = [store("paris", 1), store("tokyo", 1)];
         let mut sent = [Vec::new(), Vec::new()];

@@ -104,6 +104,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: long simulation"]
     fn a_long_crash_loop_is_slowed_down() {
         assert_eq!(after_starts(STARTS_PER_MONTH + 3).start_delay(), 15_000);
     }

@@ -427,6 +427,7 @@ fn messages_shrink_until_a_slow_connection_carries_them() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
     // Tokyo reads the log without a link, is down, or reads it while paris cannot.
     for (down, is_kept) in [(None, true), (Some(1), false), (Some(0), true)] {
@@ -454,6 +455,7 @@ fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_bounded_log_is_trimmed_before_it_is_full() {
     let mut world = World::with(&["paris", "tokyo"]);
     world.limit = Some(100_000);

@@ -175,6 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow: many seeds"]
     fn a_list_behaves_like_a_vector_whatever_is_encoded() {
         for seed in 0..100 {
             let mut rng = fastrand::Rng::with_seed(seed);

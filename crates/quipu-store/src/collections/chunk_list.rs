@@ -490,6 +490,7 @@ mod tests {
     use crate::types::list::position::Step;
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn the_cached_cursors_stay_valid_under_random_changes() {
         let step = |number: i64| Step {
             time: number / 5,

@@ -492,6 +492,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn an_order_matches_a_sorted_vector() {
         let mut rng = fastrand::Rng::with_seed(3);
         let members = Members::new(100_000);

@@ -43,6 +43,7 @@ fn cluster_with(lines: &str) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_large_copy_and_its_source_do_not_see_each_others_changes() {
     for (fill, decision, plain, count) in [
         ("RPUSH k #", "LPOP k 700", "RPUSH k new", "LLEN k"),

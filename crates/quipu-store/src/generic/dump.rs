@@ -374,6 +374,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many corrupt inputs"]
     fn corrupt_and_hostile_payloads_are_rejected() {
         let mut store = store("paris", 1);
         let mut rng = Rng::with_seed(1);

@@ -380,6 +380,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many seeds"]
     fn sites_agree_on_which_values_short_ttls_hide() {
         // With the last seed, a removed mark moves a value behind a concurrent expiry.
         for seed in (0..100).chain([3788]) {

@@ -340,6 +340,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: large data"]
     fn each_policy_removes_the_keys_that_its_name_says() {
         for (name, policy) in NAMES {
             let evicted = evicted(name);
@@ -454,6 +455,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: large data"]
     fn memory_of_removed_keys_counts_as_free() {
         let mut store = store("allkeys-lru");
         (0..40_000).for_each(|key| _ = say(&mut store, &format!("INCR {key}")));

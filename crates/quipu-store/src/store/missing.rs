@@ -85,6 +85,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: large data"]
     fn a_patch_has_a_small_frame_and_can_be_replayed_on_a_snapshot_that_contains_it() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let mut head = Vec::new();

@@ -180,6 +180,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn a_file_has_the_content_of_its_beginning() {
         let templates = "SET K V|INCR N|INCR N|INCRBY N 5|HSET H M V|HINCRBY H M 2|HDEL H M|SADD S M|SREM S M|RPUSH L V|LPOP L|ZADD Z 1 M|ZREM Z M|\
                      PFADD P M|DEL K|DEL N|DEL H|EXPIRE K 100|PERSIST K|SET K V EX 5|XADD X * M V|RENAME K K|FLUSHALL";

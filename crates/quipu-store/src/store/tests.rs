@@ -366,6 +366,7 @@ impl CounterHistory {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn counters_show_what_their_history_says_and_sites_converge() {
     for seed in 0..1000 {
         let mut cluster = Cluster::new(seed);
@@ -383,6 +384,7 @@ fn counters_show_what_their_history_says_and_sites_converge() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
@@ -434,6 +436,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_snapshot_of_large_keys_consists_of_small_chunks() {
     const CHUNK: usize = 10_000;
     let mut store = store("s", 1);
@@ -506,6 +509,7 @@ fn a_site_restored_from_a_snapshot_keeps_its_settings_and_scripts() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     let name = "x".repeat(MAX_FRAME_BYTES / 10);

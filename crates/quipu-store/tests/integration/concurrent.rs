@@ -583,6 +583,7 @@ fn time_of_a_set(both: bool) -> Duration {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn members_that_both_sites_added_cost_little_more_than_others() {
     // A search through all concurrent additions for each member takes many times as long. The shortest of several
     // times does not depend on what else the machine does.

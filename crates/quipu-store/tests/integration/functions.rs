@@ -290,6 +290,7 @@ fn the_descriptions_of_a_library_have_a_limit() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_library_registers_its_functions_in_linear_time() {
     let code = "#!lua name=many\nfor i = 1, 20000 do redis.register_function('f' .. i, function() return 1 end) end";
     let mut paris = store("paris");

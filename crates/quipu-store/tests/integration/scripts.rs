@@ -150,6 +150,7 @@ fn known_scripts_run_by_their_hash() {
 
 /// Random values survive `cjson` and `cmsgpack`, and random bytes do no harm.
 #[test]
+#[ignore = "slow: many seeds"]
 fn values_round_trip_through_cjson_and_cmsgpack() {
     let script = r"
         math.randomseed(ARGV[1])
@@ -263,6 +264,7 @@ fn eval(store: &mut Store, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn commands_count_for_the_memory_of_a_script() {
     let text = "local s, t = ('x'):rep(2^20), {} for i = 1, 5000 do t[i] = s end";
     for (script, error) in [
@@ -429,6 +431,7 @@ fn a_read_only_script_cannot_publish() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn plain_copies_fit_the_budget_of_a_script_that_cannot_pause() {
     for text in [
         "local s = '' for i = 1, 20000 do s = s .. '0123456789' end return #s / 10",

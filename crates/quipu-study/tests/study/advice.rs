@@ -20,6 +20,7 @@ fn application(invariant: Invariant) -> Application {
 
 /// If a plain CRDT breaks the invariant, the advice has a counterexample for it, and none for the chosen mechanism.
 #[test]
+#[ignore = "slow: long simulation"]
 fn each_invariant_gets_the_cheapest_mechanism_that_keeps_it() {
     for (invariant, mechanism, is_refuted) in [
         (Invariant::None, Mechanism::CrdtDelta, false),
@@ -54,6 +55,7 @@ fn each_invariant_gets_the_cheapest_mechanism_that_keeps_it() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn no_mechanism_serves_both_sides_and_has_one_winner() {
     let advice = Application {
         survives_partition: true,

@@ -45,6 +45,7 @@ const LINEARIZABLE: [Mechanism; 4] = [
 ];
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn without_faults_all_but_the_control_keep_every_add() {
     let single_node = Setup {
         replicas: 1,
@@ -76,6 +77,7 @@ fn without_faults_all_but_the_control_keep_every_add() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn linearizable_reads_are_fresh_and_crdts_need_sticky_sessions() {
     let sticky = Load {
         pace: Pace::Open(Duration::from_millis(50)),
@@ -109,6 +111,7 @@ fn linearizable_reads_are_fresh_and_crdts_need_sticky_sessions() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn crdts_converge_and_fail_no_operation_despite_message_loss() {
     let setup = Setup {
         loss: 0.3,
@@ -234,6 +237,7 @@ fn sale() -> Load {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn only_plain_crdts_oversell_in_a_partition() {
     let setup = Setup {
         timeout: Duration::from_secs(1),
@@ -255,6 +259,7 @@ fn only_plain_crdts_oversell_in_a_partition() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn only_crdts_serve_the_side_without_the_home() {
     let load = Load {
         change: 1,

@@ -34,6 +34,7 @@ fn the_committed_report_is_complete_and_self_contained() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn an_interrupted_study_reports_the_sections_that_were_finished() {
     let mut until_durability = |_: u64, what: &str| {
         if what.starts_with("durability") {

@@ -15,6 +15,7 @@ use super::search_rows::{ROWS, Row};
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::{NodeFlags, SettingFlags, node_parser};
+use crate::server::build_node;
 use crate::terminal::{Paint, ProgressLine, now, print_line};
 
 /// Model-check a counter on seq-kv: try every short execution.
@@ -247,7 +248,7 @@ impl SearchCommand {
         if settings.fence == Fence::Random {
             seeds.push(unlucky_seed());
         }
-        let make = || case.kind.build(&settings);
+        let make = || build_node(case.kind, &settings);
         let searched = Searched {
             make: &make,
             rule: case.rule,

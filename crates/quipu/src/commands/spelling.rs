@@ -320,6 +320,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: many random cases"]
     fn a_random_line_that_clap_accepts_keeps_its_meaning() {
         let parts = "--bin x|--bin=y|--rate 2|--rate -1|--rate|--|-|a|é|-é||=|--=|-n a|-n=b|-nc|-n =|--node cas|--json|\
                      --nemesis kill|--nemesis pause|--nodes d,e|-w echo|--password -p|--out -";

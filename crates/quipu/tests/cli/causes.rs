@@ -41,6 +41,7 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_run_in_real_time_is_shown_with_its_verdict_reasons_and_story_and_is_copied() {
     let dir = TempDir::new();
     let node = format!("--bin {} node echo", env!("CARGO_BIN_EXE_quipu"));

@@ -2,7 +2,26 @@
 
 use std::fs;
 
-use crate::TempDir;
+use crate::{TempDir, run};
+
+/// This takes about a minute, but mostly waits. Tests start in the order of their names, so the others run meanwhile.
+#[test]
+fn a_counter_of_real_processes_passes_challenge_4() {
+    let dir = TempDir::new();
+    let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
+    let args = ["challenge", "4", "--seed", "7", "--bin", counter];
+    let outcome = run(env!("CARGO_BIN_EXE_quipu"), &args, &dir.0);
+
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert!(
+        outcome.line("faults").contains("dropped by partitions"),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome.stdout.ends_with("Challenge 4 passed.\n"),
+        "{outcome:?}"
+    );
+}
 
 /// The tests of `quipu-harness` run the solutions of all challenges, with a shorter load.
 #[test]
@@ -28,6 +47,7 @@ fn the_solution_runs_by_default_and_passes() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
     let dir = TempDir::new();
     assert_eq!(
@@ -113,6 +133,7 @@ fn a_program_that_does_not_start_replaces_an_earlier_success() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
     let dir = TempDir::new();
     let outcome =
@@ -137,6 +158,7 @@ fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_rounds_of_challenge_4_replay() {
     let dir = TempDir::new();
     let outcome = dir.quipu("challenge 4 --node gossip --seed 1 --out run");
@@ -154,6 +176,7 @@ fn the_rounds_of_challenge_4_replay() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn challenge_4_says_what_a_counter_relies_on_with_a_run_that_replays() {
     let dir = TempDir::new();
     let report = dir.quipu("challenge 4 --node slots --seed 1 --json").json();
@@ -172,6 +195,7 @@ fn challenge_4_says_what_a_counter_relies_on_with_a_run_that_replays() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_failure_is_followed_by_a_short_one_that_replays() {
     let dir = TempDir::new();
     let outcome = dir.quipu("challenge 4 --seed 1 --node lossy");

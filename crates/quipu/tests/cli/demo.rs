@@ -141,6 +141,7 @@ fn likes(state: &Json) -> Vec<&Json> {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
 fn partitioned_sites_accept_increments_and_converge_afterwards() {
     let demo = Demo::start();
@@ -223,6 +224,7 @@ fn partitioned_sites_accept_increments_and_converge_afterwards() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_lock_and_its_token_survive_the_kill_of_the_home() {
     let demo = Demo::start();
     let token = |state: &Json| {
@@ -267,6 +269,7 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     let demo = Demo::start();
     let host = demo.host.clone();

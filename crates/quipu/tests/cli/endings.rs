@@ -42,6 +42,7 @@ fn interrupt(child: &Child) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn an_interrupted_exploration_gives_the_rate_so_far() {
     let dir = TempDir::new();
     let outcome = run_and_interrupt(
@@ -135,6 +136,7 @@ fn output_that_cannot_be_written_is_an_error_and_a_closed_pipe_is_silent() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_directory_with_other_files_is_refused_before_any_work() {
     let dir = TempDir::new();
     fs::create_dir(dir.path("photos")).unwrap();

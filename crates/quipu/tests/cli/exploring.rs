@@ -3,6 +3,7 @@
 use crate::TempDir;
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_failure_of_cas_is_found_and_shrunk_to_one_add_and_one_read() {
     let dir = TempDir::new();
     let outcome = dir.quipu("explore --node cas -w g-counter --seeds 20 --out shrunk");
@@ -42,6 +43,7 @@ fn the_failure_of_cas_is_found_and_shrunk_to_one_add_and_one_read() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_first_failing_seed_is_given_with_its_command() {
     let dir = TempDir::new();
     let outcome = dir.quipu("explore --node cas --time-limit 5 --seeds 20 --shrink-runs 0");
@@ -51,6 +53,7 @@ fn the_first_failing_seed_is_given_with_its_command() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_json_of_an_exploration_is_one_document() {
     let dir = TempDir::new();
     let failing = dir.quipu("explore --node cas --time-limit 5 --seeds 20 --json --out shrunk");
@@ -85,6 +88,7 @@ fn the_json_of_an_exploration_is_one_document() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_same_seeds_give_the_same_exploration_on_any_number_of_cores() {
     let dir = TempDir::new();
     let explore_with_jobs = |jobs| {
@@ -95,6 +99,7 @@ fn the_same_seeds_give_the_same_exploration_on_any_number_of_cores() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn each_kind_of_failure_has_a_seed_and_a_wrong_answer_is_shrunk_before_unavailability() {
     let dir = TempDir::new();
     let test = "--node gossip --node-count 3 --nemesis kill --nemesis-interval 1 --rate 10 --time-limit 3 --availability 1";

@@ -20,6 +20,7 @@ fn bytes_per_history_byte(workload: &str, seconds: u64) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn at_ten_times_the_operations_no_workload_grows_faster_than_its_history() {
     let names = Workload::NAMES
         .iter()

@@ -7,6 +7,7 @@ use crate::{TempDir, run};
 const QUIPU: &str = env!("CARGO_BIN_EXE_quipu");
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn a_command_line_with_every_option_of_maelstrom_runs() {
     let dir = TempDir::new();
     std::fs::write(dir.path("names"), "a\n").unwrap();
@@ -57,6 +58,7 @@ fn a_command_line_with_every_option_of_maelstrom_runs() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn only_options_without_effect_get_a_warning() {
     let dir = TempDir::new();
     for (args, warning) in [

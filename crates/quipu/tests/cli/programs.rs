@@ -294,6 +294,7 @@ fn wait_until(what: &str, done: impl Fn() -> bool) {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn our_own_programs_pass_their_own_test() {
     let dir = TempDir::new();
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
@@ -321,6 +322,7 @@ fn our_own_programs_pass_their_own_test() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn nodes_can_have_any_names() {
     let dir = TempDir::new();
     fs::write(dir.path("names"), "alpha\n\nbeta\n").unwrap();
@@ -357,6 +359,7 @@ fn nodes_can_have_any_names() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn an_exploration_of_a_program_counts_its_failures() {
     let dir = TempDir::new();
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");

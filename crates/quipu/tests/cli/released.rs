@@ -30,6 +30,7 @@ fn copy_run(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn saved_runs_are_checked_and_replayed_with_their_recorded_results() {
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         record();

@@ -3,6 +3,7 @@
 use crate::TempDir;
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn the_table_has_the_documented_verdict_for_each_counter() {
     let dir = TempDir::new();
     let outcome = dir.quipu("search --operations 3");
@@ -86,6 +87,7 @@ fn the_json_of_a_search_is_one_document() {
 }
 
 #[test]
+#[ignore = "slow: exhaustive search"]
 fn more_states_than_allowed_give_no_verdict() {
     let dir = TempDir::new();
     let outcome = dir.quipu("search --node chain --store definition --states 1000");

@@ -56,6 +56,7 @@ fn run_test(dir: &TempDir, args: &str, command: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
     let outcome = run_test(
         &TempDir::new(),
@@ -68,6 +69,7 @@ fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     for workload in ["queue", "lock"] {
         let dir = TempDir::new();
@@ -88,6 +90,7 @@ fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_fault_schedule_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let test = |command: &str| {
         let load = "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
@@ -112,6 +115,7 @@ fn a_fault_schedule_kills_the_home_for_good_and_only_an_elected_one_is_replaced(
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn messages_between_servers_are_not_reported_as_zero() {
     let dir = TempDir::new();
     let outcome = run_test(
@@ -169,6 +173,7 @@ fn run_linearizability_tests(command: &str) -> [Outcome; 2] {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn three_sites_in_strong_mode_are_linearizable() {
     for outcome in run_linearizability_tests("quipu serve --consistency strong") {
         assert_eq!(outcome.code, Some(VALID), "{outcome:?}");
@@ -180,6 +185,7 @@ fn three_sites_in_strong_mode_are_linearizable() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn three_sites_in_the_default_mode_are_not_linearizable() {
     for outcome in run_linearizability_tests("quipu serve") {
         assert_eq!(outcome.code, Some(INVALID), "{outcome:?}");
@@ -214,6 +220,7 @@ fn a_refused_change_is_a_definite_failure() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
 fn servers_that_do_not_know_each_other_disagree() {
     let dir = TempDir::new();
     let outcome = run_test(

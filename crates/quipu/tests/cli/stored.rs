@@ -8,6 +8,7 @@ use serde_json::Value as Json;
 use crate::TempDir;
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn analyzing_a_stored_run_gives_its_original_results() {
     let dir = TempDir::new();
     let faults = "--node-count 3 --rate 50 --time-limit 5 --nemesis-interval 2 --strict";
@@ -213,6 +214,7 @@ fn every_message_is_recorded_with_its_fate() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_demonstration_passes_with_a_line_for_each_workload() {
     let dir = TempDir::new();
     let outcome = dir.quipu("demo");

@@ -30,6 +30,7 @@ fn expect_usage_error(dir: &TempDir, args: &str, error: &str) {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn options_that_cannot_work_are_refused() {
     let dir = TempDir::new();
     for (args, error) in [
@@ -227,6 +228,7 @@ fn an_exploration_without_failures_leaves_no_directory_behind() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
 fn invalid_saved_runs_are_refused() {
     let dir = TempDir::new();
     fs::create_dir(dir.path("empty")).unwrap();

@@ -124,6 +124,7 @@ fn a_run_can_be_replayed_from_its_directory_and_from_the_printed_command() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn several_tests_in_a_row_continue_with_the_next_seed_and_stop_at_the_first_failure() {
     let dir = TempDir::new();
     let outcome = dir.quipu("test --time-limit 1 --test-count 3 --seed 40 --out runs");
@@ -148,4 +149,18 @@ fn several_tests_in_a_row_continue_with_the_next_seed_and_stop_at_the_first_fail
             .count(),
         1
     );
+}
+
+/// Plain `cargo test` builds `quipu-node` without its feature `store`, so this tests the program's own nodes.
+#[test]
+#[cfg(feature = "server")]
+fn the_nodes_with_the_servers_store_survive_partitions_and_kills() {
+    let dir = TempDir::new();
+    for node in ["store -w pn-counter", "store-set -w or-set"] {
+        let faults = "--nemesis partition,kill --nemesis-interval 2 --time-limit 10";
+        let outcome = dir.quipu(&format!(
+            "test --node {node} --node-count 3 {faults} --seed 1"
+        ));
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    }
 }

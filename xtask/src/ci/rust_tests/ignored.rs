@@ -1,7 +1,8 @@
 //! Finds the ignored tests, and the reason why plain `cargo test` leaves each one out.
 //!
-//! Test binaries do not list these reasons, so they are read from the sources. There are two forms:
+//! Test binaries do not list these reasons, so they are read from the sources. There are three forms:
 //!
+//! - `slow: REASON` says where the time goes. `cargo xtask test` always runs the test.
 //! - `needs A, B and C` names tools of [`NEEDS`]. The test runs if they are present.
 //! - `run by the step NAME` names the step that prepares and runs the test.
 
@@ -10,11 +11,13 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-use crate::tools::{CC, GIT, NATS, NATS_CLUSTER, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
+use crate::tools::{
+    CC, GIT, NATS, NATS_CLUSTER, NATS_STRICT, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+};
 use crate::tree;
 
 /// The names that may follow `needs`, each with the tools that provide it.
-const NEEDS: [(&str, &[Tool]); 17] = [
+const NEEDS: [(&str, &[Tool]); 18] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
     ("faketime", &[Tool::Debian("faketime", "faketime")]),
@@ -22,6 +25,7 @@ const NEEDS: [(&str, &[Tool]); 17] = [
     ("ioredis", &[NODE, NPM, Tool::NpmPackage("ioredis@5.11.1")]),
     ("nats-server", &[NATS]),
     ("nats-server-2.10", &[NATS, NATS_CLUSTER]),
+    ("nats-server-2.12", &[NATS_STRICT]),
     ("node", &[NODE]),
     ("openssl", &[Tool::Debian("openssl", "openssl")]),
     ("prometheus", &[Tool::Unpacked("prometheus", "prometheus")]),
@@ -55,10 +59,20 @@ pub(crate) struct Ignored {
 }
 
 impl Ignored {
-    /// True if the step `tests` can run it.
-    pub(crate) fn can_run(&self, root: &Path) -> bool {
-        self.step.is_none() && self.tools.iter().all(|tool| tool.is_present(root))
+    /// True if the step with this name can run it.
+    fn can_run(&self, root: &Path, step: &str) -> bool {
+        self.step.as_ref().is_none_or(|own| own == step)
+            && self.tools.iter().all(|tool| tool.is_present(root))
     }
+}
+
+/// Returns the arguments of a test binary that skip the tests which lack a tool or belong to another step.
+pub(crate) fn skip_arguments(root: &Path, step: &str) -> Result<Vec<String>> {
+    let tests = scan(root)?.into_iter();
+    let skipped = tests.filter(|test| !test.can_run(root, step));
+    Ok(skipped
+        .flat_map(|test| ["--skip".to_owned(), test.name])
+        .collect())
 }
 
 /// Returns the ignored tests of the workspace. An unknown reason is an error, so no test is left out unnoticed.
@@ -79,25 +93,22 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
     while let Some(attribute) = lines.find_map(|line| line.strip_prefix("#[ignore")) {
         let reason = attribute.split('"').nth(1).unwrap_or_default();
         let signature = lines
-            .find_map(|line| line.strip_prefix("fn "))
+            .find_map(|line| line.trim_start_matches("async ").strip_prefix("fn "))
             .unwrap_or_default();
         let name = signature.split('(').next().unwrap_or_default().to_owned();
 
-        if let Some(step) = reason.strip_prefix("run by the step ") {
-            tests.push(Ignored {
-                name,
-                tools: Vec::new(),
-                step: Some(step.to_owned()),
-            });
+        let (tools, step) = if let Some(step) = reason.strip_prefix("run by the step ") {
+            (Vec::new(), Some(step.to_owned()))
         } else if let Some(needs) = reason.strip_prefix("needs ") {
-            tests.push(Ignored {
-                name,
-                tools: tools_of(needs)?,
-                step: None,
-            });
+            (tools_of(needs)?, None)
+        } else if reason.trim_end().starts_with("slow: ") {
+            (Vec::new(), None)
         } else {
-            bail!("`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\"");
-        }
+            bail!(
+                "`{name}` must be ignored with \"slow: REASON\", \"needs TOOL\" or \"run by the step NAME\""
+            );
+        };
+        tests.push(Ignored { name, tools, step });
     }
     Ok(tests)
 }
@@ -138,9 +149,17 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_test_always_runs() {
+        let tests = parse("#[ignore = \"slow: many seeds\"]\nfn one() {}\n").unwrap();
+        assert!(tests[0].can_run(Path::new("."), "tests"));
+    }
+
+    #[test]
     fn a_test_cannot_be_ignored_for_another_reason() {
         for attribute in [
             "#[ignore]",
+            "#[ignore = \"slow\"]",
+            "#[ignore = \"slow: \"]",
             "#[ignore = \"flaky\"]",
             "#[ignore = \"needs luck\"]",
         ] {

@@ -1,4 +1,4 @@
-//! Compiles the workspace once, and runs its tests.
+//! Compiles the workspace once, with optimized libraries, and runs its tests.
 //!
 //! cargo-nextest runs them, with the timeouts of `.config/nextest.toml`. Without it, `cargo test` does.
 
@@ -11,16 +11,17 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::command::{cargo, compiled_files, cores, run};
 use crate::tools::{NEXTEST, path_with_tools};
+use crate::tree::{self, WORKSPACE};
 
-/// The environment variable that compiles test binaries without optimization. Every build of the tests must set it, or
+/// The environment variable that optimizes the libraries under test. Every build of these tests must set it, or
 /// cargo compiles them again. Tests that call cargo inherit it.
 pub(crate) const WRAPPER: (&str, &str) = (
     "RUSTC_WORKSPACE_WRAPPER",
     concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"),
 );
 
-/// Reduced sample sizes for the longest randomized tests, unless the environment sets them. Plain `cargo test` uses the
-/// tests' defaults, and `cargo xtask test --all` runs far more.
+/// Reduced sample sizes for the longest randomized tests, unless the environment sets them.
+/// `cargo xtask test --all` runs far more.
 const SAMPLES: [(&str, &str); 3] = [
     ("QUIPU_LAWS_EXECUTIONS", "10"),
     ("QUIPU_SEEDS", "25"),
@@ -51,25 +52,34 @@ pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf> {
 
 /// Runs all tests, except those that lack a tool or belong to another step of `cargo xtask test`.
 pub(crate) fn check(root: &Path) -> Result<()> {
-    let mut tests = runner(root)?;
-    for test in ignored::scan(root)? {
-        if !test.can_run(root) {
-            tests.args(["--skip", &test.name]);
-        }
-    }
-    set_samples(&mut tests, SAMPLES);
-
-    run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
+    run_tests(root, runner(root)?)
 }
 
-/// Sets the sample sizes of randomized tests, except those that the environment sets.
-pub(crate) fn set_samples(tests: &mut Command, samples: [(&str, &str); 3]) {
-    for (variable, value) in samples {
-        tests.env(
-            variable,
-            std::env::var_os(variable).unwrap_or_else(|| value.into()),
-        );
+/// Like [`check`], without the tests that plain `cargo test` runs.
+pub(crate) fn check_slow(root: &Path) -> Result<()> {
+    let mut ignored = optimized_nextest(root)?;
+    ignored.args(["--", "--ignored"]);
+
+    let mut of_tools = optimized_nextest(root)?;
+    for name in tree::development_packages(root)? {
+        of_tools.arg(format!("--filterset=package(={name})"));
     }
+    of_tools.arg("--");
+
+    // The second group also runs if the first one has failed.
+    run_tests(root, ignored).and(run_tests(root, of_tools))
+}
+
+/// Runs a command whose further arguments are filters, with the [`SAMPLES`] and without the tests that cannot run.
+fn run_tests(root: &Path, mut tests: Command) -> Result<()> {
+    tests.args(ignored::skip_arguments(root, "tests")?);
+    for (variable, value) in SAMPLES {
+        if std::env::var_os(variable).is_none() {
+            tests.env(variable, value);
+        }
+    }
+
+    run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
 }
 
 /// Runs the examples in the documentation, which nextest leaves out.
@@ -77,11 +87,16 @@ pub(crate) fn check_doctests(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--doc", "--quiet"]))
 }
 
+/// Runs the examples that plain `cargo test` leaves out. Of the developers' packages, only the test kit has any.
+pub(crate) fn check_testkit_doctests(root: &Path) -> Result<()> {
+    run(cargo(root).args(["test", "--doc", "--quiet", "--package=quipu-testkit"]))
+}
+
 /// Returns a command that runs the tests, also the ignored ones. Further arguments are filters.
 pub(crate) fn runner(root: &Path) -> Result<Command> {
     let mut command;
     if NEXTEST.is_present(root) {
-        command = nextest(root)?;
+        command = optimized_nextest(root)?;
     } else {
         command = cargo_test(root);
         command.args(["--tests", "--quiet", "--no-fail-fast"]);
@@ -93,12 +108,21 @@ pub(crate) fn runner(root: &Path) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a command that runs the workspace's tests with cargo-nextest, on the shared build.
+/// Returns a command that runs the workspace's tests with cargo-nextest, on the build of [`cargo_test`].
+fn optimized_nextest(root: &Path) -> Result<Command> {
+    let mut command = nextest(root)?;
+    command
+        .args(WORKSPACE)
+        .arg("--cargo-profile=dev")
+        .env(WRAPPER.0, WRAPPER.1);
+    Ok(command)
+}
+
+/// Returns a command that runs tests with cargo-nextest, on the build of plain `cargo test`.
 pub(crate) fn nextest(root: &Path) -> Result<Command> {
     let mut command = cargo(root);
     command
-        .args(["nextest", "run", "--workspace", "--show-progress=none"])
-        .env(WRAPPER.0, WRAPPER.1)
+        .args(["nextest", "run", "--show-progress=none"])
         .env("PATH", path_with_tools(root)?);
     // Many tests wait for other processes.
     command.arg(format!("--test-threads={}", 3 * cores()));
@@ -114,11 +138,12 @@ pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Comma
     Ok(command)
 }
 
-/// `cargo test` for the whole workspace. Every such command shares one build.
+/// `cargo test` for the whole workspace, with optimized libraries. Every such command shares one build.
 pub(crate) fn cargo_test(root: &Path) -> Command {
     let mut command = cargo(root);
     command
-        .args(["test", "--workspace"])
+        .args(["test", "--profile=dev"])
+        .args(WORKSPACE)
         .env(WRAPPER.0, WRAPPER.1);
     command
 }

@@ -177,6 +177,7 @@ fn random_insertions_keep_paths_short() {
 /// The authors take turns, and each inserts two items into the middle. This makes paths hundreds of segments deep.
 /// Paths share their prefixes in memory, so the list needs at most one segment for each item that it ever held.
 #[test]
+#[ignore = "slow: large data"]
 fn deep_paths_share_their_common_prefix() {
     let inwards = list(2000, |number, len| (TURNS[0].1(number / 2), len / 2));
     assert!(deepest(&inwards) > 500, "{}", deepest(&inwards));
@@ -202,6 +203,7 @@ fn deep_paths_share_their_common_prefix() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_path_of_a_million_segments_is_freed_without_a_deep_stack() {
     let segment = Segment {
         rank: 0,

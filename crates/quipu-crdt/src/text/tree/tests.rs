@@ -159,6 +159,7 @@ fn a_tree_is_built_of_any_number_of_spans() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn leaves_split_on_insertions_at_any_position() {
     for seed in 0..6 {
         let mut rng = fastrand::Rng::with_seed(seed);

@@ -58,6 +58,7 @@ fn embedded(page: &str) -> serde_json::Value {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_page_needs_no_other_file() {
     for page in pages() {
         for tag in tags(&page) {
@@ -80,6 +81,7 @@ fn a_page_needs_no_other_file() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_page_is_well_nested_and_shows_its_verdict_without_scripts() {
     let expected = [
         ("valid.html", "Valid"),
@@ -121,6 +123,7 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_run_of_100_000_operations_gives_a_small_page_that_states_its_omissions() {
     let mut data = long_run(6000, false);
     let operations = data.operations.clone();
@@ -167,6 +170,7 @@ fn the_rate_plot_counts_every_operation_once() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn wrong_reads_late_in_a_long_run_are_on_the_timeline_and_their_messages_in_the_diagram() {
     let data = long_run(6000, false);
     let page = embedded(&render(&data));

@@ -288,6 +288,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: large data"]
     fn a_line_without_end_takes_a_limited_amount_of_memory() {
         let (events, received) = sync_channel(2);
         let endless = io::repeat(b'x').take(2 * MAX_LINE_BYTES as u64);

@@ -37,6 +37,7 @@ fn adversary() -> Options {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_right_counters_survive_partitions() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition],
@@ -56,6 +57,7 @@ fn the_right_counters_survive_partitions() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_right_counters_survive_loss_and_duplication_on_links_to_peers_and_store() {
     for kind in [NodeKind::Chain, NodeKind::Slots, NodeKind::Gossip] {
         assert_right(&lossy_links(), kind, 15);
@@ -63,6 +65,7 @@ fn the_right_counters_survive_loss_and_duplication_on_links_to_peers_and_store()
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn counters_whose_state_is_in_the_store_survive_kills() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
@@ -74,6 +77,7 @@ fn counters_whose_state_is_in_the_store_survive_kills() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
@@ -98,6 +102,7 @@ fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
 
 /// Adds without an answer may hide lost ones, so a seed without a verdict is not a failure.
 #[test]
+#[ignore = "slow: many seeds"]
 fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_write() {
     let kills = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
@@ -153,6 +158,7 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn chain_and_gossip_are_right_on_every_sequentially_consistent_store() {
     for seq_kv in [SeqKv::Strict, SeqKv::Adversary] {
         let options = Options {
@@ -165,6 +171,7 @@ fn chain_and_gossip_are_right_on_every_sequentially_consistent_store() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_adversary_catches_counters_that_rely_on_maelstroms_store() {
     assert_caught(&adversary(), &node(NodeKind::Slots), 60, "stale");
     assert_caught(&adversary(), &node(NodeKind::Locked), 120, "stale");
@@ -180,6 +187,7 @@ fn the_adversary_catches_counters_that_rely_on_maelstroms_store() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn retrying_blindly_counts_twice_and_reporting_does_not() {
     let options = Options {
         loss: 0.01,
@@ -215,6 +223,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not() {
     // Twenty milliseconds of latency keep the lock held most of the time, so that pauses hit its holder.
     let options = Options {
@@ -246,6 +255,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_result_does_not_depend_on_the_number_of_threads() {
     let make = node(NodeKind::Cas);
     let explore_with = |jobs| {
@@ -280,6 +290,7 @@ fn a_seed_gives_the_same_run_twice() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_random_run_and_its_script_have_the_same_history() {
     for (workload, kind) in [
         (Workload::GCounter, NodeKind::Cas),
@@ -308,6 +319,7 @@ fn a_random_run_and_its_script_have_the_same_history() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another() {
     let shortest = shortest(
         &Options {
@@ -332,6 +344,7 @@ fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another()
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_request_is_answered_in_time_whatever_the_network_does() {
     for (loss, latency) in [(0.02, 0), (0.3, 5), (1.0, 0), (0.02, 100)] {
         let options = Options {
@@ -365,6 +378,7 @@ fn every_request_is_answered_in_time_whatever_the_network_does() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn chain_stays_available_with_many_nodes_or_a_slow_store() {
     for (node_count, latency, availability) in
         [(1, 0, 1.0), (3, 0, 1.0), (10, 0, 1.0), (3, 50, 0.95)]
@@ -380,6 +394,7 @@ fn chain_stays_available_with_many_nodes_or_a_slow_store() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn messages_per_operation_stay_within_their_known_ranges() {
     for (kind, expected) in [
         (NodeKind::Lossy, 2.6..2.8),
@@ -395,6 +410,7 @@ fn messages_per_operation_stay_within_their_known_ranges() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_lock_of_a_killed_holder_is_taken_over() {
     let options = Options {
         nemesis: vec![NemesisKind::Kill],

@@ -152,6 +152,7 @@ fn inject(options: &mut Options, fault: FaultKind) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn no_node_is_wrong_under_the_faults_that_it_tolerates() {
     let mut wrong = Vec::new();
     for variant in variants() {
@@ -172,6 +173,7 @@ fn no_node_is_wrong_under_the_faults_that_it_tolerates() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_declared_failure_happens() {
     let mut unseen = Vec::new();
     for variant in variants() {

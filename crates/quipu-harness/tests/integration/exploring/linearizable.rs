@@ -48,6 +48,7 @@ pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn chain_is_linearizable_on_every_store_and_through_every_fault() {
     // Maelstrom's store can show a node that is 32 or more changes behind an older state than it has already seen.
     let busy = Options {
@@ -81,6 +82,7 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
     for node_count in [1, 3, 10] {
         assert_linearizable(
@@ -103,6 +105,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn without_the_barrier_reads_are_stale() {
     for kind in [NodeKind::Chain, NodeKind::Slots] {
         let make = node_without(kind, Safeguard::Barrier);

@@ -6,6 +6,7 @@ use quipu_node::nodes::NodeKind;
 use crate::exploring::{assert_right, challenge_options, lossy_links, node, shortest};
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn logs_survive_partitions_crashes_and_lost_messages() {
     let rough = Options {
         workload: Workload::Kafka,
@@ -28,6 +29,7 @@ fn logs_survive_partitions_crashes_and_lost_messages() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
     let options = Options {
         workload: Workload::Kafka,

@@ -53,6 +53,7 @@ fn options(workload: Workload) -> Options {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_type_is_right_through_partitions_kills_and_loss() {
     for (workload, kind, _, _) in TYPES {
         assert_right(&options(workload), kind, 3);
@@ -60,6 +61,7 @@ fn every_type_is_right_through_partitions_kills_and_loss() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_type_is_right_with_reordered_and_duplicated_messages() {
     for (workload, kind, _, _) in TYPES {
         let options = Options {
@@ -77,6 +79,7 @@ fn every_type_is_right_with_reordered_and_duplicated_messages() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn leaving_out_a_safeguard_causes_the_failure_that_it_prevents() {
     for (workload, kind, safeguard, failure) in TYPES {
         assert_caught(
@@ -89,6 +92,7 @@ fn leaving_out_a_safeguard_causes_the_failure_that_it_prevents() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
     for (workload, kind, _, _) in TYPES {
         assert_caught(
@@ -101,6 +105,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_read() {
     let make = node_without(NodeKind::OrSet, Safeguard::Context);
     let shortest = shortest(&options(Workload::OrSet), &make, "came back");
@@ -120,6 +125,7 @@ fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_re
 
 /// The first failing run fails only under rare world seeds.
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_rare_failure_also_shrinks_to_a_few_operations() {
     let options = Options {
         strict: false,

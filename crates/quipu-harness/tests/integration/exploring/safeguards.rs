@@ -26,6 +26,7 @@ fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
     let options = Options {
         nemesis: vec![NemesisKind::Kill],
@@ -44,6 +45,7 @@ fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn without_helping_too_few_requests_succeed_with_a_slow_store() {
     let options = Options {
         node_count: 10,

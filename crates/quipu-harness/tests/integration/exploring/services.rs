@@ -7,6 +7,7 @@ use quipu_node::nodes::NodeKind;
 use crate::exploring::{assert_right, challenge_options, node};
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn contended_changes_happen_once_although_swaps_are_duplicated_and_answers_lost() {
     for (workload, kind) in [
         (Workload::LinKv, NodeKind::LinKv),
@@ -27,6 +28,7 @@ fn contended_changes_happen_once_although_swaps_are_duplicated_and_answers_lost(
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_traffic_of_an_operation_does_not_grow_with_the_history() {
     for (workload, kind) in [
         (Workload::LinKv, NodeKind::LinKv),

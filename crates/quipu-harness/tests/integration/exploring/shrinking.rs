@@ -72,6 +72,7 @@ fn a_lost_update_shrinks_to_adds_of_1_and_2() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_wrong_merge_shrinks_to_a_few_operations() {
     for (workload, kind, safeguard) in [
         (Workload::OrSet, NodeKind::OrSet, Safeguard::Context),

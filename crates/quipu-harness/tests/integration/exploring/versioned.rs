@@ -19,6 +19,7 @@ fn assert_right_on_every_store(options: &Options, seeds: u64) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn reads_are_fresh_and_every_request_succeeds_in_partitions() {
     let availability = Some(1.0);
     assert_right_on_every_store(
@@ -32,6 +33,7 @@ fn reads_are_fresh_and_every_request_succeeds_in_partitions() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn lost_late_and_duplicated_swaps_count_once() {
     assert_right_on_every_store(
         &Options {
@@ -43,6 +45,7 @@ fn lost_late_and_duplicated_swaps_count_once() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_restart_loses_no_add() {
     let nemesis = vec![NemesisKind::Partition, NemesisKind::Kill];
     assert_right_on_every_store(
@@ -55,6 +58,7 @@ fn a_restart_loses_no_add() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn no_final_read_publishes_an_add_that_timed_out() {
     let nemesis = vec![NemesisKind::StorePartition];
     let options = Options {
@@ -70,6 +74,7 @@ fn no_final_read_publishes_an_add_that_timed_out() {
 /// The store is slow and contended, so some swaps succeed after their request has timed out. Final reads time
 /// out too, but no read may be wrong.
 #[test]
+#[ignore = "slow: many seeds"]
 fn an_add_that_times_out_gets_an_indefinite_error() {
     let options = Options {
         latency: 200,

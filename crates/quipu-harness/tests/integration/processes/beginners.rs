@@ -45,6 +45,7 @@ fn first_mistake(script: &str, timeout: Duration) -> String {
 
 /// Uses shell scripts, because they start quickly even on a busy machine.
 #[test]
+#[ignore = "slow: waits in real time"]
 fn a_node_whose_output_does_not_arrive_is_asked_whether_it_flushes() {
     let init_ok = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
     let cases = [

@@ -137,6 +137,7 @@ fn verdict(text: &str) -> Result<Validity, String> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn one_history_gets_one_verdict() {
     let mut verdicts = BTreeSet::new();
     for seed in 0..45 {
@@ -175,6 +176,7 @@ fn simultaneous_events_of_quipu_are_concurrent_in_every_syntax() {
 
 /// Replaces random words of the fuzzer's inputs by words of other inputs.
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn damaged_histories_cause_no_panic() {
     let inputs = corpus::inputs("history");
     let texts: Vec<_> = inputs

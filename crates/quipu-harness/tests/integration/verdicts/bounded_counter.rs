@@ -11,6 +11,7 @@ use crate::verdicts::log::{every_peer, replicate, sum};
 use crate::verdicts::node::{map_replies, map_requests, node};
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::BoundedCounter,

@@ -20,6 +20,7 @@ const RESURRECTED: &str = "a removed line came back, or counts twice";
 const MISSES_OWN_CHANGES: &str = "a read does not match its own node's acknowledged changes";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     let cases = [
         wrong_additions(),

@@ -63,6 +63,7 @@ fn to_all_peers() -> MakeNode {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_solution_of_every_challenge_meets_its_goals() {
     for challenge in Challenge::all() {
         let solution = challenge.solution();
@@ -86,6 +87,7 @@ fn the_solution_of_every_challenge_meets_its_goals() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn broadcast_must_meet_the_limits_of_its_challenge() {
     let over_the_grid = built_in(NodeKind::Broadcast, |settings| {
         settings.gossip.overlay = Overlay::Given;
@@ -154,6 +156,7 @@ fn unmet_goals_of_extra_runs(make: &MakeNode, seed: u64) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn flaky_counters_fail_challenge_4_with_every_seed() {
     let flaky = [
         ("cas", built_in(NodeKind::Cas, |_| {})),
@@ -179,6 +182,7 @@ fn flaky_counters_fail_challenge_4_with_every_seed() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_fence_that_writes_the_last_sum_fails_challenge_4() {
     let make = swap_counter(Ack::WhenStored, Reads::FencedWithLastSum);
     for seed in 0..10 {
@@ -188,6 +192,7 @@ fn a_fence_that_writes_the_last_sum_fails_challenge_4() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn correct_counters_pass_challenge_4_with_every_seed() {
     let correct = [
         (

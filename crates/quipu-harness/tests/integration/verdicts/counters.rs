@@ -17,6 +17,7 @@ use crate::verdicts::node::{map_replies, map_requests, node, with_service};
 const LOST_OR_REPEATED: &str = "or counted twice";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_that_only_add_get_their_verdicts() {
     let cases = [
         wrong(),
@@ -33,6 +34,7 @@ fn nodes_that_only_add_get_their_verdicts() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_that_add_and_subtract_get_their_verdicts() {
     let cases = [wrong_with_decrements(), unknown(), right()];
     assert_verdicts(

@@ -15,6 +15,7 @@ const LOST: &str = "elements lost";
 const NEVER_ADDED: &str = "a read shows an element that was never added";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::GSet,

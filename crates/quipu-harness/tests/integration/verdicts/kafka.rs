@@ -12,6 +12,7 @@ use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::node::{map_replies, map_requests, map_requests_and_replies, node};
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::Kafka,

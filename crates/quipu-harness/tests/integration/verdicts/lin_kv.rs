@@ -12,6 +12,7 @@ use crate::verdicts::node::{map_replies, map_requests, node};
 const WRONG: &str = "not linearizable";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::LinKv,

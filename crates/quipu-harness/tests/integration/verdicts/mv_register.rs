@@ -16,6 +16,7 @@ const LOST: &str = "an acknowledged write is lost";
 const INCOMPLETE: &str = "a removal or replacement was incomplete";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::MvRegister,

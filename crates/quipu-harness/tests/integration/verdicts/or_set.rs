@@ -21,6 +21,7 @@ const LOST: &str = "an acknowledged add is lost";
 const INCOMPLETE: &str = "a removal or replacement was incomplete";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     let cases = [
         wrong_adds(),

@@ -61,6 +61,7 @@ fn named(name: &str) -> MakeNode {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_early_acknowledgement_is_found_whatever_the_limit() {
     for ack in [
         Ack::AtOnce,
@@ -123,6 +124,7 @@ fn a_restarted_node_must_accept_adds() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn correct_counters_survive_every_fault_and_are_classified() {
     let reading = |reads| swap_counter(Ack::WhenStored, reads);
     let counters = [
@@ -164,6 +166,7 @@ fn a_fence_that_changes_nothing_is_luck_and_a_counter_in_memory_has_no_class() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn the_solutions_of_the_challenges_with_faults_survive_them() {
     let mut searched = Vec::new();
     for challenge in Challenge::all() {

@@ -15,6 +15,7 @@ const WRONG_POSITION: &str = "an edit was applied at the wrong position";
 const WRONG_DELETION: &str = "a deletion removed the wrong characters";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     let cases = [
         wrong_positions(),

@@ -25,11 +25,13 @@ const OUTDATED: &str = "the order of time";
 type Database = BTreeMap<Value, Value>;
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_with_lists_get_their_verdicts() {
     assert_verdicts(Workload::TxnListAppend, &lists());
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_with_registers_get_their_verdicts() {
     assert_verdicts(
         Workload::TxnRwRegister,
@@ -41,6 +43,7 @@ fn nodes_with_registers_get_their_verdicts() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
     for seed in 0..50 {
         let options = Challenge::ReadCommitted
@@ -197,6 +200,7 @@ fn versioned_per_register(registers: &mut Registers, cx: &mut Cx<'_>, event: Eve
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_write_that_is_not_replicated_is_followed_to_its_message() {
     let options = Options {
         time_limit: 2,

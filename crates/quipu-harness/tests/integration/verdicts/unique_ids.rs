@@ -13,6 +13,7 @@ use crate::verdicts::node::{map_replies, node};
 const TWICE: &str = "duplicate id";
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::UniqueIds,

@@ -152,6 +152,7 @@ fn assert_valid_order(history: &[Operation<Access>], violation: &Violation) {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn verdicts_on_random_histories_match_brute_force() {
     let mut rng = Rng::with_seed(1);
     let possible = (0..20_000)
@@ -164,6 +165,7 @@ fn verdicts_on_random_histories_match_brute_force() {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn verdicts_on_histories_with_one_wrong_result_match_brute_force() {
     let mut rng = Rng::with_seed(2);
     let possible = (0..20_000)

@@ -101,6 +101,7 @@ fn compare<R: Clone + std::fmt::Debug>(
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn verdicts_on_lists_match_brute_force() {
     let check = |history: &[_], model: &_| check_lists(history, model).unwrap();
     let [possible, impossible, missed] = compare(
@@ -117,6 +118,7 @@ fn verdicts_on_lists_match_brute_force() {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn registers_have_no_false_findings_and_few_missing_ones() {
     let check = |history: &[_], model: &_| check_registers(history, model).unwrap();
     let read_matches = |result: &Option<i64>, list: &[i64]| *result == list.last().copied();

@@ -8,6 +8,7 @@ use super::{get, ok, r, w};
 mod transactions;
 
 #[test]
+#[ignore = "slow: large data"]
 fn dependencies_grow_linearly_with_the_transactions() {
     let model = ConsistencyModel::STRICT_SERIALIZABLE;
     let lists = |count| {
@@ -31,6 +32,7 @@ fn dependencies_grow_linearly_with_the_transactions() {
 
 /// A scan of the transaction for each of its actions would take minutes.
 #[test]
+#[ignore = "slow: large data"]
 fn a_transaction_may_touch_many_keys() {
     let model = ConsistencyModel::STRICT_SERIALIZABLE;
     let keys = || 0..50_000;

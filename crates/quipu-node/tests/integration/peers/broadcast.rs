@@ -114,6 +114,7 @@ fn grid(side: usize) -> BTreeMap<NodeId, Vec<NodeId>> {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn the_defaults_meet_the_target_for_latency() {
     let measured = measure(GossipSettings::default());
     println!("defaults: {measured:?}");
@@ -122,6 +123,7 @@ fn the_defaults_meet_the_target_for_latency() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn a_longer_flush_meets_the_target_for_messages() {
     let measured = measure(GossipSettings {
         flush: 400 * MILLISECOND,
@@ -133,6 +135,7 @@ fn a_longer_flush_meets_the_target_for_messages() {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn other_overlays_work_and_show_why_they_are_not_the_default() {
     let star = measure(GossipSettings::default());
     let tree = measure(GossipSettings {
@@ -176,6 +179,7 @@ fn a_given_topology_is_followed_exactly() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nothing_is_lost_under_loss_duplication_and_partitions() {
     for seed in 0..20 {
         let network = Network::exponential(100).with_faults(0.05, 0.05);

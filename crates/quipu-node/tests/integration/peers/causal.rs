@@ -166,6 +166,7 @@ fn two_updates_of_one_replica_may_arrive_in_either_order_and_twice() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
     for seed in 0..20 {
         let network = Network::exponential(30).with_faults(0.1, 0.1);

@@ -58,6 +58,7 @@ fn run_workload(world: &mut World, seed: u64) -> (i128, f64) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn all_nodes_agree_on_the_sum_after_ten_quiet_seconds() {
     for (count, latency) in [(3, 100), (3, 0), (5, 10), (25, 100)] {
         for seed in 0..20 {
@@ -79,6 +80,7 @@ fn all_nodes_agree_on_the_sum_after_ten_quiet_seconds() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn all_nodes_agree_on_the_sum_despite_loss_and_duplication() {
     for (count, faults) in [(3, 0.02), (3, 0.05), (25, 0.05)] {
         for seed in 0..20 {

@@ -159,6 +159,7 @@ fn invalid_message(rng: &mut Rng, world: &World, states: &[GossipState]) -> Peer
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn nodes_converge_despite_invalid_peer_messages() {
     let empty = [
         GossipState::Counter(quipu_crdt::PnCounter::default()),

@@ -99,6 +99,7 @@ impl Storm {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn ten_seconds_after_any_storm_all_nodes_show_every_acknowledged_add() {
     for (count, seeds) in [(3, 60), (5, 40), (25, 10)] {
         for seed in 0..seeds {

@@ -11,6 +11,7 @@ use crate::protocol::{Ballot, RaftMessage};
 use quipu_store::Term;
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
     let faults: [fn(&mut TestCluster); 4] = [
         |cluster| cluster.kill(A),

@@ -183,6 +183,7 @@ fn lost_entries_are_sent_again_and_others_only_once() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn unapplied_and_held_entries_are_limited_in_bytes() {
     const SIZE: usize = MAX_UNAPPLIED_BYTES / 2;
     let mut cluster = TestCluster::scripted("vv");

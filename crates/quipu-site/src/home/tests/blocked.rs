@@ -33,6 +33,7 @@ fn cost_beside(clients: usize) -> (u64, usize) {
 }
 
 #[test]
+#[ignore = "slow: long simulation"]
 fn work_and_traffic_do_not_grow_with_blocked_clients() {
     let (few, many) = (cost_beside(50), cost_beside(500));
     assert!(

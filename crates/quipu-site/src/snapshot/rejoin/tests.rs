@@ -97,6 +97,7 @@ fn drop_wal(host: &mut TestSite) {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
     for seed in 0..6 {
         let count = 2 + seed % 3;
@@ -143,6 +144,7 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
 
 /// Oslo and rome have their content from snapshots, so only the WALs of paris and tokyo have the frames.
 #[test]
+#[ignore = "slow: long simulation"]
 fn sites_do_not_merge_while_a_member_may_have_the_frames() {
     let mut cluster = Cluster::new(4, 1);
     cluster.run(20, |_, _| true, false);

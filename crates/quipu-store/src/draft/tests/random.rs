@@ -247,6 +247,7 @@ impl Drop for Seed {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_draft_replies_as_a_store_with_all_keys_does() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     for seed in (number("QUIPU_SEED", 0)..)

@@ -78,6 +78,7 @@ impl TwoSites {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
     let mut compact_with_ttl = [0; TYPES.len()];
     for seed in 0..1000 {

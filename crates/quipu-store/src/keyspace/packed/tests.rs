@@ -150,6 +150,7 @@ fn the_keys_that_span_chunks_are_listed_first_and_last() {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn a_corrupt_chunk_is_refused_or_yields_usable_keys() {
     const COMMANDS: &str = "GET; INCR; PTTL; HGETALL; HINCRBY tea 1; HSET owner Bo sum 1; HDEL milk; SMEMBERS; \
         SADD a e; SREM b; ZRANGE 0 -1; ZINCRBY 1 a; DUMP; PEXPIRE 100; DEL";

@@ -384,6 +384,7 @@ fn a_plain_write_beside_a_decision_of_the_home_is_not_a_second_lock() {
 
 /// All sites take turns on the same keys, and are always concurrent on keys of their own.
 #[test]
+#[ignore = "slow: many seeds"]
 fn writes_in_causal_order_are_never_a_race() {
     let commands: Vec<&str> = RACES
         .iter()

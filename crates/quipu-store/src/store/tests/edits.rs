@@ -183,6 +183,7 @@ fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
     for seed in 0..400 {
         let mut sites = Editors::new(seed);
@@ -227,6 +228,7 @@ fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut sites = Editors::new(seed);
@@ -250,6 +252,7 @@ fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
     let mut reported = 0;
     for seed in 0..400 {
@@ -305,6 +308,7 @@ fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn the_logged_edits_have_a_limit() {
     let mut paris = store("paris", 1);
     let part = vec![b'x'; 1 << 20];

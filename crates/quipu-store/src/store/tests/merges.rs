@@ -26,6 +26,7 @@ fn without_sums(dump: Option<&String>) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_merge_gives_the_same_content_as_the_frames() {
     let mut keys = 0;
     let mut inexact = 0;

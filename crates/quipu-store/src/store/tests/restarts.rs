@@ -44,6 +44,7 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn changes_of_many_counters_in_one_frame_are_in_the_wal() {
     const MANY: usize = 5000;
     for (changed, rest) in [("DEL", ""), ("INCRBYFLOAT", " 0.5")] {
@@ -168,6 +169,7 @@ fn add_starts(store: &mut Store, until: usize) {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_store_works_up_to_the_limit_and_warns_long_before() {
     let mut paris = store("paris", 1);
     add_starts(&mut paris, WARN_STARTS);
@@ -203,6 +205,7 @@ fn a_start_without_a_write_uses_up_no_incarnation() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn the_head_of_a_snapshot_grows_linearly_with_the_starts() {
     let [young, old] = [30, 300].map(|starts| {
         let mut paris = aged(starts);

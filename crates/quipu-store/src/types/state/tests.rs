@@ -368,6 +368,7 @@ fn content(store: &mut Store) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn sites_agree_after_clients_have_shared_a_writer_id() {
     let mut settled = 0;
     for seed in 0..280 {
@@ -553,6 +554,7 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
 
 /// Delivers the frames in a random causal order.
 #[test]
+#[ignore = "slow: many seeds"]
 fn sites_converge_by_frames_and_by_snapshots() {
     let mut with_state = 0;
     for seed in 0..150 {
@@ -639,6 +641,7 @@ fn samples() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_bytes_change_nothing_or_replicate_as_a_state() {
     let mut rng = Rng::with_seed(1);
     let mut refused = 0;

@@ -177,6 +177,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn blocks_behave_like_tables() {
     let mut blocks = [0; 3];
     for seed in 0..150 {

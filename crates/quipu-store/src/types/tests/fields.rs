@@ -247,6 +247,7 @@ fn difference(steps: &[Step], skews: [u64; 3]) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
     for seed in seeds() {
         let (mut steps, skews) = history(seed);
@@ -267,6 +268,7 @@ fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
     for (seed, is_field) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
         let (mut steps, skews) = history(seed);
@@ -311,6 +313,7 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
     for seed in seeds() {
         let (steps, skews) = history(seed);

@@ -194,6 +194,7 @@ impl Pair {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_list_behaves_like_a_vec() {
     for (seed, values) in (0..45).zip([(5, 1), (500, 3), (900, 200)].into_iter().cycle()) {
         let rng = fastrand::Rng::with_seed(seed);

@@ -249,6 +249,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn readers_and_groups_miss_nothing_and_repeat_nothing() {
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
@@ -297,6 +298,7 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
 }
 
 #[test]
+#[ignore = "slow: many corrupt inputs"]
 fn corrupt_snapshots_do_no_harm() {
     let mut store = store("paris", 1);
     for number in 0..200 {
@@ -439,6 +441,7 @@ fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
 
 /// `Store::dump` asserts that the indexed lag and pending entries equal those found by a scan.
 #[test]
+#[ignore = "slow: many seeds"]
 fn indexes_agree_with_the_entries_of_a_long_stream() {
     for seed in 0..8 {
         let mut stores = pair();
@@ -480,6 +483,7 @@ fn indexes_agree_with_the_entries_of_a_long_stream() {
 }
 
 #[test]
+#[ignore = "slow: many random cases"]
 fn a_group_begins_with_what_arrived_after_its_id() {
     let mut stores = pair();
     let mut rng = fastrand::Rng::with_seed(1);

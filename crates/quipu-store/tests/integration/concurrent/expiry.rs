@@ -389,6 +389,7 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_chunks() {
     for (add, count) in [
         ("SADD k #", "SCARD k"),

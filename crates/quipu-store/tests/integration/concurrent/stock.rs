@@ -336,6 +336,7 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow: many seeds"]
 fn no_mix_of_removals_and_expiries_creates_units() {
     for seed in 0..60 {
         let mut sites = shops();

@@ -119,6 +119,7 @@ fn sites_never_choose_the_same_id() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_trim_is_a_small_change() {
     for trim in [
         "XTRIM x MAXLEN 1000",

@@ -136,6 +136,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow: large data"]
     fn the_page_without_solutions_has_all_tasks_and_no_solution() {
         let tasks = |with_solutions| {
             let page = text(with_solutions).unwrap();

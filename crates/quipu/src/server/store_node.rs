@@ -1,0 +1,1 @@
+../../../quipu-node/src/nodes/store.rs
