@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what growing costs: the figures of docs/server/scaling.md.
+"""Measures what growing costs: the figures of bench/README.md.
 
 Needs redis-py, nats-server and valkey-benchmark.
 """

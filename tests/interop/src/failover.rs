@@ -16,7 +16,7 @@ use crate::parallel::{cores, in_parallel};
 
 pub(crate) const HELP: &str = "\
 Run the workloads queue and lock against Quipu and against Valkey with Sentinel, under the same faults, and print the results for
-docs/server/failover-measurements.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
+bench/README.md. Needs Linux. Takes about 4 minutes on two idle cores, without the build.
 
 Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]
 

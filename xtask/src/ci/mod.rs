@@ -204,7 +204,7 @@ const LONG: &[Step] = &[
         .reading(CODE),
     step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
         npm::check_bundlers),
-    step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),
+    step("study", "Compare crates/quipu-study/report with the report of `quipu compare`", &[], study::check),
     step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
     step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks).reading(CODE),
     step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),

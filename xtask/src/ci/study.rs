@@ -11,7 +11,7 @@ use crate::command::run_quietly;
 use crate::{dirs, tree};
 
 /// The directory of the committed report.
-const COMMITTED: &str = "docs/compare";
+const COMMITTED: &str = "crates/quipu-study/report";
 
 /// Creates the report again and compares each of its files with the committed one. Other files in that directory are
 /// ignored.

@@ -36,8 +36,8 @@ pub(crate) fn check_all(root: &Path) -> Result<()> {
     check(root)
 }
 
-/// Measures all engines and writes the page into `docs/compare`. Its results depend on the machine and its load, so no
-/// check compares them with the committed page.
+/// Measures all engines and writes the page into `crates/quipu-study/report`. Its results depend on the machine
+/// and its load, so no check compares them with the committed page.
 pub(crate) fn report(root: &Path) -> Result<()> {
     let quipu = [
         "--release",
@@ -57,7 +57,7 @@ pub(crate) fn report(root: &Path) -> Result<()> {
         "--seconds",
         "1",
         "--out",
-        "docs/compare",
+        "crates/quipu-study/report",
     ];
     run(cargo(root).arg("run").args(quipu).arg("--").args(compare))
 }

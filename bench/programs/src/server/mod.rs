@@ -5,7 +5,7 @@
 //! Tables go to stdout, and progress to stderr.
 //!
 //! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the
-//!   parts, each with a table of `docs/benchmarks.md`.
+//!   parts, each with a table of `bench/README.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
@@ -34,7 +34,7 @@ pub(crate) use servers::{Server, start_quipu, start_redis};
 use crate::measurement::machine;
 
 pub(crate) const HELP: &str = "\
-Measure `quipu serve` beside Redis and Valkey, and print the tables of docs/benchmarks.md. Use a quiet machine with two cores.
+Measure `quipu serve` beside Redis and Valkey, and print the tables of bench/README.md. Use a quiet machine with two cores.
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
@@ -264,7 +264,7 @@ impl Table {
     }
 }
 
-const NO_ROW: &str = "--only matches no row of this part; docs/benchmarks.md has their names";
+const NO_ROW: &str = "--only matches no row of this part; bench/README.md has their names";
 
 fn median(samples: impl Iterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = samples.collect();

@@ -12,7 +12,7 @@ use quipu_study::table::{Cell, Table};
 /// `cargo xtask test study` checks that the committed report is the one that `quipu compare` writes.
 #[test]
 fn the_committed_report_is_complete_and_self_contained() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compare");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("report");
     let html = fs::read_to_string(directory.join("index.html")).unwrap();
     assert!(!html.contains("<script") && !html.contains("src=\"http") && !html.contains("NaN"));
     assert!(!html.contains('`') && !html.contains("**") && !html.contains(">-0.0<"));
