@@ -21,7 +21,7 @@
 //! | `voters.rs`, `witness.rs` | the choice of voters, and the use of a witness |
 //! | `clock.rs` | the group's clock across leaders, and the uptime for timeouts |
 //!
-//! Every change of term or role is a `tracing` event. `docs/internals/failover-design.md` has the reasons.
+//! Every change of term or role is a `tracing` event. `docs/internals/homes.md` has the reasons.
 
 mod clock;
 mod commit;
