@@ -46,7 +46,7 @@
 //! - For both: the table of error codes, [`ERROR_CODES`].
 //!
 //! # Requests
-//! `docs/harness/messages.md` in Quipu's repository shows the JSON of every workload and service, and what the checkers
+//! `docs/reference/messages.md` in Quipu's repository shows the JSON of every workload and service, and what the checkers
 //! require of each reply. [`Request`] and [`Reply`] are their decoded forms.
 //!
 //! # How one `add` travels

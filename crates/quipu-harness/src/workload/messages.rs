@@ -1,6 +1,6 @@
 //! The manual of the messages of every workload and service.
 //!
-//! `messages.md` is the source, and `docs/harness/messages.md` contains a copy. The tests pass each example through the
+//! `messages.md` is the source, and `docs/reference/messages.md` contains a copy. The tests pass each example through the
 //! code that handles real messages.
 
 const MANUAL: &str = include_str!("messages.md");
@@ -151,10 +151,10 @@ mod tests {
 
     #[test]
     fn the_page_in_the_docs_has_every_section_and_links_to_it() {
-        let page = std::fs::read_to_string("../../docs/harness/messages.md").unwrap();
+        let page = std::fs::read_to_string("../../docs/reference/messages.md").unwrap();
         assert!(
             page.contains(MANUAL),
-            "copy src/workload/messages.md into docs/harness/messages.md"
+            "copy src/workload/messages.md into docs/reference/messages.md"
         );
         for name in MANUAL.lines().filter_map(|line| line.strip_prefix("## ")) {
             assert!(page.contains(&format!("(#{name})")), "{name}");
