@@ -1,4 +1,4 @@
-// The server's views of sets and hashes, which arrive once and are then patched. `docs/server/states.md` describes them.
+// The server's views of sets and hashes, which arrive once and are then patched. `docs/reference/http.md` describes them.
 import { jsonBytes } from "./bytes.js";
 
 /**

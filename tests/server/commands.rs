@@ -6,7 +6,10 @@ use quipu_testkit::{Client, Reply, Site};
 
 use crate::redis::Redis;
 
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/commands.md");
+const MANUAL: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../docs/reference/commands.md"
+);
 
 /// The line before the generated list in the manual.
 const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit. -->\n\n";
@@ -295,14 +298,14 @@ fn the_manual_lists_the_commands_of_the_tables() {
     } else {
         assert!(
             manual == generated,
-            "docs/server/commands.md is outdated: run this test with QUIPU_MANUAL=write"
+            "docs/reference/commands.md is outdated: run this test with QUIPU_MANUAL=write"
         );
     }
 
     for name in &groups["quipu"] {
         assert!(
             explained.contains(name),
-            "docs/server/commands.md does not explain {name}"
+            "docs/reference/commands.md does not explain {name}"
         );
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The files in `redis/` contain one command on each line. A leading `~` means that the parts of the reply may come in
 //! any order. Lines that begin with `#` are comments. Intended differences are listed in
-//! `docs/server/compatibility.md`.
+//! `docs/reference/compatibility.md`.
 
 use std::fs;
 use std::path::PathBuf;

@@ -4,7 +4,10 @@ use std::fs;
 
 use quipu_server::settings::{SECTIONS, Section, Setting};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/settings.md");
+const PAGE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../docs/reference/settings.md"
+);
 
 /// The lines around the generated part of the page.
 const BEGIN: &str = "<!-- Generated from crates/quipu-server/src/settings/table.rs. -->\n";
@@ -24,7 +27,7 @@ fn the_manual_lists_the_settings_of_the_table() {
     } else {
         assert!(
             page == generated,
-            "docs/server/settings.md is outdated: run this test with QUIPU_MANUAL=write"
+            "docs/reference/settings.md is outdated: run this test with QUIPU_MANUAL=write"
         );
     }
 }

@@ -28,7 +28,7 @@ pub struct Setting {
     pub details: Option<&'static str>,
     /// The default, for readers. The server takes it from the field, and a test compares the two.
     pub default: Option<&'static str>,
-    /// A Markdown link to the explanation, relative to `docs/server`.
+    /// A Markdown link to the explanation, relative to `docs/reference`.
     pub see: Option<&'static str>,
     /// The number of values, and their separators.
     pub arity: Arity,

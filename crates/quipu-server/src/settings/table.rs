@@ -82,7 +82,7 @@ const NETWORK: &[Setting] = &[
         .help("Address to listen on; repeatable")
         .details("An address that other machines can reach needs a password.")
         .default("127.0.0.1")
-        .see("[Security](security.md)")
+        .see("[Security](../server/deploy.md#security)")
         .at_start(|config, text| values::interfaces(text).map(|addresses| config.bind.extend(addresses)))
         .get(|server| config(server).bind.show()),
 
@@ -116,13 +116,13 @@ const STORAGE: &[Setting] = &[
         .help("When writes become durable: always (on disk before the reply), everysec, no (left to the operating \
                system), log (in the shared log before the reply)")
         .default("everysec")
-        .see("[Durability](durability.md)")
+        .see("[Durability](../server/deploy.md#sizing-a-machine)")
         .field(fixed!(config.fsync, parse::<Fsync>)),
 
     setting("disk-reserve", "SIZE")
         .help("Disk space that only deletions, elections, replication and snapshots may use; 0 keeps none")
         .default("auto, room for a snapshot and up to 64mb")
-        .see("[A full disk](durability.md#a-full-or-failing-disk)")
+        .see("[A full disk](operations.md#a-full-or-failing-disk)")
         .field(live!(config.disk_reserve, values::bytes_or_auto))
         .get(|server| values::show_or_auto(server.global.config.disk_reserve)),
 
@@ -130,7 +130,7 @@ const STORAGE: &[Setting] = &[
         .help("Maximum size of the write-ahead log that is kept for unreachable sites, which then need a snapshot")
         .details("It applies to each range, and on the majority side of a partition. Segments of at least 1 MB are dropped as a whole.")
         .default("auto, by the size of the data and the free disk space")
-        .see("[Unreachable sites](monitoring.md#unreachable-sites)")
+        .see("[Unreachable sites](operations.md#unreachable-sites)")
         .field(live!(config.wal_retention, values::bytes_or_auto))
         .get(|server| values::show_or_auto(server.global.config.wal_retention)),
 ];
@@ -145,7 +145,7 @@ const REPLICATION: &[Setting] = &[
     setting("peer", "HOST:PORT").arity(List).privacy(Redacted)
         .help("Address of any site in the cluster to join, or its `redis://` or `rediss://` URL; repeatable")
         .details("New sites that all have the same list of all their addresses form one cluster.")
-        .see("[Add a site](procedures.md#add-a-site)")
+        .see("[Add a site](../server/procedures.md#add-a-site)")
         .at_start(|config, text| values::peer(text).map(|url| config.peers.push(url.location.to_string())))
         .get(|server| config(server).peers.show()),
 
@@ -155,7 +155,7 @@ const REPLICATION: &[Setting] = &[
         .details("PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. A start sets the new \
                   and changed entries for the whole cluster. `quipu home` shows and changes the modes while it runs.")
         .default("decisions")
-        .see("[Consistency modes](consistency.md#consistency-modes)")
+        .see("[Consistency modes](../server/consistency.md#consistency-modes)")
         .at_start(|config, text| values::prefix_mode(text).map(|mode| config.modes.push(mode)))
         .get(|server| config(server).modes.show()),
 ];
@@ -167,7 +167,7 @@ const FAILOVER: &[Setting] = &[
         .details("It applies at the site that bootstraps a cluster, and takes effect once there are three sites, or two \
                   and a witness. For a cluster that exists, run `quipu home --auto`.")
         .default("no")
-        .see("[Failover](failover.md)")
+        .see("[Failover](../server/locks.md#failover)")
         .field(fixed!(config.failover.elects, yes_no)),
 
     setting("failover-after", "MS")
@@ -179,7 +179,7 @@ const FAILOVER: &[Setting] = &[
     switch("witness")
         .help("Run as a witness: a third voter for two sites, which stores no keys and serves no clients")
         .default("no")
-        .see("[Two sites and a witness](failover.md#two-sites-and-a-witness)")
+        .see("[Two sites and a witness](homes.md#two-sites-and-a-witness)")
         .at_start(|config, text| yes_no(text).map(|is_on| config.failover.role = is_on.then_some(Role::Witness)))
         .get(|server| config(server).is_witness().show()),
 
@@ -192,7 +192,7 @@ const FAILOVER: &[Setting] = &[
     setting("sentinel-master-name", "NAME")
         .help("Name under which clients of Redis Sentinel ask for this cluster")
         .default("mymaster")
-        .see("[Sentinel clients](failover.md#sentinel-clients)")
+        .see("[Sentinel clients](../server/locks.md#sentinel-clients)")
         .field(live!(server.tunables.master_name, values::word)),
 
     switch("sentinel-replica-role")
@@ -213,7 +213,7 @@ const SHARED_LOG: &[Setting] = &[
                reach each other")
         .details("`USER:PASSWORD@` or `TOKEN@` can precede the host. With `tls://`, the server trusts \
                   --tls-ca-cert-file, and presents its certificate if NATS requests one.")
-        .see("[Shared log](scaling.md#shared-log)")
+        .see("[Shared log](../server/scaling.md#shared-log)")
         .at_start(|config, text| values::nats_urls(text).map(|urls| setters::shared_log(config).address = urls)),
 
     setting("log-credentials", "FILE").alias("shared-log-credentials")
@@ -237,7 +237,7 @@ const SHARED_LOG: &[Setting] = &[
         .help("Run as a read-only replica that follows the shared log; it does not join the cluster, and any number can \
                run")
         .default("no")
-        .see("[Read replicas](scaling.md#read-replicas)")
+        .see("[Read replicas](../server/scaling.md#read-replicas)")
         .at_start(setters::read_only)
         .get(|server| config(server).is_read_replica().show()),
 ];
@@ -248,7 +248,7 @@ const SHARDING: &[Setting] = &[
         .help("Number of server processes on this machine, each with its own port and share of the keys; clients must \
                support Redis Cluster")
         .default("1")
-        .see("[Sharding](scaling.md#sharding)")
+        .see("[Sharding](sharding.md#sharding)")
         .field(fixed!(config.service.cores, values::range_count)),
 
     setting("ranges", "N")
@@ -265,7 +265,7 @@ const SHARDING: &[Setting] = &[
 
     setting("region", "NAME")
         .help("Region of this machine; cluster clients stay in a region whose machines hold all ranges")
-        .see("[Regions](slot-map.md#regions)")
+        .see("[Regions](sharding.md#regions)")
         .field(fixed!(config.service.region, values::word)),
 ];
 
@@ -274,7 +274,7 @@ const MEMORY: &[Setting] = &[
     setting("maxmemory", "SIZE")
         .help("Maximum memory, such as 500mb or 2gb; see --maxmemory-policy")
         .default("no limit")
-        .see("[Memory](memory.md)")
+        .see("[Memory](operations.md#memory)")
         .field(fixed!(config.max_memory, values::memory_limit))
         .set(setters::max_memory),
 
@@ -371,7 +371,7 @@ const COMMANDS: &[Setting] = &[
     setting("remember-ids", "SECONDS")
         .help("How long the idempotency IDs of QUIPU.INCRBY are remembered, in seconds")
         .default("86400, a day")
-        .see("[Idempotent increments](exactly-once.md#idempotent-increments)")
+        .see("[Idempotent increments](../server/counting.md#idempotent-increments)")
         .field(fixed!(config.remember_ids, parse::<u32>))
         .set(setters::id_retention),
 
@@ -388,7 +388,7 @@ const COMMANDS: &[Setting] = &[
 
     setting("notify-keyspace-events", "FLAGS")
         .help("Classes of keyspace notifications, as in Redis, such as Ex")
-        .see("[Keyspace notifications](pubsub.md#keyspace-notifications)")
+        .see("[Keyspace notifications](commands.md#keyspace-notifications)")
         .get(|server| server.global.broker.events().flags())
         .set(setters::keyspace_events),
 
@@ -413,7 +413,7 @@ const HTTP: &[Setting] = &[
 
     setting("token-secret", "SECRET").arity(Repeated).privacy(Credential)
         .help("Secret of at least 32 bytes that signs the tokens of web pages; repeatable, to replace a secret")
-        .see("[Tokens](states.md#tokens)")
+        .see("[Tokens](http.md#tokens)")
         .at_start(|config, text| values::token_secret(text).map(|secret| config.http.token_secrets.push(secret))),
 
     setting("http-timeout", "SECONDS")
@@ -447,13 +447,13 @@ const HTTP: &[Setting] = &[
 const SECURITY: &[Setting] = &[
     setting("requirepass", "PASSWORD").privacy(Credential)
         .help("Password that clients must send with AUTH")
-        .see("[Security](security.md)")
+        .see("[Security](../server/deploy.md#security)")
         .field(fixed!(config.password, any_text))
         .set(setters::password),
 
     setting("aclfile", "FILE").in_dir()
         .help("ACL file, as in Redis: one `user NAME RULE ...` per line")
-        .see("[Users in files](security.md#users-in-files)")
+        .see("[Users in files](operations.md#users-in-files)")
         .field(fixed!(config.acl_file, path)),
 
     setting("acllog-max-len", "N")
@@ -468,12 +468,12 @@ const SECURITY: &[Setting] = &[
     setting("secret-file", "FILE").in_dir()
         .help("File with the cluster's secrets, one per line: the site sends proof of the first, and accepts all")
         .details("The server reloads it within a second, so a secret can be replaced without a restart.")
-        .see("[Rotate the secret](procedures.md#rotate-the-secret)")
+        .see("[Rotate the secret](../server/procedures.md#rotate-the-secret)")
         .field(fixed!(config.secret_file, path)),
 
     setting("masteruser", "NAME").arity(Words).privacy(Credential)
         .help("User as which REPLICAOF logs in to Redis")
-        .see("[Live migration](migration.md#live-migration)")
+        .see("[Live migration](../server/migration.md#live-migration)")
         .field(live!(server.tunables.source_user, any_text)),
 
     setting("masterauth", "PASSWORD").arity(Words).privacy(Credential)
@@ -486,7 +486,7 @@ const SECURITY: &[Setting] = &[
 const TLS: &[Setting] = &[
     setting("tls-port", "PORT")
         .help("Port that accepts only TLS; with --port 0, the only port. Without this setting, --port also accepts TLS")
-        .see("[TLS](security.md#tls)")
+        .see("[TLS](../server/deploy.md#tls)")
         .at_start(|config, text| parse::<u16>(text).map(|port| config.tls.port = (port != 0).then_some(port)))
         .get(|server| config(server).tls.port.unwrap_or(0).show()),
 
@@ -534,7 +534,7 @@ const TLS: &[Setting] = &[
     setting("tls-cluster", "WHEN")
         .help("Whether links between sites use TLS: yes, no, optional (if the other site supports it)")
         .default("no")
-        .see("[TLS between sites](security.md#tls-between-sites)")
+        .see("[TLS between sites](operations.md#tls-between-sites)")
         .field(live!(config.tls.cluster, parse::<TlsRule>)),
 ];
 
@@ -543,7 +543,7 @@ const MONITORING: &[Setting] = &[
     setting("loglevel", "LEVEL")
         .help("Minimum level of log messages: debug, verbose, notice, warning")
         .default("notice")
-        .see("[Logging](monitoring.md#logging)")
+        .see("[Logging](../server/monitoring.md#logging)")
         .at_start(|config, text| parse::<Level>(text).map(|level| config.level = level))
         .get(|server| server.global.logger.level().show())
         .set(setters::log_level),
@@ -560,7 +560,7 @@ const MONITORING: &[Setting] = &[
 
     setting("metrics", "[ADDRESS:]PORT")
         .help("Port, or address and port, that serves only /metrics for Prometheus, /health and /ready, without a password")
-        .see("[Metrics](monitoring.md#metrics)")
+        .see("[Metrics](../server/monitoring.md#metrics)")
         .field(fixed!(config.http.metrics, values::listen_address)),
 
     setting("slowlog-log-slower-than", "MICROSECONDS")
@@ -599,7 +599,7 @@ const SERVICE: &[Setting] = &[
     setting("supervised", "MANAGER")
         .help("Tell systemd when the server is ready, for units with Type=notify: systemd, auto, no")
         .default("no")
-        .see("[systemd](deploy.md#systemd)")
+        .see("[systemd](../server/deploy.md#systemd)")
         .at_start(|config, text| values::supervised(text).map(|is_on| config.service.notifies_systemd = is_on))
         .get(|server| if config(server).service.notifies_systemd { "systemd" } else { "no" }.to_owned()),
 ];

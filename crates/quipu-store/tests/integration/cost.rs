@@ -172,7 +172,7 @@ fn read(path: &str) -> String {
 
 /// Returns the commands in the first column of the manual's table.
 fn exceptions_in_manual() -> BTreeSet<String> {
-    let page = read("../../docs/server/compatibility.md");
+    let page = read("../../docs/reference/compatibility.md");
     let section = page
         .lines()
         .skip_while(|line| *line != "### Time complexity")

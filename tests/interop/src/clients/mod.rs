@@ -1,5 +1,5 @@
 //! `cargo xtask clients`: tests popular Redis client packages against `quipu serve`, and prints the results that
-//! `docs/server/packages.md` summarizes.
+//! `docs/reference/compatibility.md` summarizes.
 //!
 //! Each package has a [script](scripts) that uses it concurrently at two addresses, to provoke a race. The script runs
 //! against one site, two sites on loopback, and two distant sites. With `--failover`, there are three sites that elect
@@ -214,7 +214,8 @@ mod tests {
     fn the_manual_has_each_package_with_its_use_and_its_setting() {
         let scripts = scripts::packages(&quipu_testkit::root()).unwrap();
         let page =
-            fs::read_to_string(quipu_testkit::root().join("docs/server/packages.md")).unwrap();
+            fs::read_to_string(quipu_testkit::root().join("docs/reference/compatibility.md"))
+                .unwrap();
         for Script {
             package,
             purpose,
