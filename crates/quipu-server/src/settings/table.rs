@@ -116,7 +116,7 @@ const STORAGE: &[Setting] = &[
         .help("When writes become durable: always (on disk before the reply), everysec, no (left to the operating \
                system), log (in the shared log before the reply)")
         .default("everysec")
-        .see("[Durability](../server/deploy.md#sizing-a-machine)")
+        .see("[Durability](../server/data-loss.md#durability)")
         .field(fixed!(config.fsync, parse::<Fsync>)),
 
     setting("disk-reserve", "SIZE")
