@@ -139,13 +139,14 @@ impl Site {
     /// Limits the size of the server's files to simulate a full disk. `bytes` is a number or `unlimited`.
     #[cfg(target_os = "linux")]
     pub fn limit_file_size(&self, bytes: &str) {
-        use crate::Run;
+        use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-        let output = std::process::Command::new("prlimit")
-            .arg(format!("--pid={}", self.process.id()))
-            .arg(format!("--fsize={bytes}:unlimited"))
-            .run();
-        assert!(output.status.success(), "{output:?}");
+        let id = Pid::from_raw(self.process.id().try_into().unwrap()).unwrap();
+        let limit = Rlimit {
+            current: (bytes != "unlimited").then(|| bytes.parse().unwrap()),
+            maximum: None,
+        };
+        prlimit(Some(id), Resource::Fsize, limit).unwrap();
     }
 
     /// Returns the names of the files in the data directory, ascending.

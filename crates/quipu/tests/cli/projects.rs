@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use rustix::process::{Pid, test_kill_process};
+
 use crate::{Outcome, TempDir};
 
 /// Returns a `quipu` command that runs in `dir`, and also stores the learner's progress there.
@@ -237,11 +239,11 @@ fn sigterm_during_a_build_stops_the_compiler() {
         .unwrap();
     assert_eq!(check.status.code(), Some(143), "{check:?}");
 
-    let probe = Command::new("kill")
-        .args(["-0", dir.read("p/compiler.pid").trim()])
-        .output()
-        .unwrap();
-    assert!(!probe.status.success(), "the compiler still runs");
+    let compiler = Pid::from_raw(dir.read("p/compiler.pid").trim().parse().unwrap()).unwrap();
+    assert!(
+        test_kill_process(compiler).is_err(),
+        "the compiler still runs"
+    );
 }
 
 #[test]

@@ -247,6 +247,7 @@ fn a_server_that_does_not_start_ends_the_test_with_its_last_output() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_server_that_ends_while_another_starts_is_named_with_its_own_output() {
     let command = "echo output of $QUIPU_SITE
         if [ $QUIPU_SITE = n1 ]; then touch second; exec sleep 60; fi
