@@ -5,6 +5,8 @@
 /// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
 /// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
+///
+/// Format 8 is released. The next change to stored or sent data raises this to 9.
 pub const FORMAT: u8 = 8;
 
 /// The oldest format that this program reads and writes.

@@ -38,7 +38,7 @@ use compare::{Api, breaking_changes, parse_accepted};
 const CLI_LISTER: &str = "target/debug/examples/offers";
 
 /// The cargo arguments that build [`CLI_LISTER`] and the server that it queries. `--workspace` selects the same
-/// features as `cargo test`, so that nothing is compiled twice.
+/// features as `cargo xtask test`, so that nothing is compiled twice.
 const BUILD: [&str; 7] = [
     "build",
     "--quiet",

@@ -49,7 +49,7 @@ enum Action {
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu compare --out docs/compare
+  quipu compare --out report
   quipu compare --quick
   quipu compare advise --invariant non-negative --round-trip 80 --survive-partition
 

@@ -5,7 +5,7 @@
 //! A set never changes. This command records the set of the current commit:
 //!
 //! ```sh
-//! QUIPU_RECORD=release cargo test -p quipu --test cli saved_runs
+//! QUIPU_RECORD=release cargo test -p quipu --test cli -- --include-ignored saved_runs
 //! ```
 
 use std::fs;

@@ -1,6 +1,6 @@
 //! Rules about the source tree that no compiler checks: sizes, forbidden words, links, crate docs and lock files.
 //!
-//! `cargo test` runs them as a test; `cargo xtask tidy` runs only them. A violation is reported with file and line.
+//! `cargo xtask test` runs them as a test; `cargo xtask tidy` runs only them. A violation is reported with file and line.
 //! Rules that rustfmt and clippy check are not repeated here.
 
 mod links;

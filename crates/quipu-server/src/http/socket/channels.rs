@@ -206,7 +206,7 @@ impl SocketChannels {
             _ => {
                 return Err(bad_request(
                     "a socket has no such verb or path",
-                    "see the manual's page on the WebSocket",
+                    "see the WebSocket in the manual's reference of the HTTP API",
                 ));
             }
         };
