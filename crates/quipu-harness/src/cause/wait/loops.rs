@@ -25,6 +25,9 @@ const MIN_READS: usize = 50;
 /// The shortest time without a retry that counts as a stall, in seconds.
 const STALL_SECONDS: f64 = 0.9;
 
+/// The reason for the refusal of a swap with the error `key-does-not-exist`.
+const MISSING_KEY: &str = "the key does not exist and the swap lacks create_if_not_exists";
+
 impl<'a> Wait<'_, 'a> {
     /// Detects that the node keeps trying to take a lock that is never released.
     pub(super) fn held_lock(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
@@ -151,8 +154,8 @@ impl<'a> Wait<'_, 'a> {
         let ending = self.describe_outcome();
         let sentence = match &last.observation.latest {
             None => format!(
-                "Endless retries: {service} refused n{node}'s {swap} {count} times, because the key does not exist and \
-                 the swap lacks create_if_not_exists; n{node} {ending}"
+                "Endless retries: {service} refused n{node}'s {swap} {count} times, because {MISSING_KEY}; \
+                 n{node} {ending}"
             ),
             Some(_) if 2 * rereads.count() >= count => return None,
             Some(latest) => format!(
@@ -283,16 +286,22 @@ impl<'a> Wait<'_, 'a> {
         }
 
         let has_given_up = self.op.answer != Answer::Missing && !self.op.is_ok();
+        // No retry can succeed while the key is missing.
+        let lacks_key = last.observation.latest.is_none();
         let (kind, name) = match refused.len() {
+            _ if has_given_up && lacks_key => (CauseKind::Unserved, "Missing key"),
             _ if has_given_up => (CauseKind::Unserved, "Gave up too early"),
             MIN_LOOP.. => (CauseKind::EndlessRetries, "Endless retries"),
             _ => return None,
         };
+
         let swaps = counted(refused.len(), "compare-and-swap");
-        let sentence = format!(
-            "{name}: {service} refused {swaps} of key {}, and n{node} {ending}",
-            key_of(last)?
-        );
+        let refusal = format!("{name}: {service} refused {swaps} of key {}", key_of(last)?);
+        let sentence = if lacks_key {
+            format!("{refusal}, because {MISSING_KEY}; n{node} {ending}")
+        } else {
+            format!("{refusal}, and n{node} {ending}")
+        };
         Some(Cause {
             support: self.rpc_support(last),
             ..Self::cause_at(kind, "compare-and-swap", sentence, last)
