@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::fs;
+use std::path::PathBuf;
 
 use quipu_harness::history::{NemesisKind, Workload};
 use quipu_harness::workload::messages;
@@ -113,7 +114,8 @@ pub(crate) fn readme(project: &Project) -> Result<String, Exit> {
     let source = language.source_path();
     let _ = write!(
         markdown,
-        "## Commands\n\nYour program is `{source}`. The runtime needs no changes.\n\n{COMMANDS}"
+        "## Commands\n\nYour program is `{source}`. The runtime needs no changes.\n\n{}",
+        commands(project)
     );
     let _ = write!(markdown, "\n## Calls of a node\n\n{}", language.reference());
     if has_stores {
@@ -126,15 +128,44 @@ pub(crate) fn readme(project: &Project) -> Result<String, Exit> {
     Ok(markdown.trim_end().to_owned() + "\n")
 }
 
-const COMMANDS: &str = "\
-```sh
-quipu check             # build and check the program
-quipu check --watch     # the same after each save
-quipu check --hint      # show the next hint
-quipu check --solution  # print the solution
-quipu check --next      # write the project of the next exercise
-```
-";
+/// The flags of `quipu check` that a README lists, each with its purpose.
+const CHECKS: [(&[&str], &str); 5] = [
+    (&[], "build and check the program"),
+    (&["--watch"], "the same after each save"),
+    (&["--hint"], "show the next hint"),
+    (&["--solution"], "print the solution"),
+    (&["--next"], "write the project of the next exercise"),
+];
+
+/// Returns the commands of a README, and where to run them. An installed `quipu` works inside the project, but the alias
+/// `cargo quipu` works only in Quipu's repository.
+fn commands(project: &Project) -> String {
+    let (place, directory) = if program_name() == "quipu" {
+        ("this directory", PathBuf::from("."))
+    } else {
+        let full = std::path::absolute(&project.directory);
+        (
+            "Quipu's repository",
+            full.unwrap_or_else(|_| project.directory.clone()),
+        )
+    };
+    let project = Project {
+        directory,
+        ..*project
+    };
+
+    let lines = CHECKS.map(|(flags, purpose)| (project.check_command(flags), purpose));
+    let width = lines
+        .iter()
+        .map(|(command, _)| command.len())
+        .max()
+        .unwrap_or(0);
+    let mut text = format!("Run these in {place}:\n\n```sh\n");
+    for (command, purpose) in lines {
+        let _ = writeln!(text, "{command:width$}  # {purpose}");
+    }
+    text + "```\n"
+}
 
 /// The text of an exercise.
 struct Statement {

@@ -86,6 +86,47 @@ fn a_readme_teaches_and_refers_to_nothing_that_it_lacks() {
 }
 
 #[test]
+fn the_commands_of_a_readme_work_without_an_installed_quipu() {
+    let (dir, repository) = (TempDir::new(), TempDir::new());
+    let mut new = command(&dir, "new 4 --lang rust it's");
+    assert!(
+        new.env("QUIPU_COMMAND", "cargo quipu")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+
+    let readme = dir.read("it's/README.md");
+    let line = readme
+        .lines()
+        .find(|line| line.ends_with("# show the next hint"));
+    let arguments = line.unwrap().strip_prefix("cargo quipu ").unwrap();
+    let script = format!(r#""$0" {arguments}"#);
+    let hint = crate::run(
+        "sh",
+        &["-c", &script, env!("CARGO_BIN_EXE_quipu")],
+        &repository.0,
+    );
+    assert!(hint.stdout.contains("Hint 1 of"), "{hint:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_swap_that_cannot_create_its_key_is_not_told_to_retry() {
+    let dir = TempDir::new();
+    quipu(&dir, "new compare-and-swap --lang python p");
+    let solution = quipu(&dir, "check p --solution").stdout;
+    fs::write(dir.path("p/node.py"), solution.replace(", create=True", "")).unwrap();
+
+    let outcome = quipu(&dir, "check p");
+    assert!(
+        outcome.line("Cause:").starts_with("Missing key: "),
+        "{outcome:?}"
+    );
+}
+
+#[test]
 fn a_challenge_has_a_maelstrom_command_for_each_official_run() {
     let dir = TempDir::new();
     let flags = |challenge: &str| {
