@@ -33,7 +33,7 @@ const PROPERTIES = [
   ["Eventually consistent", "yes", "yes", "only with care: replicas may agree on a value that lacks updates", "yes, and the store always has the latest value"],
   ["During a partition", "every node works", "every node works", "every node works, and some changes are lost", "only nodes that can reach the store work"],
   ["Space", "one number per node", "two numbers per node", "one value", "one value"],
-  ["Used for", "likes, views", "stock, quantities in carts", "settings, epochs", "settings that depend on the old value, epochs, locks"],
+  ["Used for", "likes, views", "up and down votes, quantities in carts", "settings, epochs", "settings that depend on the old value, epochs, locks"],
 ];
 
 const OPTIONS = { workload: "g-counter", nodeCount: 3, rate: 100, timeLimit: 3, quietTime: 2 };

@@ -1,7 +1,7 @@
 //! A sequentially consistent store may return old states.
 
 use quipu_harness::history::Options;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::{Fence, NodeKind};
 
 use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
 use crate::lab::{Lab, LessonError};
@@ -10,11 +10,17 @@ use crate::stats::{Rate, Table};
 use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = challenge_options();
-    let seeds = lab.seeds(100);
+    // Only the last few adds decide whether a final read is stale, so a short load suffices.
+    let options = Options {
+        time_limit: 1,
+        ..challenge_options()
+    };
+    let seeds = lab.seeds(60);
     let cas = TestNode::plain(NodeKind::Cas);
-    let chain = TestNode::plain(NodeKind::Chain);
-    let comparison = Comparison::run(lab, &cas, &chain, &options, seeds)?;
+    let fenced = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+        settings.fence = Fence::Fresh;
+    });
+    let comparison = Comparison::run(lab, &cas, &fenced, &options, seeds)?;
 
     let long_quiet = Options {
         quiet_time: 1000.0,
