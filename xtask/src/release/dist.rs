@@ -24,7 +24,7 @@ use crate::tools::ensure_programs;
 use crate::{dirs, tree};
 
 /// The manual and the deployment files. They keep their paths, so that links between them work.
-const DOCS: [&str; 11] = [
+const DOCS: [&str; 12] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -32,6 +32,7 @@ const DOCS: [&str; 11] = [
     "LICENSE-MIT",
     "README.md",
     "SECURITY.md",
+    "bench/README.md",
     "deploy",
     "docs",
     "npm/README.md",
