@@ -324,7 +324,8 @@ fn clippy(root: &Path) -> Result<()> {
 
 /// Step `proofs`: checks the proofs, unless they and their checker are those of the latest release.
 fn unreleased_proofs(root: &Path) -> Result<()> {
-    if previous::is_as_released(root, &["proofs", "xtask/src/verify/proofs"]) {
+    let paths = ["proofs", ":(exclude)proofs/*.md", "xtask/src/verify/proofs"];
+    if previous::is_as_released(root, &paths) {
         println!(
             "the proofs are those of the latest release; `cargo xtask proofs` checks them again"
         );
