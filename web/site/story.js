@@ -4,6 +4,7 @@
 // The diagram is HTML with one row per message. Labels therefore cannot overlap, and it fits any width.
 
 import { h } from "./dom.js";
+import { counterexampleHistory } from "./history/index.js";
 import { wholeRun } from "./results.js";
 
 /**
@@ -31,10 +32,11 @@ export function shortestStory({ story }) {
 }
 
 /**
- * The sequence diagram of the same run.
+ * The sequence diagram of the same run, and the history of its store.
  * @param {Story} shortest
  */
-export function shortestPicture({ story, page }) {
+export function shortestPicture(shortest) {
+  const { story, page } = shortest;
   const steps = aroundTheError(withoutRepetition(story.filter((line) => !isOutcome(line))));
   const lanes = lanesOf(steps.flatMap(({ messages }) => messages));
   const hasValues = steps.some(({ messages }) => messages.some(({ value }) => value));
@@ -42,6 +44,7 @@ export function shortestPicture({ story, page }) {
     messages.length > 0 ? messages.map((message) => arrow(message, lanes)) : h("p", { class: "aside" }, h("span", {}, text)),
     guilty && h("p", { class: "aside" }, h("strong", {}, `↑ ${MARK}`)));
   return h("section", {},
+    counterexampleHistory(shortest),
     h("div", { class: "head" }, h("h3", {}, "The same run as a picture"), page && wholeRun(page)),
     h("figure", { class: "picture" },
       h("div", { role: "img", "aria-label": "Sequence diagram of the story above", style: `--lanes: ${lanes.length}` },

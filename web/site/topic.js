@@ -3,6 +3,8 @@
 
 import { liveCluster } from "./cluster/index.js";
 import { h, prose } from "./dom.js";
+import { historyExplorer } from "./history/index.js";
+import { textExplorer } from "./rga/index.js";
 import { actor, next, program } from "./tasks.js";
 import { withTerms } from "./terms.js";
 
@@ -10,6 +12,16 @@ import { withTerms } from "./terms.js";
  * @typedef {import("./types.d.ts").Program} Program
  * @typedef {ReturnType<typeof topicFigure>} Figure
  */
+
+/**
+ * The figures that follow the section "The idea" of a topic, with the words of the button that leads there. The editors run the
+ * solution, so a course without solutions lacks them.
+ * @type {Record<string, { invitation: string, create: (staged: import("./types.d.ts").Staged) => HTMLElement | null }>}
+ */
+const EXPLORERS = {
+  "stale-reads": { invitation: "Choose the store's answers yourself", create: historyExplorer },
+  text: { invitation: "Type into two editors yourself", create: ({ solution }) => (solution.javascript ? textExplorer(solution.javascript) : null) },
+};
 
 /**
  * Creates a live cluster with a button for each version of its node: `start`, `own` and `solution`.
@@ -32,6 +44,7 @@ export function topicFigure(staged, workload, name, own) {
 
   const choices = h("div", { class: "choices", role: "group", "aria-label": "Program in the cluster" }, buttons);
   const { element, player } = liveCluster([actor(staged, first, choices)], setup, workload, name);
+  const explorer = EXPLORERS[name]?.create(staged);
 
   /**
    * Plays a version or, given a time, stands at that moment of the scene.
@@ -42,7 +55,7 @@ export function topicFigure(staged, workload, name, own) {
     press(version);
     return at === undefined ? player.change([{ program: node }]) : player.visit([{ program: node }], at);
   }
-  return { element, show, has: (/** @type {string} */ version) => versions.has(version) };
+  return { element, name, explorer, show, has: (/** @type {string} */ version) => versions.has(version) };
 }
 
 /**
@@ -99,8 +112,22 @@ export function besideFigure(problem, figure, rest) {
 export function teaching({ needs, problem, explanation }, figure, task) {
   const opening = [h("div", { class: "needs" }, prose(needs)), h("h2", {}, "The problem"), example(problem, figure, "start")];
   if (figure) opening[2].querySelector(".example")?.before(h("p", { class: "hint" }, "Press a time to see that moment in the figure."));
-  const sections = explanation.map(({ heading, body }) => [h("h2", {}, heading), example(body, figure, "solution")]);
+  if (figure?.explorer) figure.element.append(invitation(figure.explorer, EXPLORERS[figure.name].invitation));
+  const sections = explanation.map(({ heading, body }) => [h("h2", {}, heading), example(body, figure, "solution"), heading === "The idea" && figure?.explorer]);
   return besideFigure(opening, figure, [sections, task]);
+}
+
+/**
+ * Creates a button that leads to a topic's second figure.
+ * @param {HTMLElement} explorer
+ * @param {string} words
+ */
+function invitation(explorer, words) {
+  const onclick = () => {
+    explorer.scrollIntoView();
+    /** @type {HTMLElement | null} */ (explorer.querySelector("textarea, .sender button"))?.focus({ preventScroll: true });
+  };
+  return h("button", { type: "button", class: "invitation", onclick }, words);
 }
 
 /** Links to the topic after this one. */

@@ -180,10 +180,14 @@ export interface Line {
   guilty: boolean;
   messages: Arrow[];
   outcome: boolean;
+  /** Set on a step at seq-kv. Afterwards the store has `newest` changes, and `node` is at `state`, which answered it. */
+  store?: { node: string; state: number; newest: number };
 }
 
 export interface Story {
   story: Line[];
+  /** The changes of seq-kv in order, as display text. State 0 is the empty store, and state `i` the store after `i` changes. */
+  changes?: { by: string; key: string; value: string }[];
   page: string;
 }
 

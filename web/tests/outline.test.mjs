@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { played } from "../posters.mjs";
 import { latest, prepare } from "../site/cluster/trace.js";
 import { requestWords, short } from "../site/cluster/words.js";
+import { stepsOfTrace } from "../site/history/runs.js";
 import { steps } from "../site/markdown.mjs";
 import { TOPICS } from "../site/outline.mjs";
 import { readLessons, readTasks, readText } from "../site/tasks.mjs";
@@ -31,14 +32,15 @@ function content(/** @type {object} */ state) {
  * @param {any} trace
  * @param {number} time
  */
-function factsAt({ nodes, stores, readings, requests, states }, time) {
+function factsAt({ nodes, stores, readings, requests, states, messages }, time) {
   const facts = stores.map((/** @type {string} */ store) => `${store} holds \`${content(latest(states[store], time)?.state ?? {})}\``);
+  const bookmarks = latest(stepsOfTrace({ nodes, messages, states }), time)?.history.bookmarks;
   const values = new Set();
   for (const node of nodes) {
     const reading = latest(readings[node], time);
     const value = reading && requestWords(reading.body);
     values.add(value);
-    facts.push(`${node} shows \`${value}\``);
+    facts.push(`${node} shows \`${value}\``, `${node}'s bookmark is on page \`${bookmarks?.[node] ?? 0}\``);
 
     const answer = latest(requests[node], time)?.answer;
     if (answer?.at <= time) facts.push(`${node} answers \`${requestWords(answer.body)}\``);

@@ -7,6 +7,8 @@ const HEIGHT = 84;
 const WIDTH = 24;
 /** The number of entries shown of each map. */
 const ENTRIES = 8;
+/** The variable that only numbers a node's fences. As a cord, it would look like a count. */
+const FENCE_NUMBER = "reads";
 
 /**
  * Draws a state. Counts of nodes become cords in the colours of the nodes, a number beside them a plain cord, and
@@ -19,6 +21,7 @@ export function drawState(state, nodes, merges = []) {
   const needsKeys = Object.values(state).filter((value) => typeof value === "object").length > 1;
   const isPlain = Object.values(state).every((value) => typeof value !== "object" || isCounts(value, nodes));
   for (const [key, value] of Object.entries(state)) {
+    if (key === FENCE_NUMBER && typeof value === "number") continue;
     if (isCounts(value, nodes)) {
       const group = Object.entries(value).map(([name, count]) => cord(name, count, nodes.indexOf(name), merged(key, name)));
       cords.push(h("div", { role: "img", "aria-label": `${key}: ${short(value)}` }, needsKeys && h("span", { class: "key" }, key), h("div", { class: "cords" }, group)));

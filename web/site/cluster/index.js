@@ -1,6 +1,9 @@
 // The live cluster: one or more programs on the same actions, with their states, a timeline, and words for what happens.
 
 import { h } from "../dom.js";
+import { liveHistory } from "../history/index.js";
+import { isTree } from "../rga/layout.js";
+import { drawTree } from "../rga/tree.js";
 import { buttons } from "./actions.js";
 import { drawState } from "./cords.js";
 import { Network } from "./network.js";
@@ -17,11 +20,12 @@ const HOLD = 1200;
 
 /**
  * Creates a live cluster. `programs` is a list of `{ title, program }`, whose titles may be elements. It stands at its telling
- * moment, and plays when it is first seen. `figure` is the name of its own page.
+ * moment, and plays when it is first seen. `figure` is the name of its own page. The `topic` of stale reads shows the
+ * store's history instead of the states.
  */
-export function liveCluster(programs, setup, workload, figure) {
+export function liveCluster(programs, setup, workload, figure, topic = figure) {
   const player = new Player(programs, setup);
-  const views = programs.map(({ title }, index) => new View(player, index, title, workload));
+  const views = programs.map(({ title }, index) => new View(player, index, title, workload, topic === "stale-reads"));
   const problem = h("p", { class: "problem", role: "alert" });
   const element = h("div", { class: `cluster views-${programs.length}`, role: "group", "aria-label": "Live cluster" },
     h("div", { class: "views" }, views.map((view) => view.element)),
@@ -62,7 +66,7 @@ async function playWhenSeen(element, player) {
 
 /** One program: the network, a column for each node, and the last event in words. */
 class View {
-  constructor(player, index, title, workload) {
+  constructor(player, index, title, workload, showsHistory) {
     Object.assign(this, { player, index, workload });
     this.network = new Network(player, index);
     this.network.shown = (node) => this.count(node);
@@ -70,7 +74,8 @@ class View {
     this.columns = h("div", { class: "columns" });
     this.words = h("p", { class: "happening" }, " ");
     const head = h("div", { class: "head" }, typeof title === "string" ? h("h2", {}, title) : (title ?? h("span")), this.tally);
-    this.element = h("div", { class: "view" }, head, this.network.element, this.columns, this.words);
+    this.history = showsHistory ? liveHistory() : null;
+    this.element = h("div", { class: "view" }, head, this.network.element, this.columns, this.words, this.history?.element);
   }
 
   update(what) {
@@ -88,6 +93,8 @@ class View {
     this.updateColumns(trace);
     this.updateTally(trace);
     this.updateWords(trace);
+    // A poster has no messages to derive the history from.
+    if (this.player.isReady) this.history?.update(trace, this.player.time);
   }
 
   layoutColumns({ nodes, stores }) {
@@ -115,10 +122,16 @@ class View {
       if (this.drawn.get(name) === key) continue;
       this.drawn.set(name, key);
       for (const button of state.parentElement.querySelectorAll("button")) button.disabled = isStopped;
-      state.replaceChildren(text && h("div", { class: "reading" }, text), ...drawState(entry?.state, trace.nodes, merged?.merges));
+      state.replaceChildren(text && h("div", { class: "reading" }, text), ...this.drawState(name, entry?.state, trace.nodes, merged?.merges));
       request.textContent = words;
       request.classList.toggle("wrong", this.count(name) === undefined && isImpossible(latest(trace.requests[name], time), trace.requests, time));
     }
+  }
+
+  drawState(name, state, nodes, merges) {
+    if (this.history) return [];
+    if (!isTree(state?.letters)) return drawState(state, nodes, merges);
+    return [drawTree(state.letters, this.element.clientWidth / this.cells.length - 4, `The tree at ${name}`).element];
   }
 
   updateWords({ events }) {

@@ -16,6 +16,9 @@ export function short(value) {
   return number(value);
 }
 
+/** A value within a sentence. A string is in quotes, so that its words do not read as a part of the sentence. */
+const quoted = (value) => (typeof value === "string" ? `“${value}”` : short(value));
+
 /** A number that fits beside a cord. */
 export function number(value) {
   if (typeof value !== "number") return String(value);
@@ -61,7 +64,7 @@ function serviceLabel(type, body) {
   switch (type) {
     case "read": return "read";
     case "read_ok": return short(body.value).slice(0, 14);
-    case "write": return `write ${short(body.value)}`.slice(0, 16);
+    case "write": return `write ${quoted(body.value)}`.slice(0, 16);
     case "cas": return `${short(body.from)} → ${short(body.to)}`.slice(0, 18);
     case "error": return /not exist/.test(body.text) ? "no value yet" : "refused";
     default: return "done";
@@ -75,12 +78,12 @@ function serviceLabel(type, body) {
  * @param {Record<string, any>} body
  */
 function serviceWords(from, to, body) {
-  const key = `key ${short(body.key)}`;
+  const key = `the key ${quoted(body.key)}`;
   switch (body.type) {
     case "read": return `${from} asks ${to} for the value of ${key}.`;
-    case "write": return `${from} writes ${short(body.value)} to ${key} in ${to}.`;
+    case "write": return `${from} sets ${key} to ${quoted(body.value)} in ${to}.`;
     case "cas": return `${from} tries to change ${key} from ${short(body.from)} to ${short(body.to)}.`;
-    case "read_ok": return `${from} tells ${to} that the value is ${short(body.value)}.`;
+    case "read_ok": return `${from} tells ${to} that the value is ${quoted(body.value)}.`;
     case "write_ok": return `${from} tells ${to} that the write is done.`;
     case "cas_ok": return `${from} accepts ${to}'s change.`;
     case "error": return /not exist/.test(body.text) ? `${from} tells ${to} that the key has no value yet.` : `${from} refuses ${to}'s request.`;
