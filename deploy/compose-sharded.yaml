@@ -6,7 +6,8 @@
 name: quipu-sharded
 
 x-nats: &nats
-  image: nats:2.10
+  # With 2.10.23 to 2.10.29, a node sometimes does not join JetStream, and no stream can be created.
+  image: nats:2.12
   restart: unless-stopped
   entrypoint:
     - /nats-server

@@ -118,12 +118,15 @@ pub(crate) struct NatsCluster {
 impl NatsCluster {
     /// Starts the nodes, and waits until they can keep a stream with three replicas.
     pub(crate) fn start() -> Self {
-        // A new cluster of NATS 2.10 sometimes places no stream for over 30 seconds. Starting another one is quicker.
+        // A node that has lost the race described at `try_start` never recovers, so the cluster is replaced.
         (0..5)
             .find_map(|_| Self::try_start())
             .expect("a NATS cluster")
     }
 
+    /// NATS 2.10.23 to 2.10.29 start the goroutine that sends Raft messages before they store the account that it reads.
+    /// If it runs too early, the node sends no Raft message until it restarts. With one thread, that takes a preemption
+    /// within a few instructions. The setting also covers [`Self::restart`].
     fn try_start() -> Option<Self> {
         let dir = temp_dir();
         let ports = Ports::reserve(3);
@@ -133,6 +136,7 @@ impl NatsCluster {
             let name = format!("nats-{node}");
             let mut command = tool_command("nats-server-2.10");
             command
+                .env("GOMAXPROCS", "1")
                 .args(["--addr", "127.0.0.1", "--user", "ann", "--pass", "s3cret"])
                 .args(["--name", &name, "--cluster_name", "test"])
                 .args(["--cluster", &route(node)])

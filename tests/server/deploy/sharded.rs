@@ -63,7 +63,8 @@ impl ShardedTemplate {
         let text = self.localize(container);
         let mut command = quipu_command("");
         if HOSTS[container].starts_with("nats") {
-            command = tool_command("nats-server-2.10");
+            let version = lines_after(&text, "image: nats:").next().unwrap();
+            command = tool_command(&format!("nats-server-{version}"));
             command.args(lines_after(&text, "- ").filter(|word| word.starts_with("--")));
         }
         for (name, value) in lines_after(&text, "QUIPU_").filter_map(|line| line.split_once(": ")) {
@@ -102,7 +103,7 @@ impl Drop for ShardedTemplate {
 }
 
 #[test]
-#[ignore = "needs nats-server-2.10"]
+#[ignore = "needs nats-server-2.12"]
 fn the_sharded_compose_file_forms_a_cluster_that_can_fail_over() {
     let mut template = ShardedTemplate {
         first_port: free_ports(36),
@@ -113,7 +114,7 @@ fn the_sharded_compose_file_forms_a_cluster_that_can_fail_over() {
         .map(|index| template.start(index))
         .collect();
 
-    // A new cluster of NATS can take over 30 seconds to place a stream.
+    // A new cluster of NATS can need several elections, of up to 9 seconds each.
     template.containers[3].set_timeout(4 * TIMEOUT);
     template.containers[3].until_logged("link to log: in sync");
 

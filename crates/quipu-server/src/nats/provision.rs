@@ -56,6 +56,13 @@ pub(super) async fn get_or_create(
                     config.max_bytes
                 )));
             }
+            Some(ErrorCode::CLUSTER_NO_PEERS) => {
+                return Err(NatsError::new(format!(
+                    "{error}; it needs {} nodes in JetStream: if this lasts, check that they run, \
+                     and restart them or install NATS 2.11 or later",
+                    config.num_replicas
+                )));
+            }
             Some(_) => return Err(error),
             None => {
                 return Err(NatsError::new(format!(
