@@ -17,6 +17,7 @@ use quipu_node::Rng;
 use super::go_overlay::Overlay;
 use super::*;
 
+mod files;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod native;
 mod reuse;
@@ -53,9 +54,12 @@ impl Project {
     }
 
     fn host(&self, program: &Path, seed: u64) -> Host {
+        self.spawn(self.prepare(program, &[]).unwrap().command(Some(seed)))
+    }
+
+    fn spawn(&self, mut command: Command) -> Host {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
-        let mut command = self.prepare(program, &[]).unwrap().command(Some(seed));
         command
             .env_remove("PYTHONUNBUFFERED")
             .stdin(Stdio::piped())

@@ -1,4 +1,5 @@
-// The memory and the file system of a WASI program. The root of the file system is the node's directory.
+// The memory and the file system of a WASI program. The root of the file system is the node's directory. That is also
+// the program's home directory.
 //
 // Left out: links, and timestamps and inode numbers, which would differ between two runs of a seed.
 "use strict";
@@ -114,6 +115,22 @@ class Memory {
 /** @param {fs.Stats | fs.Dirent} entry */
 const typeOf = (entry) => (entry.isDirectory() ? FileType.DIRECTORY : FileType.FILE);
 
+/**
+ * Returns the entry that a path means in real time, if there is one. The program may have built the path from `HOME`.
+ *
+ * @param {string} inside An absolute path in the program's file system.
+ */
+function statOutside(inside) {
+  for (const root of [process.env.HOME || "/", "/"]) {
+    try {
+      return fs.statSync(path.join(root, inside));
+    } catch {
+      // An entry that the user cannot reach counts as missing.
+    }
+  }
+  return undefined;
+}
+
 /** The system calls on files. Each returns an error number, nothing for success, or throws a system error. */
 class Files {
   #memory;
@@ -121,6 +138,8 @@ class Files {
   /** @type {Map<number, OpenFile>} */
   #open = new Map();
   #lastFd = ROOT_FD;
+  /** The last path that the program has looked for in vain. */
+  #missed = "";
 
   /** @param {Memory} memory */
   constructor(memory) {
@@ -131,6 +150,17 @@ class Files {
 
   closeAll() {
     for (const fd of this.#open.keys()) this.fd_close(fd);
+  }
+
+  /** Returns a line for the log if the last path that the program did not find exists in real time. */
+  explainMissingFile() {
+    const inside = this.#missed;
+    if (!inside || fs.existsSync(path.join(this.#root, inside)) || !statOutside(inside)) return undefined;
+    return (
+      `quipu: the program did not find ${inside}. Under --virtual, it sees only its node's directory, ` +
+      "as / and as HOME.\n" +
+      "quipu: create the file at the start, or embed it. In Go, the line //quipu:native shows the whole file system.\n"
+    );
   }
 
   /** @param {number} fd */
@@ -160,6 +190,30 @@ class Files {
     return path.join(this.#root, inside);
   }
 
+  /**
+   * Like `#hostPath`, for an entry that should exist. Remembers the path if it does not.
+   *
+   * @param {number} fd @param {number} start @param {number} length
+   */
+  #existingHostPath(fd, start, length) {
+    const target = this.#hostPath(fd, start, length);
+    if (!fs.existsSync(target)) this.#missed = this.#path(fd, start, length);
+    return target;
+  }
+
+  /**
+   * Like `#hostPath`, for a new entry. Creates its directory if that exists in real time, as `~/logs` may.
+   *
+   * @param {number} fd @param {number} start @param {number} length
+   */
+  #newHostPath(fd, start, length) {
+    const target = this.#hostPath(fd, start, length);
+    const parent = path.dirname(this.#path(fd, start, length));
+    const hostParent = path.join(this.#root, parent);
+    if (!fs.existsSync(hostParent) && statOutside(parent)?.isDirectory()) fs.mkdirSync(hostParent, { recursive: true });
+    return target;
+  }
+
   /** @param {number} fd @param {number} result */
   fd_prestat_get(fd, result) {
     if (fd !== ROOT_FD) return Errno.EBADF;
@@ -179,7 +233,10 @@ class Files {
    */
   path_open(directory, _lookup, start, length, how, rights, _inherited, flags, result) {
     const { O_CREAT, O_DIRECTORY, O_EXCL, O_RDONLY, O_RDWR, O_TRUNC } = fs.constants;
-    const target = this.#hostPath(directory, start, length);
+    const target =
+      how & Open.CREATE
+        ? this.#newHostPath(directory, start, length)
+        : this.#existingHostPath(directory, start, length);
     const isDirectory = fs.statSync(target, { throwIfNoEntry: false })?.isDirectory();
     let mode = rights & RIGHT_WRITE && !isDirectory ? O_RDWR : O_RDONLY;
     if (how & Open.CREATE) mode |= O_CREAT;
@@ -273,7 +330,7 @@ class Files {
 
   /** @param {number} fd @param {number} _lookup @param {number} start @param {number} length @param {number} result */
   path_filestat_get(fd, _lookup, start, length, result) {
-    this.#putStatus(fs.statSync(this.#hostPath(fd, start, length)), result);
+    this.#putStatus(fs.statSync(this.#existingHostPath(fd, start, length)), result);
   }
 
   /** @param {fs.Stats | undefined} stats @param {number} result */
@@ -308,7 +365,7 @@ class Files {
 
   /** @param {number} fd @param {number} start @param {number} length */
   path_create_directory(fd, start, length) {
-    fs.mkdirSync(this.#hostPath(fd, start, length));
+    fs.mkdirSync(this.#newHostPath(fd, start, length));
   }
 
   /** @param {number} fd @param {number} start @param {number} length */
@@ -328,7 +385,7 @@ class Files {
    * @param {number} newFd @param {number} newStart @param {number} newLength
    */
   path_rename(fd, start, length, newFd, newStart, newLength) {
-    fs.renameSync(this.#hostPath(fd, start, length), this.#hostPath(newFd, newStart, newLength));
+    fs.renameSync(this.#hostPath(fd, start, length), this.#newHostPath(newFd, newStart, newLength));
   }
 }
 

@@ -189,13 +189,13 @@ class System {
  * Returns the program's environment: the user's variables whose names occur in the module.
  *
  * Any other variable would shift the program's heap, and with it the garbage collections. A seed would then
- * give another run in another shell.
+ * give another run in another shell. Go's `user.Current` fails without `USER`.
  *
  * @param {Buffer} bytes The module.
  */
 function environmentOf(bytes) {
   const names = Object.keys(process.env).filter((name) => !SESSION_VARIABLES.test(name) && bytes.includes(name));
-  return [...names.sort().map((name) => `${name}=${process.env[name]}`), "HOME=/", "PWD=/"];
+  return [...names.sort().map((name) => `${name}=${process.env[name]}`), "HOME=/", "PWD=/", "USER=node"];
 }
 
 /**
@@ -258,7 +258,7 @@ function runInstance(compile, link) {
     exports._start();
     link.finish("exit 0");
   } catch (error) {
-    finishAfter(error, link, memory.size());
+    finishAfter(error, link, files, memory.size());
   } finally {
     files.closeAll();
   }
@@ -269,15 +269,17 @@ function runInstance(compile, link) {
  *
  * @param {unknown} error
  * @param {Link} link
+ * @param {Files} files
  * @param {number} memoryBytes
  */
-function finishAfter(error, link, memoryBytes) {
+function finishAfter(error, link, files, memoryBytes) {
   if (error instanceof WebAssembly.CompileError || error instanceof WebAssembly.LinkError) {
     return link.finish(`escape Node ${process.version} cannot load its module (${error.message})`);
   }
   if (error instanceof Ended && !error.lastLine) return link.finish("exit 0");
   if (!(error instanceof Ended)) link.write("log", Buffer.from(`${error}\n`));
   const lastLine = error instanceof Ended ? error.lastLine : `exit ${STATUS_TRAP}`;
+  if (lastLine !== "exit 0") link.write("log", files.explainMissingFile() ?? "");
   // The engine refuses memory beyond the limit, and the program then fails in its own way.
   const isOutOfMemory = lastLine !== "exit 0" && memoryBytes > MEMORY_BYTES_MAX * 0.75;
   link.finish(isOutOfMemory ? `escape ${OUT_OF_MEMORY}` : lastLine);

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"os/user"
 	"runtime"
 	"time"
 )
@@ -73,7 +74,11 @@ func main() {
 	temporary := "new"
 	if runtime.GOOS == "wasip1" {
 		// Only there does each node have its own /tmp.
-		temporary = "/tmp/new"
+		account, err := user.Current()
+		if err != nil {
+			panic(err)
+		}
+		temporary = account.HomeDir + "tmp/new"
 	}
 	os.WriteFile(temporary, []byte(line), 0o644)
 	os.MkdirAll("data/node", 0o755)
