@@ -4,6 +4,9 @@
 //! the CPU for most of that wait. A node that sleeps or is deadlocked does not wait for a CPU, and one that spins uses
 //! it, so neither is excused. If all late requests are, the checks of timeliness have no verdict. A wrong answer stays
 //! wrong.
+//!
+//! The runs that classify a counter have a stricter rule. Their store is fast and loses nothing, so a timeout inside a
+//! node fires only if the machine delays it, and the node may then answer wrongly in much less than a second.
 
 use std::time::Duration;
 
@@ -16,7 +19,9 @@ use crate::check::{
     Cause, CauseKind, Checked, Finding, FindingName, Goal, GoalName, Incarnations, ReadCheck,
     ReadCheckName, Support, Validity,
 };
-use crate::history::{Answer, CpuSample, MistakeKind, Operation, Options, Run, Workload};
+use crate::history::{
+    Action, Answer, CpuSample, ExtraRun, MistakeKind, Operation, Options, Run, Workload,
+};
 use crate::workload::{check, failure_kinds};
 
 /// The findings, read checks and goals that fail if answers are late, each as the goal that demands it.
@@ -41,6 +46,9 @@ const SPINNING: Duration = Duration::from_millis(100);
 /// The number of later requests that a node must serve promptly to show that it could have answered an earlier one.
 const OVERTAKING: usize = 3;
 
+/// The shortest usual timeout of a node's request to a store.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// Adds the finding [`FindingName::Overload`] if the machine did not keep up, and withdraws the blame for what that
 /// explains.
 pub fn account_for_overload(
@@ -50,6 +58,14 @@ pub fn account_for_overload(
     checked: &mut Checked,
 ) {
     if run.interrupted || run.mistakes.iter().any(|it| it.kind == MistakeKind::Flood) {
+        return;
+    }
+
+    if options.extra_run == Some(ExtraRun::IdleReader)
+        && checked.workload().validity != Validity::Valid
+        && let Some(finding) = find_provoked_timeout(options, samples, run)
+    {
+        checked.findings.insert(0, finding);
         return;
     }
 
@@ -106,6 +122,39 @@ pub fn account_for_overload(
         .findings
         .insert(0, load.finding(excused, is_inconclusive));
     update_verdict(options, checked);
+}
+
+/// Returns a finding if an add or the final read took long enough for a node's timeout, and the machine withheld the CPU
+/// for at least half of such a timeout within one sample.
+///
+/// Any sample of the load counts, because the last moments of a run have none. One that includes the start of the nodes
+/// counts only for its own operations, because starting nodes compete for the CPU on an idle machine too.
+fn find_provoked_timeout(options: &Options, samples: &[CpuSample], run: &Run) -> Option<Finding> {
+    let slow: Vec<_> = run
+        .history
+        .iter()
+        .filter(|op| op.is_final || matches!(op.action, Action::Add(_)))
+        .filter(|op| op.completed.since(op.invoked) >= SHORT_TIMEOUT)
+        .collect();
+    let withheld = samples
+        .iter()
+        .filter(|it| {
+            slow.iter()
+                .any(|op| it.from >= run.began || it.to > op.invoked)
+        })
+        .map(|it| it.stalled.max(it.harness_waiting) + it.longest_wait())
+        .max()
+        .filter(|withheld| *withheld >= SHORT_TIMEOUT / 2)?;
+
+    let sentence = format!(
+        "this machine was overloaded: its processes waited {} ms for a CPU, which can make a node's requests time out. \
+         Close other programs, or add --virtual",
+        withheld.as_millis()
+    );
+    Some(Finding {
+        sentence: Some(sentence),
+        ..Load::measure(options, samples, run).finding(slow.len(), false)
+    })
 }
 
 fn is_late(op: &Operation) -> bool {

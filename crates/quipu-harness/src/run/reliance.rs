@@ -1,9 +1,12 @@
 //! Determines what a counter on `seq-kv` relies on, by running it on ever less helpful stores.
 
-use quipu_sim::TraceKind;
+use std::collections::BTreeSet;
+
+use quipu_node::KvRequest;
+use quipu_sim::{Endpoint, TraceKind};
 
 use super::placement::Execute;
-use crate::check::{Checked, Validity};
+use crate::check::{Checked, FindingName, Validity};
 use crate::history::{ExtraRun, Options, Run, SeqKv, Workload};
 
 /// The property of the store without which a counter is wrong.
@@ -29,7 +32,8 @@ impl Reliance {
 
     /// Classifies a counter. The last executed run shows the result.
     ///
-    /// Returns `None` if a run is interrupted, or fails although no answer of the store was stale.
+    /// Returns `None` if a run is interrupted, or fails on an overloaded machine, or fails for another reason than a
+    /// stale answer of the store.
     pub fn find<E>(seed: u64, execute: Execute<'_, E>) -> Result<Option<Self>, E> {
         for (seq_kv, reliance) in [
             (SeqKv::Lazy, Self::LuckyReads),
@@ -51,10 +55,19 @@ impl Reliance {
                 return Ok(None);
             }
             if checked.workload().validity != Validity::Valid {
-                return Ok(has_stale_answer(&run).then_some(reliance));
+                let is_shown =
+                    !Self::is_hidden_by_overload(&checked) && fails_by_stale_answer(&run, &checked);
+                return Ok(is_shown.then_some(reliance));
             }
         }
         Ok(Some(Self::SequentialConsistency))
+    }
+
+    /// True if a run of [`Self::find`] has failed while the machine was overloaded, so that it shows no class.
+    pub fn is_hidden_by_overload(checked: &Checked) -> bool {
+        let mut findings = checked.findings.iter();
+        checked.workload().validity != Validity::Valid
+            && findings.any(|finding| finding.name == FindingName::Overload)
     }
 
     /// Explains the result in a sentence, from the run that shows it.
@@ -76,10 +89,53 @@ impl Reliance {
     }
 }
 
-fn has_stale_answer(run: &Run) -> bool {
-    run.trace
-        .iter()
-        .any(|event| matches!(&event.kind, TraceKind::Observed(seen) if seen.held != seen.latest))
+/// True if stale answers explain a failed run: the last answer about a key to a node that failed was stale, or a node has
+/// overwritten a key after a stale answer about it.
+///
+/// Other stale answers prove nothing, because these stores give them to correct counters too.
+fn fails_by_stale_answer(run: &Run, checked: &Checked) -> bool {
+    let Some((read, acceptable)) = run
+        .history
+        .last()
+        .zip(checked.workload().acceptable.as_ref())
+    else {
+        return false;
+    };
+    // All adds are positive, so an old state has a lower sum.
+    let highest = acceptable.intervals().last().map(|(_, highest)| *highest);
+    if read.counter() > highest {
+        return false;
+    }
+
+    // The callers and keys whose last answer was stale.
+    let mut outdated = BTreeSet::new();
+    let mut has_overwritten = false;
+    for event in &run.trace {
+        let TraceKind::Observed(seen) = &event.kind else {
+            continue;
+        };
+        match &seen.request {
+            KvRequest::Read { key } | KvRequest::CompareAndSwap { key, .. } => {
+                if seen.held == seen.latest {
+                    outdated.remove(&(event.to, key));
+                } else {
+                    outdated.insert((event.to, key));
+                }
+            }
+            KvRequest::Write { key, .. } => has_overwritten |= outdated.remove(&(event.to, key)),
+            KvRequest::Timestamp => {}
+        }
+    }
+
+    let is_outdated = |node| outdated.iter().any(|(to, _)| *to == Endpoint::Node(node));
+    match read.counter() {
+        Some(sum) if acceptable.contains(sum) => {
+            let mut failed = run.history.iter().filter(|op| !op.is_ok());
+            failed.any(|op| is_outdated(op.node))
+        }
+        Some(_) => has_overwritten || is_outdated(read.node),
+        None => is_outdated(read.node),
+    }
 }
 
 /// Describes the end of a failed run as a clause.

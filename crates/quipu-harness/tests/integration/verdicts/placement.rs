@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_harness::cause::account_for_overload;
 use quipu_harness::check::{Checked, GoalName, Validity};
-use quipu_harness::history::{Challenge, Operation, Options, Plan, Run, SetupError};
+use quipu_harness::history::{
+    Challenge, CpuSample, CpuUse, Operation, Options, Plan, Run, SetupError,
+};
 use quipu_harness::run::placement::{FaultSearch, Promise, Trial};
 use quipu_harness::run::reliance::Reliance;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use quipu_node::{Event, Node, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
+use quipu_sim::TraceKind;
 
 use crate::verdicts::challenges::built_in;
 use crate::verdicts::log;
@@ -163,6 +167,51 @@ fn a_fence_that_changes_nothing_is_luck_and_a_counter_in_memory_has_no_class() {
         assert_eq!(classify(make), Some(Reliance::LuckyReads));
     }
     assert_eq!(classify(named("gossip")), None);
+}
+
+#[test]
+fn a_wrong_read_that_is_not_stale_gives_no_class() {
+    for error in [-1, 1] {
+        let make = swap_counter(Ack::WhenStored, Reads::FencedButOff(error));
+        let mut has_stale_answer = false;
+        let found = Reliance::find(1, &mut |options| {
+            execute(&make, options).inspect(|(run, _)| {
+                has_stale_answer = run.trace.iter().any(
+                    |event| matches!(&event.kind, TraceKind::Observed(seen) if seen.held != seen.latest),
+                );
+            })
+        });
+        assert_eq!((found.expect("runs"), has_stale_answer), (None, true));
+    }
+}
+
+#[test]
+fn a_failure_on_an_overloaded_machine_gives_no_class() {
+    // Its reads take 160 ms.
+    let make = swap_counter(Ack::WhenStored, Reads::Repeated(15));
+    let classify = |waiting| {
+        let mut is_overloaded = false;
+        let found = Reliance::find(1, &mut |options| {
+            let (mut run, mut checked) = execute(&make, options)?;
+            let cpu = CpuUse {
+                running: Duration::ZERO,
+                waiting: Duration::from_millis(waiting),
+            };
+            let sample = CpuSample {
+                from: run.healed,
+                to: run.healed + Duration::from_millis(500),
+                nodes: [(1, cpu)].into(),
+                ..CpuSample::default()
+            };
+            account_for_overload(options, &[sample], &mut run, &mut checked);
+            is_overloaded = Reliance::is_hidden_by_overload(&checked);
+            Ok::<_, SetupError>((run, checked))
+        });
+        (found.expect("runs"), is_overloaded)
+    };
+
+    assert_eq!(classify(5), (Some(Reliance::LuckyReads), false));
+    assert_eq!(classify(120), (None, true));
 }
 
 #[test]

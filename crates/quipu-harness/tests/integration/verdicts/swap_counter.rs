@@ -28,6 +28,8 @@ pub(crate) enum Ack {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reads {
     Fenced,
+    /// Like `Fenced`, but sums above 20 are off by this much. By then, adds have recovered from stale answers.
+    FencedButOff(i128),
     /// Its fence writes the last sum that it has read, which may change nothing.
     FencedWithLastSum,
     /// It reads this many more times.
@@ -116,7 +118,13 @@ impl SwapCounter {
                 self.ask(cx, Step::ReadForAdd(delta), client);
             }
             Step::Fence => self.ask(cx, Step::Read { left: 0 }, client),
-            Step::Read { left: 0 } => reply(cx, client, Reply::Counter(self.known)),
+            Step::Read { left: 0 } => {
+                let error = match self.reads {
+                    Reads::FencedButOff(error) if self.known > 20 => error,
+                    _ => 0,
+                };
+                reply(cx, client, Reply::Counter(self.known + error));
+            }
             Step::Read { left } => self.ask(cx, Step::Read { left: left - 1 }, client),
         }
     }
@@ -125,7 +133,9 @@ impl SwapCounter {
 impl Node for SwapCounter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let (read, is_polling) = match self.reads {
-            Reads::Fenced | Reads::FencedWithLastSum => (Step::Fence, false),
+            Reads::Fenced | Reads::FencedButOff(_) | Reads::FencedWithLastSum => {
+                (Step::Fence, false)
+            }
             Reads::Repeated(left) => (Step::Read { left }, false),
             Reads::Polled => (Step::Read { left: 0 }, true),
             Reads::PolledWithFence => (Step::Fence, true),
