@@ -1,6 +1,7 @@
 // The engine of the course: tests learners' nodes in Quipu's simulator, in workers of this page.
 
 import { download } from "./download.js";
+import { grade, rulesOf } from "./grade.js";
 import { Pool } from "./pool.js";
 import { wilson } from "./wilson.js";
 
@@ -41,9 +42,9 @@ class Engine {
 
   /**
    * Runs many seeds, and shrinks the first failure. `first` is what `test` returns for that seed. `late` equals `failed`
-   * if the node is only too slow. Otherwise the failure is one that more time does not repair.
+   * if the node is only too slow. Otherwise the failure is one that more time does not repair. Without `shrinks`, `shortest` is null.
    */
-  async explore(program, options, seeds, onProgress = () => {}) {
+  async explore(program, options, seeds, onProgress = () => {}, shrinks = true) {
     const first = options.seed ?? 0;
     const total = { done: 0, failed: 0, late: 0, firstFailure: null, firstWrong: null, problem: null };
     const jobs = Array.from({ length: Math.ceil(seeds / SEEDS_PER_JOB) }, (_, job) => first + job * SEEDS_PER_JOB);
@@ -65,16 +66,29 @@ class Engine {
     await Promise.all(Array.from({ length: this.#pool.size }, runJob));
     const seed = total.firstWrong ?? total.firstFailure;
     const explain = (call) => (seed === null || total.problem ? null : this.#pool.run(call, program, { ...options, seed }));
-    const [report, shortest] = await Promise.all([explain("test"), explain("shrink")]);
+    const [report, shortest] = await Promise.all([explain("test"), shrinks ? explain("shrink") : null]);
     return { ...progress(total), firstFailure: seed, first: report, shortest, problem: total.problem };
   }
 
-  /** Checks the requirements of a task on a program that has passed its runs. Returns `{ unmet, techniques, table }`. */
-  assess(program, task) {
-    return this.#pool.run("assess", program, rulesOf(task));
+  /**
+   * Runs every short execution of a program in a task. Returns the clauses of the `coverage`, and the shortest wrong execution: as
+   * `failure`, or as `deferred` if the test runs come first.
+   */
+  search(program, task) {
+    return this.#pool.run("search", program, rulesOf(task));
   }
 
-  /** Like `assess`, but checks only the laws and the trials, which help also while runs fail. */
+  /** Shrinks the failing run of the options' seed, and returns its story. */
+  shrink(program, options) {
+    return this.#pool.run("shrink", program, options);
+  }
+
+  /** Decides whether a program solves a task; see `grade.js`. It uses one worker, so that Python starts only once. */
+  check(program, task, plan) {
+    return grade((...call) => this.#pool.run(...call), program, task, plan);
+  }
+
+  /** Checks the laws and the trials of a task, which help also while runs fail. Returns `{ unmet, table }`. */
   examine(program, task) {
     return this.#pool.run("examine", program, rulesOf(task));
   }
@@ -94,8 +108,6 @@ class Engine {
     return download(source, language);
   }
 }
-
-const rulesOf = ({ options, requires, merges, trials }) => ({ options, requires, merges, trials });
 
 function progress({ done, failed, late }) {
   const [low, high] = wilson(failed, done);

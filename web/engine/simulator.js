@@ -88,6 +88,11 @@ export const calls = {
     return { ...trace, states, uncaught: nodes?.uncaught ?? [], problem };
   },
 
+  async search(program, { options, requires }) {
+    const { result, problem } = await run(program, () => module.search(JSON.stringify({ options, requires })));
+    return { coverage: [], failure: null, deferred: null, ...result, problem: result ? null : problem };
+  },
+
   assess: (program, task) => scenes(program, module.assess, task),
 
   examine: (program, task) => scenes(program, module.examine, task),

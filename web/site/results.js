@@ -1,5 +1,5 @@
 // @ts-check
-// The results of one run, and of many.
+// The results of one run, of a check, and of many runs.
 
 import { h, svg } from "./dom.js";
 import { counted } from "./options.js";
@@ -8,12 +8,15 @@ import { openApart } from "./shield.js";
 import { table } from "./table.js";
 
 /**
+ * @typedef {import("./types.d.ts").Grade} Grade
  * @typedef {import("./types.d.ts").Report} Report
  * @typedef {import("./types.d.ts").Problem} Problem
  */
 
 /** The largest number of errors or refused requests in a list. */
 const LISTED = 6;
+
+const WRONG_EXECUTION = "Wrong in a short execution";
 
 /** Rates near 0 and 100 % have a decimal. */
 const percent = (/** @type {number} */ share) => `${Number((share * 100).toFixed(share < 0.1 || share > 0.9 ? 1 : 0))} %`;
@@ -39,6 +42,29 @@ export function runResult({ valid, late, summary, page, console: printed, proble
     h("details", {}, h("summary", {}, "Measurements"),
       h("dl", { class: "summary" }, lines.filter(([title]) => !["stats", "workload", "cause", "lesson"].includes(title)).map(([title, text]) => [h("dt", {}, title), h("dd", {}, text)]))),
     page && wholeRun(page));
+}
+
+/**
+ * The verdict of a check, without its story and its findings.
+ * @param {Grade} grade
+ */
+export function checkResult(grade) {
+  const { verdict: kind, runs, report, problem } = grade;
+  if (problem) return problemResult(problem);
+  if (kind === "wrong" && report) return runResult(report);
+  if (kind === "wrong") return h("div", { class: "result" }, verdict("bad", WRONG_EXECUTION));
+  if (kind === "solved") return h("div", { class: "result" }, verdict("good", "Correct in every check"), covered(grade));
+  return h("div", { class: "result" }, kind === "slow" ? verdict("slow", "Correct, but too slow") : verdict("bad", "Not solved yet"),
+    report?.late && lateness(report.late), kind === "slow" && h("p", {}, `With more time, the node passes ${counted(runs, "run")}.`));
+}
+
+/** Lists the executions, runs and scenes that a solution has passed.
+ * @param {Grade} grade
+ */
+function covered({ coverage = [], runs, assessment }) {
+  const scenes = assessment?.scenes ? ` and ${counted(assessment.scenes, "scripted scene")}` : "";
+  const clauses = [...coverage, `no failure in ${counted(runs, "run")} with random requests${scenes}`];
+  return h("ul", { class: "coverage", "aria-label": "Coverage of the check" }, clauses.map((clause) => h("li", {}, sentence(clause))));
 }
 
 /** @param {import("./types.d.ts").Lateness} late */
@@ -156,16 +182,19 @@ export class ManyRuns {
 
   /** Shows the verdict, and what the first failing run says about the code.
    * @param {import("./types.d.ts").Explored} found
-   * @param {boolean} meetsRequirements A slow node is called correct only if this is true.
+   * @param {Grade | null} grade The check of a node without a wrong run. The node is called correct only if the check agrees.
    */
-  finish(found, meetsRequirements) {
-    if (found.problem) return this.element.replaceChildren(problemResult(found.problem));
+  finish(found, grade) {
+    const problem = found.problem ?? grade?.problem;
+    if (problem) return this.element.replaceChildren(problemResult(problem));
     this.progress(found);
     this.words.removeAttribute("aria-busy");
     const share = `${percent(found.failed / found.done)} of the runs`;
-    if (found.failed === 0) this.element.prepend(verdict("good", `Correct in all ${thousands(found.done)} runs`));
-    else if (found.failed > found.late) this.element.prepend(verdict("bad", `Wrong in ${share}`));
-    else this.element.prepend(verdict("slow", `${meetsRequirements ? "Correct, but too slow" : "Too slow"} in ${share}`));
+    if (!grade) this.element.prepend(verdict("bad", `Wrong in ${share}`));
+    else if (grade.verdict === "wrong") this.element.prepend(verdict("bad", grade.report ? "Wrong in the run that failed before" : WRONG_EXECUTION));
+    else if (found.failed > 0) this.element.prepend(verdict("slow", `${grade.verdict === "unmet" ? "Too slow" : "Correct, but too slow"} in ${share}`));
+    else if (grade.verdict !== "solved") this.element.prepend(...checkResult(grade).children);
+    else this.element.prepend(verdict("good", `Correct in all ${thousands(found.done)} runs`), covered({ ...grade, runs: found.done }));
     if (found.first?.late) this.words.before(lateness(found.first.late));
     for (const part of [uncaughtErrors(found.first?.uncaught), refusals(found.first?.refused, found.first?.required)]) if (part) this.words.before(part);
   }

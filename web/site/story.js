@@ -5,6 +5,7 @@
 
 import { h } from "./dom.js";
 import { counterexampleHistory } from "./history/index.js";
+import { inline } from "./reference.js";
 import { wholeRun } from "./results.js";
 
 /**
@@ -18,16 +19,17 @@ const CONTEXT = 14;
 const MARK = "here it goes wrong";
 
 const isOutcome = (/** @type {Line} */ { outcome }) => outcome;
+const time = (/** @type {number} */ ms) => (ms < 10_000 ? `${ms.toFixed(0)} ms` : `${(ms / 1000).toFixed(1)} s`);
 
 /**
  * The story of the run.
  * @param {Story} shortest
  */
-export function shortestStory({ story }) {
+export function shortestStory({ story, seed }) {
   const item = (/** @type {Line} */ line) => h("li", { class: line.guilty ? "guilty" : isOutcome(line) ? "outcome" : null },
-    h("span", { class: "at" }, isOutcome(line) ? "" : `${line.at.toFixed(0)} ms`),
-    h("span", {}, line.text, line.guilty && [" ", h("strong", {}, `← ${MARK}`)]));
-  return h("section", {}, h("h3", {}, "The shortest failing run"),
+    h("span", { class: "at" }, isOutcome(line) ? "" : time(line.at)),
+    h("span", {}, isOutcome(line) ? inline(line.text) : line.text, line.guilty && [" ", h("strong", {}, `← ${MARK}`)]));
+  return h("section", {}, h("h3", {}, seed === null ? "The shortest wrong execution" : "The shortest failing run"),
     h("ol", { class: "story", tabindex: "0", "aria-label": "Story of the run" }, withoutRepetition(story).map(item)));
 }
 

@@ -142,6 +142,8 @@ export interface Assessment {
   techniques: string[];
   /** The measurements of the task's trials. */
   table: { columns: string[]; rows: string[][] } | null;
+  /** The number of scenes. */
+  scenes: number;
 }
 
 /** One run with its explanation. */
@@ -184,7 +186,10 @@ export interface Line {
   store?: { node: string; state: number; newest: number };
 }
 
+/** A short failing run. */
 export interface Story {
+  /** The seed of the run that was shrunk. Null for a counterexample of the search. */
+  seed?: number | null;
   story: Line[];
   /** The changes of seq-kv in order, as display text. State 0 is the empty store, and state `i` the store after `i` changes. */
   changes?: { by: string; key: string; value: string }[];
@@ -210,13 +215,45 @@ export interface Explored extends Progress {
   first?: Report | null;
 }
 
+/** The result of the search of every short execution. */
+export interface Searched {
+  /** The executions that were searched, in clauses without a full stop. */
+  coverage: string[];
+  /** The shortest wrong execution. */
+  failure: Story | null;
+  /** The same, if it is to be shown only once the test runs and the scenes have passed. */
+  deferred: Story | null;
+  problem: Problem | null;
+}
+
+/** A part of the grading. */
+export type Stage = "search" | "runs" | "scenes" | "shrinking";
+
+/** The verdict on a program in a task, with its evidence. */
+export interface Grade {
+  /** `unmet`: the runs pass, but a scene fails. `slow`: only the deadline is missed. `broken`: the code has an error. */
+  verdict: "solved" | "unmet" | "slow" | "wrong" | "broken";
+  /** The number of test runs, including one that has failed. */
+  runs: number;
+  /** The seed of the test run that fails or is too slow, and its report. */
+  seed?: number;
+  report?: Report;
+  failure?: Story | null;
+  problem?: Problem;
+  /** Missing if the grading has ended before the scenes. */
+  assessment?: Assessment;
+  coverage?: string[];
+}
+
 export interface Engine {
   test(program: Program, options: Record<string, any>): Promise<Report>;
-  explore(program: Program, options: Record<string, any>, seeds: number, onProgress?: (progress: Progress) => void): Promise<Explored>;
+  explore(program: Program, options: Record<string, any>, seeds: number, onProgress?: (progress: Progress) => void, shrinks?: boolean): Promise<Explored>;
+  shrink(program: Program, options: Record<string, any>): Promise<Story | null>;
+  search(program: Program, task: Task): Promise<Searched>;
+  check(program: Program, task: Task, plan?: { firstSeed?: number; onStage?: (stage: Stage) => void }): Promise<Grade>;
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
   lesson(name: string, seeds: number): Promise<{ html: string; confirmed: boolean }>;
   examine(program: Program, task: Task): Promise<Assessment>;
-  assess(program: Program, task: Task): Promise<Assessment>;
   download(program: { language: string; source: string }): string;
   stop(): void;
 }

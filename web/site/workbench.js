@@ -8,7 +8,7 @@ import { getEngine } from "./engine.js";
 import { LANGUAGES } from "./options.js";
 import { chooseLanguage, isSolved, keepCode, language, ownCode, solve } from "./progress.js";
 import { reference } from "./reference.js";
-import { ManyRuns, findings, problemResult, runResult } from "./results.js";
+import { ManyRuns, checkResult, findings, problemResult, runResult } from "./results.js";
 import { downloadSheet, shareSheet } from "./sheets.js";
 import { solvedPanel } from "./solved.js";
 import { shortestPicture, shortestStory } from "./story.js";
@@ -18,10 +18,19 @@ import { broughtTo, find } from "./tasks.js";
  * @typedef {import("./types.d.ts").Task} Task
  * @typedef {import("./types.d.ts").Language} Language
  * @typedef {import("./types.d.ts").Engine} Engine
+ * @typedef {import("./types.d.ts").Grade} Grade
  */
 
 /** Python runs more slowly, so fewer runs must do. */
 const SEEDS = { javascript: 1000, python: 100 };
+
+/** @type {Record<import("./types.d.ts").Stage, string>} */
+const STAGES = {
+  search: "Trying every short execution …",
+  runs: "Running tests with random requests …",
+  scenes: "Checking the requirements of the task …",
+  shrinking: "A run fails. Looking for the shortest failing run …",
+};
 
 export class Workbench {
   /** True while the editor shows the code of a link, and the reader has other code. */
@@ -30,6 +39,11 @@ export class Workbench {
   isOwn = true;
   isRunning = false;
   isStopped = false;
+  /**
+   * The seed of the last run that failed. A check tries it first.
+   * @type {number | undefined}
+   */
+  failedSeed;
   /** Is called with the program of each run. */
   onran = (/** @type {{ language: Language, source: string }} */ _program) => {};
 
@@ -56,15 +70,16 @@ export class Workbench {
     this.editor = new Editor({ source, language: language(), onchange: (code) => this.edited(code), onrun: () => this.runOnce() });
     this.results = h("div", { class: "results", "aria-live": "polite" }, this.welcome());
     this.evidence = h("div", { class: "evidence" });
-    this.once = h("button", { type: "button", class: "main", title: "Ctrl+Enter", onclick: () => this.runOnce() }, "Run");
-    this.many = h("button", { type: "button", class: "many", onclick: () => this.runMany() });
+    this.once = h("button", { type: "button", class: "once", title: "Ctrl+Enter", onclick: () => this.runOnce() }, "Run");
+    this.checks = h("button", { type: "button", class: "main", title: "Decides whether the task is solved", onclick: () => this.check() }, "Check");
+    this.many = h("button", { type: "button", class: "many", title: "Measures the failure rate", onclick: () => this.runMany() });
     this.starts = h("div", { class: "choices" });
     this.note = h("div", { class: "from-link" });
     this.element = h("section", { class: "workbench", "aria-label": "Code and tests" },
       h("div", { class: "editor" },
         h("div", { class: "bars" },
           h("div", { class: "bar" }, this.languages(), this.starts),
-          h("div", { class: "bar" }, this.once, this.many,
+          h("div", { class: "bar" }, this.once, this.checks, this.many,
             shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
             downloadSheet(task, () => this.program))),
         this.note, this.editor.element,
@@ -86,7 +101,7 @@ export class Workbench {
   /** The results before the first run. */
   welcome() {
     const guide = h("div", { class: "empty" },
-      this.isOwn ? h("p", {}, "Run the node as it is. It fails, and the story of the run shows how. Then fix it.") : h("p", {}, "Run the linked code to see what it does."),
+      this.isOwn ? h("p", {}, "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check.") : h("p", {}, "Run the linked code to see what it does."),
       h("h3", {}, "What a node can do"), this.reference());
     return isSolved(this.task.name) && this.isOwn ? h("div", {}, solvedPanel(this.task)) : guide;
   }
@@ -163,34 +178,73 @@ export class Workbench {
       this.results.replaceChildren(runResult(result));
       this.reveal();
       await this.examine(engine, program, result.problem);
-      if (result.valid && !this.results.querySelector(".unmet")) this.results.append(h("p", {}, "One correct run proves little. Now run many."));
+      if (result.valid && !this.results.querySelector(".unmet")) this.results.append(h("p", {}, "One correct run proves little. Click Check to see whether the task is solved."));
       if (result.valid || result.problem) return;
+      this.failedSeed = options.seed;
       const search = h("p", { class: "hint" }, "Looking for the shortest failing run …");
       this.results.append(search);
-      const found = await engine.explore(program, options, 1);
+      const shortest = await this.shortest(engine, program, options.seed);
       search.remove();
-      this.explain(found);
+      this.explain(shortest);
     });
   }
 
+  /** Decides whether the task is solved. */
+  async check() {
+    await this.busy(async (engine) => {
+      const { program } = this;
+      const waiting = h("p", { class: "empty" });
+      this.results.replaceChildren(waiting);
+      const onStage = (/** @type {keyof STAGES} */ stage) => {
+        waiting.textContent = STAGES[stage] + (stage === "search" && program.language === "python" ? " Python takes a few seconds to start." : "");
+      };
+      const grade = await engine.check(program, this.task, { firstSeed: this.failedSeed, onStage });
+      this.results.replaceChildren(checkResult(grade));
+      await this.conclude(engine, program, grade);
+    });
+  }
+
+  /** Measures the failure rate. A node without a wrong run is then checked. */
   async runMany() {
     const seeds = SEEDS[language()];
     await this.busy(async (engine) => {
       const { program } = this;
       const runs = new ManyRuns(seeds);
       this.results.replaceChildren(runs.element);
-      const found = await engine.explore(program, this.task.options, seeds, (progress) => runs.progress(progress));
-      this.report(program, found.firstFailure ?? undefined, found.problem?.line ?? found.first?.uncaught?.[0]?.line);
+      const found = await engine.explore(program, this.task.options, seeds, (progress) => runs.progress(progress), false);
+      const seed = found.firstFailure ?? undefined;
       const isCorrect = !found.problem && found.done >= seeds && found.failed === found.late;
-      const assessment = isCorrect ? await engine.assess(program, this.task) : null;
-      runs.finish(found, assessment?.unmet.length === 0);
-      if (found.firstFailure !== null) this.seed = found.firstFailure;
-      if (assessment) this.showFindings(findings(assessment, [h("b", {}, "Not solved yet."), " The node passes the runs with random requests, but not the further checks."]));
-      else await this.examine(engine, program, found.problem);
-      this.explain(found);
-      if (assessment?.unmet.length === 0 && found.failed === 0) this.celebrate(assessment.techniques);
-      this.reveal();
+      const grade = isCorrect ? await engine.check(program, this.task, { firstSeed: seed ?? this.failedSeed }) : null;
+      runs.finish(found, grade);
+      if (grade) return this.conclude(engine, program, grade);
+
+      const failure = seed === undefined || found.problem ? null : await this.shortest(engine, program, seed);
+      await this.conclude(engine, program, { verdict: "wrong", runs: found.done, seed, failure, report: found.first ?? undefined, problem: found.problem ?? undefined });
     });
+  }
+
+  /** Adds the story and the findings to the verdict, and remembers the result.
+   * @param {Engine} engine
+   * @param {{ language: Language, source: string }} program
+   * @param {Grade} grade
+   */
+  async conclude(engine, program, { verdict, seed, failure, report, problem, assessment }) {
+    this.report(program, seed, problem?.line ?? report?.uncaught?.[0]?.line);
+    if (seed !== undefined) this.seed = this.failedSeed = seed;
+    this.explain(failure);
+    if (assessment) this.showFindings(findings(assessment, "The node passes the runs with random requests, but not these checks."));
+    if (verdict === "solved") this.celebrate(assessment?.techniques ?? []);
+    this.reveal();
+    if (!assessment) await this.examine(engine, program, problem ?? null);
+  }
+
+  /** Explains a failed run: by the search's counterexample if there is one, or else by shrinking the run.
+   * @param {Engine} engine
+   * @param {{ language: Language, source: string }} program
+   * @param {number} seed
+   */
+  async shortest(engine, program, seed) {
+    return (await engine.search(program, this.task)).failure ?? engine.shrink(program, { ...this.task.options, seed });
   }
 
   /** Marks a line, and puts what has run into the address and the cluster.
@@ -227,9 +281,9 @@ export class Workbench {
   }
 
   /** Shows the shortest failing run: its story beside the code, its picture below.
-   * @param {import("./types.d.ts").Explored} found
+   * @param {import("./types.d.ts").Story | null | undefined} shortest
    */
-  explain({ shortest }) {
+  explain(shortest) {
     if (!shortest) return;
     this.results.append(shortestStory(shortest));
     this.evidence.replaceChildren(shortestPicture(shortest));
@@ -241,7 +295,8 @@ export class Workbench {
   celebrate(techniques) {
     if (!this.isOwn) return this.results.append(h("p", {}, "The linked code solves this task. It counts as yours once you have edited it."));
     solve(this.task.name);
-    this.results.querySelector(".chart")?.before(solvedPanel(this.task, techniques));
+    this.failedSeed = undefined;
+    this.showFindings(solvedPanel(this.task, techniques));
   }
 
   /** Scrolls to the verdict if it is out of view, as on a phone. */
@@ -263,7 +318,7 @@ export class Workbench {
     }
     this.isRunning = true;
     this.once.textContent = "Stop";
-    this.many.disabled = true;
+    this.checks.disabled = this.many.disabled = true;
     this.results.replaceChildren(h("p", { class: "empty" }, language() === "python" ? "Running … Python takes a few seconds to start." : "Running …"));
     this.evidence.replaceChildren();
     this.reveal();
@@ -275,6 +330,6 @@ export class Workbench {
     }
     this.isRunning = this.isStopped = false;
     this.once.textContent = "Run";
-    this.many.disabled = false;
+    this.checks.disabled = this.many.disabled = false;
   }
 }

@@ -558,9 +558,25 @@ function between(low = "0", high = "9", cx) {
     /also shows in the counter `invoices`/],
 ];
 
+/**
+ * Returns a solution whose merge keeps all names of a value that both sides have. `of` is the path from an entry to its value.
+ * @type {(task: string, of: string) => string}
+ */
+const keepingShared = (task, of) => changed(`${task}/solution`,
+  ["!(name in theirs) && covers", `!Object.values(theirs).some((other) => other${of} === mine[name]${of}) && covers`]);
+
+/**
+ * Wrong nodes that random runs rarely expose. The search must refuse them.
+ * @type {[task: string, does: string, source: string][]}
+ */
+export const RARELY_WRONG = [
+  ["or-set", "keeps all adds of an element that both sides have", keepingShared("or-set", "")],
+  ["cart", "keeps all lines of a product that both sides have", keepingShared("cart", ".product")],
+];
+
 /** @type {Attempt[]} */
 export const attempts = [
-  ...[...WRONG, ...BESIDE_THE_TASK].map(([task, does, source]) => ({ task, does, source, solves: false })),
+  ...[...WRONG, ...RARELY_WRONG, ...BESIDE_THE_TASK].map(([task, does, source]) => ({ task, does, source, solves: false })),
   ...RIGHT.map(([task, does, source]) => ({ task, does, source, solves: true })),
   ...AT_THE_EDGES.map(([task, does, source, reason]) => ({ task, does, source, solves: !reason })),
 ];

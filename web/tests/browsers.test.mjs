@@ -93,7 +93,7 @@ async function learn({ visit, reload, evaluate }, address) {
   const shows = (call, expected, ...args) => until(async () => expected.test(await evaluate(call, ...args)), expected);
   const run = async (button, verdict) => {
     // While something runs, this button stops it.
-    await shows(textOf, /^Run$/, ".workbench .main");
+    await shows(textOf, /^Run$/, ".workbench .once");
     await evaluate(forgetResults);
     await evaluate(click, button);
     await shows(textOf, verdict, ".results .verdict");
@@ -108,7 +108,7 @@ async function learn({ visit, reload, evaluate }, address) {
   await run("Run", /^Error in line 2/);
   await shows(textOf, /later/, ".results");
   await evaluate(write, solution.javascript);
-  await run("Run 1,000", /^Correct in all 1,000 runs/);
+  await run("Check", /^Correct in every check/);
   await reload();
   await shows(textOf, /The counter is the sum/, ".workbench .cm-content");
 

@@ -5,8 +5,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { readTasks } from "../site/tasks.mjs";
-import { AT_THE_EDGES, attempts } from "./attempts.mjs";
+import { AT_THE_EDGES, RARELY_WRONG, attempts } from "./attempts.mjs";
 import { calls, startPython } from "./engine.mjs";
+import { explain } from "./judge.mjs";
 
 const tasks = readTasks();
 
@@ -15,6 +16,17 @@ const task = (name) => tasks.find((one) => one.name === name);
 
 /** @type {(name: string, source: string, language?: string) => Promise<{ unmet: string[], techniques: string[] }>} */
 const assess = (name, source, language = "javascript") => calls.assess({ language, source }, task(name));
+
+/**
+ * Returns the story of the search's counterexample, with `>` before the marked step.
+ * @type {(name: string, source: string, changes?: object) => Promise<string>}
+ */
+async function counterexample(name, source, changes = {}) {
+  const { verdict, failure, text } = await explain(source, { ...task(name), ...changes }, 0);
+  assert.ok(failure, `${name}: the search finds no failure, and the verdict is ${verdict}`);
+  assert.match(text, /^> /m);
+  return text;
+}
 
 /** @type {(does: string) => string} */
 const attempt = (does) => attempts.find((one) => one.does === does)?.source ?? assert.fail(`no attempt ${does}`);
@@ -32,10 +44,6 @@ for (const { name, solution, techniques = [] } of tasks) {
 /** @type {[task: string, attempt: string, reason: RegExp][]} */
 const REASONS = [
   ["compare-and-swap", "lets a leader count in memory", /never refused an outdated sum/],
-  ["stale-reads", "reads ten times, and takes the largest sum", /reading again does not help/],
-  ["stale-reads", "lets a read join a fence that is under way", /sends it after the read has arrived/],
-  ["stale-reads", "lets the writes of its own key overtake each other", /the newer write overtook it/],
-  ["stale-reads", "gossips instead", /must also include the adds of other nodes/],
   ["one-per-node", "repeats each add until it is confirmed, and counts it once", /one number per node/],
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],
   ["gossip", "sends all that it knows to the next node", /same peers in every run/],
@@ -49,6 +57,26 @@ for (const [name, does, reason] of REASONS) {
     const { unmet } = await assess(name, attempt(does));
     assert.equal(unmet.length, 1, unmet.join("\n"));
     assert.match(unmet[0], reason);
+  });
+}
+
+/** @type {[task: string, attempt: string, story: RegExp][]} */
+const COUNTEREXAMPLES = [
+  ["stale-reads", "reads ten times, and takes the largest sum", /^Cause: Stale read.*Reading again does not/m],
+  ["stale-reads", "lets a read join a fence that is under way", /^Cause: Stale read.*after the read has arrived/m],
+  ["stale-reads", "lets the writes of its own key overtake each other", /^> n\d writes .* to key n\d/m],
+  ["stale-reads", "gossips instead", /^Result: n1 reads 0 instead of at least 1/m],
+];
+
+for (const [name, does, story] of COUNTEREXAMPLES) {
+  test(`${name}: a node that ${does} gets a counterexample`, async () => {
+    assert.match(await counterexample(name, attempt(does)), story);
+  });
+}
+
+for (const [name, does, source] of RARELY_WRONG) {
+  test(`${name}: a node that ${does} gets a counterexample that marks a merge`, async () => {
+    assert.match(await counterexample(name, source), /^> n\d sends n\d: merge/m);
   });
 }
 
@@ -113,27 +141,27 @@ const examineStart = (name) => calls.examine({ language: "javascript", source: t
 
 test("a node that overwrites counts is refused by a duplicate, and by a late message", async () => {
   const source = mutated("one-per-node", "Math.max(s.counts[n], event.counts[n])", "n === event.from ? event.counts[n] : s.counts[n]");
-  assert.match((await assess("one-per-node", source)).unmet.join("\n"), /^A message that arrives twice[^\n]*$/);
-  const { unmet } = await calls.assess({ language: "javascript", source }, { ...task("official"), requires: ["reordering"] });
-  assert.match(unmet.join("\n"), /^A late message changes the result/);
-  assert.notDeepEqual((await assess("official", source)).unmet, []);
+  const marksMerge = /^> .*merge/m;
+  assert.match(await counterexample("one-per-node", source), marksMerge);
+  assert.match(await counterexample("official", source, { requires: ["reordering"] }), marksMerge);
+  assert.match(await counterexample("official", source), marksMerge);
 });
 
 test("a fence without await is refused", async () => {
   const source = mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"');
-  for (const name of ["stale-reads", "official"]) assert.match((await assess(name, source)).unmet.join("\n"), /overtook each other/, name);
+  for (const name of ["stale-reads", "official"]) assert.match(await counterexample(name, source), /overtook its own write/, name);
 });
 
 test("a fence that another node has already written is named", async () => {
   const source = mutated("stale-reads", "`${cx.me} ${s.reads}`", "s.reads");
-  const reasons = (await assess("stale-reads", source)).unmet.join("\n");
-  assert.match(reasons, /had already stored that value/);
-  assert.doesNotMatch(reasons, /overtook each other/);
+  const reasons = await counterexample("stale-reads", source);
+  assert.match(reasons, /Its write changed nothing/);
+  assert.doesNotMatch(reasons, /overtook/);
 });
 
 test("an add that is acknowledged before the store has it is refused", async () => {
-  const { unmet } = await assess("compare-and-swap", mutated("compare-and-swap", "await add(", "add("));
-  assert.match(unmet.join("\n"), /wait until the store has accepted it/);
+  const story = await counterexample("compare-and-swap", mutated("compare-and-swap", "await add(", "add("));
+  assert.match(story, /the add is done[^]*n0 read 0, but after the adds that it had confirmed, the sum should be 1/);
 });
 
 test("a text must survive a long uptime, and refuse edits beyond its end", async () => {
@@ -147,7 +175,7 @@ test("a text must survive a long uptime, and refuse edits beyond its end", async
 const causeOf = async (name, source) => (await calls.shrink({ language: "javascript", source }, task(name).options)).story.at(-1).text;
 
 test("an RGA without a Lamport clock is told which character is misplaced", async () => {
-  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Cause.*'.' is misplaced/u);
+  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Possible cause.*'.' is misplaced.*An earlier message/u);
 });
 
 test("a merge is not blamed for what a timer did, nor with certainty for what a message lacked", async () => {

@@ -102,23 +102,36 @@ test("a lesson shows its measurements", () => visit("lesson/lost-update", async 
 
 test("a task's starter fails, and its solution solves it", () => visit("task/lost-update", async (page) => {
   assert.match(await run(page, "Run"), /^Wrong/);
+  await page.getByRole("heading", { name: "The shortest wrong execution" }).waitFor();
   await paste(page, tasks.find(({ name }) => name === "lost-update")?.solution.javascript ?? "");
-  assert.match(await run(page, "Run 1,000"), /^Correct in all 1,000 runs/);
+  assert.equal(await run(page, "Check"), "Correct in every check");
+  assert.match(await page.locator(".coverage").innerText(), /No failure in all [\d,]+ executions[^]*20 runs/);
   await page.locator(".solved-panel").waitFor();
 }));
 
 const task = (/** @type {string} */ name) => tasks.find((one) => one.name === name) ?? assert.fail(name);
+
+test("a counterexample has its story, its picture and the store's history", () => visit("task/stale-reads", async (page) => {
+  assert.equal(await run(page, "Check"), "Wrong in a short execution");
+  assert.match(await page.locator(".story .guilty").innerText(), /no value yet/);
+  assert.equal(await page.locator(".evidence .picture .guilty").count(), 1);
+  assert.match(await page.locator(".evidence").innerText(), /history/);
+}));
 
 test("a task states its deadline, and a slow node is told just that", () => visit("task/maximum", async (page) => {
   await page.getByText("Deadline: 2 seconds after the last request").waitFor();
   await paste(page, task("one-per-node").solution.javascript.replaceAll("200", "20_000"));
   assert.equal(await run(page, "Run"), "Correct in this run, but too slow");
   assert.match(await page.locator(".lateness").innerText(), /needed [\d.]+ s .* deadline is 2 s/);
+  assert.equal(await run(page, "Check"), "Correct, but too slow");
+  assert.equal(await page.locator(".solved-panel").count(), 0);
 }));
 
 test("the broken laws are shown, also after an error in a reply", () => visit("task/laws", async (page) => {
   assert.equal(await run(page, "Run"), "Wrong");
   assert.match(await page.locator(".unmet").innerText(), /not idempotent[^]*not commutative[^]*not associative/);
+  assert.match(await run(page, "Check"), /^Wrong/);
+  assert.equal(await page.locator(".unmet li").count(), 3);
   await paste(page, task("three-laws").start.javascript.replace("value: sum(s.counts)", "value: 0.5"));
   assert.match(await run(page, "Run"), /^Error/);
   assert.equal(await page.locator(".unmet li").count(), 3);

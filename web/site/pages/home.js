@@ -15,7 +15,7 @@ export function home() {
     h("header", { class: "lead" },
       h("h1", {}, "Count on several machines without losing anything"),
       h("p", {}, "A hands-on course on CRDTs. Build a G-Counter, a PN-Counter, an OR-Set, an MV-Register and an RGA, show that they lose nothing, and learn to explain why in an interview. ",
-        "Your code runs on this page, in a simulated cluster that cuts links, tries a thousand runs, and points to the message that broke it."),
+        "Your code runs on this page, in a simulated cluster that cuts links, tries every order of messages, and points to the message that broke it."),
       h("p", { class: "needs" }, h("strong", {}, "Before you start: "), "you need functions, loops, maps and ", h("code", {}, "await"),
         " in JavaScript or Python, and nothing about distributed systems. Each topic explains its idea before it asks for code."),
       next && h("a", { class: "button main", href: taskAddress(next.name) }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`),

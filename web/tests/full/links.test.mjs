@@ -161,6 +161,6 @@ test("the course works without its solutions", async () => {
   const [task] = readTasks();
   await open(reader, `task/${task.name}`, task.title);
   await paste(reader, task.solution.javascript);
-  assert.match(await run(reader, "Run 1,000"), /^Correct/);
+  assert.match(await run(reader, "Check"), /^Correct/);
   await reader.context().close();
 });

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
 import { readTasks } from "../../site/tasks.mjs";
-import { attempts } from "../attempts.mjs";
+import { RARELY_WRONG, attempts } from "../attempts.mjs";
 import { open, paste, run, start } from "../browser.mjs";
 
 /** @type {import("../browser.mjs").Page} */
@@ -81,7 +81,7 @@ test("progress and code are there after a reload, and in another browser", async
   const { name, title, solution } = task("one-per-node");
   await open(page, `task/${name}`, title);
   await paste(page, solution.javascript);
-  await run(page, "Run 1,000");
+  await run(page, "Check");
   await page.reload();
   assert.match(await page.locator(".workbench .cm-content").innerText(), /The counter is the sum/);
   await open(page, "", "Count");
@@ -104,9 +104,19 @@ test("a task about laws is not solved by a merge that breaks one", async () => {
   const oneSided = attempts.find(({ does }) => does === "merges the entries of one side only");
   await open(page, `task/${name}`, title);
   await paste(page, oneSided?.source ?? "");
-  assert.match(await run(page, "Run 1,000"), /^Correct/);
+  assert.match(await run(page, "Check"), /^Not solved yet|^Wrong/);
   await page.locator(".unmet", { hasText: "is not commutative" }).waitFor();
   assert.equal(await page.locator(".solved-panel").count(), 0);
+});
+
+test("many runs do not solve a task that the check refuses", async () => {
+  const [[name, , source]] = RARELY_WRONG;
+  const reader = await course.reader();
+  await reader.goto(`${course.address}#/task/${name}`);
+  await paste(reader, source);
+  assert.equal(await run(reader, "Run 1,000"), "Wrong in a short execution");
+  assert.equal(await reader.locator(".solved-panel").count(), 0);
+  await reader.context().close();
 });
 
 test("a slow node is not called wrong, and does not solve its task", async () => {

@@ -1,0 +1,78 @@
+// @ts-check
+// The verdict on a program in a task. It follows `quipu_lessons::grade::grade` step by step, so that the page and the terminal agree.
+
+/**
+ * @typedef {import("../site/types.d.ts").Grade} Grade
+ * @typedef {import("../site/types.d.ts").Program} Program
+ * @typedef {import("../site/types.d.ts").Task} Task
+ *
+ * @typedef {(name: string, ...args: any[]) => Promise<any>} Call Runs one of the `calls` of `simulator.js`.
+ *
+ * @typedef {object} Plan
+ * @property {number} [runs] the number of consecutive seeds, from that of the task on
+ * @property {number} [firstSeed] a seed that runs before the others, because it has failed last time
+ * @property {(stage: import("../site/types.d.ts").Stage) => void} [onStage]
+ */
+
+/** The number of test runs that a solution must pass: `PROGRAM_RUNS` of the terminal. */
+export const RUNS = 20;
+
+/** Returns the part of a task that the simulator needs. */
+export const rulesOf = (/** @type {Task} */ { options, requires, merges, trials }) => ({ options, requires, merges, trials });
+
+/**
+ * Grades a program, and explains its failure.
+ * @param {Call} call
+ * @param {Program} program
+ * @param {Task} task
+ * @param {Plan} [plan]
+ * @returns {Promise<Grade>}
+ */
+export async function grade(call, program, task, plan = {}) {
+  const found = await decide(call, program, task, plan);
+  if (found.seed !== undefined && !found.problem) {
+    const options = { ...task.options, seed: found.seed };
+    found.report = await call("test", program, options);
+    if (found.verdict === "wrong") {
+      plan.onStage?.("shrinking");
+      found.failure = await call("shrink", program, options);
+    }
+  }
+  return found;
+}
+
+/**
+ * Returns the verdict: the search, the test runs, the scenes, and last a deferred counterexample. The first failure ends it, unless
+ * the nodes only converge too slowly.
+ * @param {Call} call
+ * @param {Program} program
+ * @param {Task} task
+ * @param {Plan} [plan]
+ * @returns {Promise<Grade>}
+ */
+export async function decide(call, program, task, { runs = RUNS, firstSeed, onStage = () => {} } = {}) {
+  onStage("search");
+  /** @type {import("../site/types.d.ts").Searched} */
+  const { coverage, failure, deferred, problem } = await call("search", program, rulesOf(task));
+  if (problem) return { verdict: "broken", runs: 0, problem };
+  if (failure) return { verdict: "wrong", runs: 0, failure };
+
+  onStage("runs");
+  const usual = Array.from({ length: runs }, (_, offset) => (task.options.seed ?? 0) + offset);
+  let done = 0;
+  /** @type {number | undefined} */
+  let lateSeed;
+  for (const seed of new Set(firstSeed === undefined ? usual : [firstSeed, ...usual])) {
+    const run = await call("explore", program, { ...task.options, seed }, 1);
+    done += 1;
+    if (run.problem) return { verdict: "broken", runs: done, seed, problem: run.problem };
+    if (run.failed > run.late) return { verdict: "wrong", runs: done, seed };
+    if (run.late > 0) lateSeed ??= seed;
+  }
+
+  onStage("scenes");
+  const assessment = await call("assess", program, rulesOf(task));
+  if (assessment.unmet.length > 0) return { verdict: "unmet", runs: done, seed: lateSeed, assessment };
+  if (deferred) return { verdict: "wrong", runs: done, failure: deferred, assessment };
+  return { verdict: lateSeed === undefined ? "solved" : "slow", runs: done, seed: lateSeed, assessment, coverage };
+}
