@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 
-import { solves } from "./judge.mjs";
+import { solves, verdictOn } from "./judge.mjs";
 import { mutantsOf } from "./mutants.mjs";
 
-/** Few runs suffice: the scripted scenes must refuse what only a rare run would. */
+/** Few runs suffice: the search and the scripted scenes must refuse what only a rare run would. */
 const SEEDS = 3;
 
 /**
@@ -25,6 +25,11 @@ const CORRECT = [
     reason: "The counters that swap can always reach the store.",
   },
   { tasks: ["stale-reads"], names: ["s.reads += 1 → s.reads -= 1"], reason: "The value of each fence is still new." },
+  {
+    tasks: ["stale-reads"],
+    names: ['cx.write("fresh", `${cx.me} ${s.reads}`) → cx.write(`${cx.me} ${s.reads}`, "fresh")'],
+    reason: "Each fence creates a new key, which also changes the store. It only wastes space.",
+  },
   { tasks: ["official"], names: ["old.turn + 1 → old.turn - 1"], reason: "Each turn is still new." },
   {
     tasks: ["official"],
@@ -37,10 +42,24 @@ const CORRECT = [
       'without cx.reply(event, { type: "combine_ok", value: merge(event.a, event.b) });',
       '{ type: "combine_ok", value: merge(event.a, event.b) } → { value: merge(event.a, event.b) }',
       '{ type: "combine_ok", value: merge(event.a, event.b) } → { type: "combine_ok" }',
+      'cx.reply(event, { type: "combine_ok", value: merge(event.a, event.b) }) → cx.reply({ type: "combine_ok", value: merge(event.a, event.b) }, event)',
     ],
     reason: "The counter is unchanged. Answering `combine` is optional in this task, so that a node may keep its state in another form.",
   },
-  { tasks: ["three-laws"], names: ["b.text > a.text → b.text <= a.text"], reason: "The smaller text breaks a tie just as well." },
+  {
+    tasks: ["implement"],
+    names: ["merge(s.counts, event.counts) → merge(event.counts, s.counts)", "merge(event.a, event.b) → merge(event.b, event.a)"],
+    reason: "The merge is commutative.",
+  },
+  {
+    tasks: ["three-laws"],
+    names: [
+      "mergeLikes(s.counts, event.counts) → mergeLikes(event.counts, s.counts)",
+      "MERGES[event.field](event.a, event.b) → MERGES[event.field](event.b, event.a)",
+    ],
+    reason: "The merges are commutative.",
+  },
+  { tasks: ["three-laws"], names: ["b.text > a.text → b.text <= a.text", "b.text > a.text → a.text > b.text"], reason: "The smaller text breaks a tie just as well." },
   {
     tasks: ["three-laws"],
     names: ["b.text > a.text → b.text >= a.text", "order.indexOf(b) > order.indexOf(a) → order.indexOf(b) >= order.indexOf(a)"],
@@ -63,7 +82,7 @@ const CORRECT = [
     names: ['{ type: "error", code: 22, text: "beyond the end of the text" } → { type: "error", code: 22 }'],
     reason: "The text of an error is optional.",
   },
-  { tasks: ["text"], names: ["a < b → a >= b", "a < b → a <= b"], reason: "Names are distinct, and either order breaks a tie alike on all nodes." },
+  { tasks: ["text"], names: ["a < b → a >= b", "a < b → a <= b", "a < b → b < a"], reason: "Names are distinct, and either order breaks a tie alike on all nodes." },
   {
     tasks: ["cart"],
     names: ["{ product: event.product, quantity: event.quantity, isSet: false, } → { product: event.product, quantity: event.quantity }"],
@@ -98,27 +117,65 @@ const CORRECT = [
       "without await prepare(store, counter, old + delta);", "await prepare(store, counter, old + delta) → prepare(store, counter, old + delta)",
       "old + delta → old", "old + delta → delta", "old + delta → old - delta",
       'without await prepare(cx.kv("lin-kv"), counter, total);', 'await prepare(cx.kv("lin-kv"), counter, total) → prepare(cx.kv("lin-kv"), counter, total)',
+      "prepare(store, counter, old + delta) → prepare(counter, store, old + delta)",
+      "prepare(store, counter, old + delta) → prepare(store, old + delta, counter)",
+      'prepare(cx.kv("lin-kv"), counter, total) → prepare(counter, cx.kv("lin-kv"), total)',
+      'prepare(cx.kv("lin-kv"), counter, total) → prepare(cx.kv("lin-kv"), total, counter)',
     ],
     reason: "These calls of `prepare` do nothing, because invoices take the lock.",
   },
 ];
 
 /**
+ * Returns the part of the grading that refuses a program, or `accepted`.
+ * @param {string} source
+ * @param {import("../site/types.d.ts").Task} task
+ */
+async function fateOf(source, task) {
+  const { verdict, runs, failure } = await verdictOn(source, task, SEEDS);
+  return verdict === "solved" ? "accepted" : failure && runs === 0 ? "search" : "later";
+}
+
+/**
  * Checks that exactly the listed mutants of a task's solution solve it.
  * @param {import("../site/types.d.ts").Task} task
- * @param {string[]} [operators] the kinds of change; all by default
+ * @param {(mutant: import("./mutants.mjs").Mutant) => Promise<boolean | undefined>} accepts returns undefined to skip a mutant
  */
-export async function checkMutants(task, operators) {
+async function check(task, accepts) {
   const listed = CORRECT.filter(({ tasks }) => tasks.includes(task.name)).flatMap(({ names }) => names);
   const all = mutantsOf(task.solution.javascript);
   assert.deepEqual(listed.filter((name) => !all.some((mutant) => mutant.name === name)), [], "these listed mutants do not exist");
-  assert.ok(await solves(task.solution.javascript, task, SEEDS), "the solution itself is refused");
 
   const wrong = [];
-  for (const { operator, name, source } of all) {
-    if (operators && !operators.includes(operator)) continue;
-    const isAccepted = await solves(source, task, SEEDS);
-    if (isAccepted !== listed.includes(name)) wrong.push(`${isAccepted ? "accepted" : "refused, but listed as correct"}: ${name}`);
+  for (const mutant of all) {
+    const isAccepted = await accepts(mutant);
+    if (isAccepted === !listed.includes(mutant.name)) wrong.push(`${isAccepted ? "accepted" : "refused, but listed as correct"}: ${mutant.name}`);
   }
   assert.deepEqual(wrong, []);
+}
+
+/**
+ * Checks the mutants with some kinds of change.
+ * @param {import("../site/types.d.ts").Task} task
+ * @param {string[]} operators
+ */
+export const checkMutants = (task, operators) =>
+  check(task, async ({ operator, source }) => (operators.includes(operator) ? solves(source, task, SEEDS) : undefined));
+
+/**
+ * Checks all mutants, each with the search first, and reports how many each part of the grading refuses.
+ * @param {import("../site/types.d.ts").Task} task
+ * @param {(line: string) => void} report
+ */
+export async function checkAllMutants(task, report) {
+  const counts = { search: 0, later: 0, accepted: 0 };
+  try {
+    await check(task, async ({ source }) => {
+      const fate = await fateOf(source, task);
+      counts[fate] += 1;
+      return fate === "accepted";
+    });
+  } finally {
+    report(`refused by the search: ${counts.search}, refused later: ${counts.later}, accepted: ${counts.accepted}`);
+  }
 }

@@ -27,6 +27,14 @@ function logChange() {
   loggedAt = performance.now();
 }`;
 
+/** The binary operators whose operands cannot be exchanged. `+` is among them only if it joins a string literal. */
+const NON_COMMUTATIVE = new Set(["-", "/", "%", "**", "<", "<=", ">", ">=", "<<", ">>", ">>>", "in", "instanceof", "??"]);
+
+/** Functions whose arguments commute. */
+const COMMUTATIVE = new Set(["Math.max", "Math.min"]);
+
+const isString = (/** @type {Syntax} */ { type, value }) => type === "TemplateLiteral" || typeof value === "string";
+
 const STATEMENTS = new Set(["ExpressionStatement", "IfStatement", "ForInStatement", "ForOfStatement"]);
 
 /** @type {(table: Record<string, string[]>) => Operator} */
@@ -56,6 +64,18 @@ export const OPERATORS = {
   condition: (node, text) => (node.type === "IfStatement" ? [`if (true) ${text(node.consequent)}`] : []),
   comparison: swapping(COMPARISONS),
   arithmetic: swapping(ARITHMETIC),
+  exchange(node, text) {
+    const { type, left, operator, right } = node;
+    if (type === "BinaryExpression" || type === "LogicalExpression") {
+      const operand = (/** @type {Syntax} */ side) => (side.left || side.test ? `(${text(side)})` : text(side));
+      const isOrdered = NON_COMMUTATIVE.has(operator) || (operator === "+" && [left, right].some(isString));
+      return isOrdered ? [`${operand(right)} ${operator} ${operand(left)}`] : [];
+    }
+    if (type !== "CallExpression" || COMMUTATIVE.has(text(node.callee))) return [];
+    /** @type {string[]} */
+    const all = node.arguments.map(text);
+    return all.flatMap((one, at) => (at === 0 || one === all[at - 1] ? [] : `${text(node.callee)}(${all.toSpliced(at - 1, 2, one, all[at - 1]).join(", ")})`));
+  },
 };
 
 /**
