@@ -112,7 +112,7 @@ pub(super) fn end_with_parent() {
 
     const POLL_INTERVAL: Duration = Duration::from_millis(100);
     let parent = getppid();
-    std::thread::spawn(move || {
+    thread::spawn(move || {
         // An orphan gets a new parent.
         while getppid() == parent {
             sleep(POLL_INTERVAL);
