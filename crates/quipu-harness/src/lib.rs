@@ -36,6 +36,7 @@
 //! | [`workload`] | for each workload, the mix of operations, their requests, and its own check |
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
 //! | [`run`] | running one test or many seeds, placing faults, shrinking, replay, and exhaustive search |
+//! | [`model_check`] | every short execution of an unchanged program, and the shortest wrong one |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, HTML report, results, and the directory with all of them |
 //!
@@ -50,6 +51,7 @@ pub mod archive;
 pub mod cause;
 pub mod check;
 pub mod history;
+pub mod model_check;
 #[cfg(not(target_family = "wasm"))]
 pub mod recorded;
 pub mod report;

@@ -7,10 +7,23 @@ pub fn counted(count: impl Display, noun: &str) -> String {
     let count = count.to_string();
     let ending = match noun {
         _ if count == "1" => "",
-        _ if noun.ends_with('o') => "es",
+        _ if noun.ends_with("echo") => "es",
         _ => "s",
     };
     format!("{count} {noun}{ending}")
+}
+
+/// A number with commas between thousands.
+pub fn with_commas(number: u128) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
 }
 
 /// The verb after a number of things: `1 read is`, `2 reads are`.
@@ -41,6 +54,12 @@ fn escape_control(character: char) -> impl Iterator<Item = char> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_have_thousands_separators() {
+        let formatted = [0, 999, 1000, 12_345, 1_234_567].map(with_commas);
+        assert_eq!(formatted, ["0", "999", "1,000", "12,345", "1,234,567"]);
+    }
 
     #[test]
     fn only_one_is_singular() {

@@ -1,23 +1,29 @@
 //! The grader of the course's tasks, in the browser and in the terminal.
 //!
-//! A node solves a task if it passes test runs with random requests and faults, and then meets the task's requirements
-//! in *scenes*, which are scripted runs. Both see only messages, so the [`Subject`] may be a node in the simulator or a
-//! program in any language. [`grade`] does everything in order. The course's web page instead calls its parts,
-//! [`many`], [`shortest_failure`] and [`assess`], in several web workers.
+//! A node solves a task if it passes three parts, the shortest first:
+//!
+//! 1. [`search`] runs every short execution. Its counterexample is the best explanation that a failure can have. The
+//!    challenges begin with the same search.
+//! 2. Test runs with fixed seeds add a long random load, with faults.
+//! 3. *Scenes* are scripted runs that check the demands of the task's text, such as the use of a lock.
+//!
+//! All three see only messages, so the [`Subject`] may be a node in the simulator or a program in any language. [`grade`]
+//! does everything in order. The course's web page instead calls its parts, [`search_task`], [`many`], [`shortest_failure`]
+//! and [`assess`], in several web workers.
 //!
 //! | file | content |
 //! |---|---|
 //! | `rules` | the rules in `task.json`, and their description |
 //! | `subject` | the node under test, and its world |
-//! | `runs`, `story` | test runs, the shortest failure, and its sentences |
+//! | `search` | every short execution |
+//! | `runs` | test runs, and the shrinking of one that fails |
+//! | `failure`, `story` | a short failing run, and its sentences |
 //! | `replay` | repeats a run, and probes each node's value |
 //! | `error` | the reasons why a run has no verdict |
 //! | `deadline` | distinguishes a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `session`, `updates` | the building blocks of scenes |
-//! | `requirements`, `redelivery`, `rare`, `edges` | the scenes that check the requirements |
-//! | `stale` | explains a stale read in such a scene |
-//! | `placement` | short runs with a fault at each message in turn |
+//! | `requirements`, `rare`, `edges` | the scenes that check the requirements |
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
@@ -25,18 +31,17 @@
 mod deadline;
 mod edges;
 mod error;
+mod failure;
 mod merges;
-mod placement;
 mod rare;
-mod redelivery;
 mod replay;
 mod requirements;
 mod rules;
 mod runs;
 pub mod scene;
+mod search;
 mod session;
 mod stage;
-mod stale;
 mod story;
 mod subject;
 mod techniques;
@@ -48,25 +53,37 @@ use std::cell::RefCell;
 use std::ops::ControlFlow;
 
 use quipu_harness::history::Options;
+use quipu_harness::model_check::{Effort, Limits, SearchError};
 use serde::Serialize;
 
 use crate::stats::Table;
 pub use deadline::Lateness;
 pub use error::SubjectError;
+pub use failure::{Failure, StoreChange};
 pub use replay::Replay;
 pub use rules::{Rules, RulesError, conditions, parse_options};
 use runs::FailedRun;
-pub use runs::{Explained, Explored, Failure, many, shortest_failure, test};
+pub use runs::{Explained, Explored, many, shortest_failure, test};
+pub use search::{Found, Searched, search, search_task};
 use stage::Stage;
-pub use story::{Arrow, Line};
+pub use story::{Arrow, Line, StoreStep};
 pub use subject::{Cluster, Subject};
 pub use verdict::{Grade, Verdict};
 
-/// The number of test runs for a program. Scenes catch the taught mistakes that so few runs could miss.
+/// The number of test runs that a solution must pass. The search finds the rare failures that so few runs could miss.
 pub const PROGRAM_RUNS: u64 = 20;
 
 /// The [`Progress::stage`] while a failing run is shrunk. A `Break` during it ends only the shrinking, not the grading.
 pub const SHRINKING: &str = "shrinking the failure";
+
+/// The seeds of a task's test runs.
+#[derive(Clone, Copy, Debug)]
+pub struct Seeds {
+    /// The number of consecutive seeds, from that of the task on.
+    pub count: u64,
+    /// A seed that runs before the others, because it has failed last time.
+    pub first: Option<u64>,
+}
 
 /// The progress of [`grade`].
 #[derive(Clone, Copy, Debug)]
@@ -92,28 +109,28 @@ pub struct Assessment {
     pub scenes: u64,
 }
 
-/// Grades a node: `runs` test runs with consecutive seeds, then the task's scenes. A run that fails, other than by
-/// converging too slowly, ends the test runs; of the scenes, only the merge laws and the trials follow, without
-/// progress reports.
+/// Grades a node: the search, the test runs, and the task's scenes. The first failure, other than converging too slowly,
+/// ends the grading; only the merge laws and the trials follow, without progress reports.
 ///
-/// `watch` receives the progress. A `Break` before a test run or before the first scene interrupts the grading; between
-/// scenes it is ignored. `on_failure` receives a sentence about the first run that fails, before any further run.
+/// `watch` receives the progress. A `Break` interrupts the grading, except between scenes. `on_failure` receives a
+/// sentence about the first test run that fails, before it is shrunk.
 pub fn grade(
     subject: &Subject,
     rules: &Rules,
-    runs: u64,
+    seeds: Seeds,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     on_failure: &dyn Fn(&str),
 ) -> Grade {
     let mut grade = Grade {
+        coverage: None,
         runs: 0,
         scenes: 0,
         verdict: Verdict::Interrupted,
         unmet: Vec::new(),
         table: None,
     };
-    grade.verdict =
-        decide(subject, rules, runs, watch, on_failure, &mut grade).unwrap_or_else(Verdict::Broken);
+    grade.verdict = decide(subject, rules, seeds, watch, on_failure, &mut grade)
+        .unwrap_or_else(Verdict::Broken);
 
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
@@ -127,22 +144,64 @@ pub fn grade(
     grade
 }
 
-/// Runs the tests and the scenes, and returns the verdict. Writes the counts and the trials' table to `grade`.
+/// Returns the verdict. Writes the counts and the trials' table to `grade`.
 fn decide(
     subject: &Subject,
     rules: &Rules,
-    runs: u64,
+    seeds: Seeds,
+    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    on_failure: &dyn Fn(&str),
+    grade: &mut Grade,
+) -> Result<Verdict, SubjectError> {
+    let shared = RefCell::new(&mut *watch);
+    let on_start = |Effort { starts, .. }| {
+        shared.borrow_mut()(Progress {
+            stage: "short executions",
+            done: starts,
+            total: Limits::QUICK.starts,
+        })
+    };
+    let mut searched = match search_task(subject, rules, &on_start) {
+        Ok(searched) => searched,
+        Err(SearchError::Interrupted) => return Ok(Verdict::Interrupted),
+        Err(SearchError::Unusable(reason)) => return Err(SubjectError::Unusable(reason)),
+    };
+    if let Some(found) = searched.as_mut().and_then(Searched::take_urgent) {
+        return Ok(Verdict::Wrong(Box::new(found.failure)));
+    }
+
+    let verdict = run_tests_and_scenes(subject, rules, seeds, watch, on_failure, grade)?;
+    let Some(Searched { coverage, found }) = searched else {
+        return Ok(verdict);
+    };
+    Ok(match (verdict, found) {
+        (Verdict::Solved | Verdict::TooSlow(_), Some(found)) => {
+            Verdict::Wrong(Box::new(found.failure))
+        }
+        (verdict, _) => {
+            grade.coverage = Some(coverage);
+            verdict
+        }
+    })
+}
+
+fn run_tests_and_scenes(
+    subject: &Subject,
+    rules: &Rules,
+    seeds: Seeds,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     on_failure: &dyn Fn(&str),
     grade: &mut Grade,
 ) -> Result<Verdict, SubjectError> {
     // The options of the first run that failed only because the nodes converged after the quiet time.
     let mut first_late_run = None;
-    for done in 0..runs {
+    let usual = (0..seeds.count).map(|offset| rules.options.seed.wrapping_add(offset));
+    let others = usual.filter(|seed| Some(*seed) != seeds.first);
+    for seed in seeds.first.into_iter().chain(others) {
         let progress = Progress {
             stage: "test runs",
-            done,
-            total: runs,
+            done: grade.runs,
+            total: seeds.count,
         };
         if watch(progress).is_break() {
             return Ok(Verdict::Interrupted);
@@ -150,14 +209,17 @@ fn decide(
 
         grade.runs += 1;
         let options = Options {
-            seed: rules.options.seed.wrapping_add(done),
+            seed,
             ..rules.options.clone()
         };
         let Some(failed) = FailedRun::find(subject, &options)? else {
             continue;
         };
         if first_late_run.is_none() {
-            on_failure(&format!("Run {} fails: {}.", grade.runs, failed.symptom()));
+            on_failure(&format!(
+                "The run with seed {seed} fails: {}.",
+                failed.symptom()
+            ));
         }
         if failed.is_late(subject) {
             first_late_run.get_or_insert(options);
@@ -226,13 +288,10 @@ pub fn assess_laws_and_trials(subject: &Subject, rules: &Rules) -> Assessment {
     run_scenes(subject, rules, &|_| {}, check_laws_and_trials)
 }
 
-/// Checks laws, trials and requirements. If all are met, places faults in short runs.
+/// Checks laws, trials and requirements.
 fn check_all(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
     let mut assessment = check_laws_and_trials(stage, rules)?;
     assessment.unmet.extend(requirements::unmet(stage, rules)?);
-    if assessment.unmet.is_empty() {
-        assessment.unmet.extend(placement::unmet(stage, rules));
-    }
     Ok(assessment)
 }
 

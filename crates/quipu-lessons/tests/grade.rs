@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quipu_harness::run::program::Scratch;
 use quipu_harness::world::lockstep::{Program, Runtime};
-use quipu_lessons::grade::{Progress, Rules, SHRINKING, Subject, grade};
+use quipu_lessons::grade::{Progress, Rules, SHRINKING, Seeds, Subject, grade};
 
 const COUNTER: &str = r#"
 const counts = {};
@@ -40,6 +40,10 @@ fn grade_with_replacement(from: &str, to: &str) -> String {
 }
 
 fn grade_source(source: &str, task: &str) -> String {
+    grade_from_seed(source, task, None)
+}
+
+fn grade_from_seed(source: &str, task: &str, first: Option<u64>) -> String {
     let scratch = Scratch::create().unwrap();
     let file = scratch.path().join("node.cjs");
     std::fs::write(&file, source).unwrap();
@@ -68,7 +72,7 @@ fn grade_source(source: &str, task: &str) -> String {
     let grade = grade(
         &subject,
         &Rules::parse(task).unwrap(),
-        2,
+        Seeds { count: 2, first },
         &mut watch,
         &announce,
     );
@@ -79,7 +83,7 @@ fn grade_source(source: &str, task: &str) -> String {
 #[ignore = "needs node"]
 fn the_story_of_a_program_has_values_and_marks_the_wrong_merge() {
     let text = grade_with_replacement("body.count)", "2 * body.count)");
-    assert!(text.starts_with("Run 1 fails: "), "{text}");
+    assert!(text.starts_with("The shortest wrong execution:"), "{text}");
     assert!(text.contains("each node's value"), "{text}");
     assert!(text.contains("\nCause: the marked step changes"), "{text}");
 
@@ -89,18 +93,35 @@ fn the_story_of_a_program_has_values_and_marks_the_wrong_merge() {
 
 #[test]
 #[ignore = "needs node"]
+fn a_failure_beyond_the_short_executions_is_announced_and_shrunk_and_its_seed_runs_first() {
+    let source = COUNTER.replace("body.count)", "Math.min(body.count, 7))");
+    for (first, seed) in [(None, 0), (Some(77), 77)] {
+        let text = grade_from_seed(&source, TASK, first);
+        assert!(
+            text.starts_with(&format!("The run with seed {seed} fails: ")),
+            "{text}"
+        );
+        assert!(
+            text.contains("The shortest failing run that was found:"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs node"]
 fn each_kind_of_program_gets_its_verdict() {
     let merge = "Math.max(counts[src] ?? 0, body.count)";
     for (from, to, verdict) in [
         (merge, merge, "Solved: correct in 2 runs"),
         ("200", "5000", "Correct, but too slow"),
-        (merge, "body.count", "A message that arrives twice"),
+        (merge, "body.count", "A late message changes the result"),
         (
             "=== \"count\"",
             "=== \"count\" && Date.now() - body.at < 60000",
             "The same run passes with equal clocks",
         ),
-        (merge, "0", "Wrong: run 1 fails"),
+        (merge, "0", "Wrong: this execution fails"),
         (merge, "missing()", "missing is not defined"),
     ] {
         let text = grade_with_replacement(from, to);
@@ -151,7 +172,7 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
         task,
     );
     assert!(
-        text.contains("to n1 is lost. The same run passes"),
+        text.contains("is lost") && text.ends_with("Wrong: this execution fails."),
         "{text}"
     );
 }

@@ -25,7 +25,7 @@ use quipu_node::{Answer, KvError, KvRequest, Rng, Service, Value};
 use crate::endpoint::Endpoint;
 use crate::error::UnknownName;
 use adversary::Adversary;
-use evaluate::{evaluate, key_of};
+pub use evaluate::{Evaluation, evaluate, key_of};
 use replicas::Replicas;
 use versions::{Lookback, Versions};
 

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use quipu_harness::history::Options;
-use quipu_lessons::grade::{self, Replay, Rules, Subject, parse_options};
+use quipu_lessons::grade::{self, Replay, Rules, Searched, Subject, parse_options};
 use serde::Serialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use wasm_bindgen::prelude::*;
 
 use crate::{cluster, learner, lesson, subject};
@@ -68,6 +68,22 @@ pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> 
 pub fn replay(given: &str, replay: &str) -> Result<String, JsError> {
     let (subject, _) = prepare(None, given)?;
     to_json(&serde_json::from_str::<Replay>(replay)?.messages(&subject)?)
+}
+
+/// Runs every short execution of the learner's node in a task. The result has the clauses of its `coverage`, and the
+/// shortest wrong execution as `failure`, or as `deferred` if it is to be shown only once the test runs have passed.
+#[wasm_bindgen]
+pub fn search(task: &str) -> Result<String, JsError> {
+    let rules = Rules::parse(task)?;
+    let subject = learner::subject(rules.options.workload);
+    let mut searched = grade::search_task(&subject, &rules, &|_| ControlFlow::Continue(()))?;
+
+    let failure = searched.as_mut().and_then(Searched::take_urgent);
+    to_json(&json!({
+        "coverage": searched.as_ref().map_or(Vec::new(), |searched| searched.coverage.clauses()),
+        "failure": failure.map(|found| found.failure),
+        "deferred": searched.and_then(|searched| searched.found).map(|found| found.failure),
+    }))
 }
 
 /// Checks the requirements of a task on the learner's node.

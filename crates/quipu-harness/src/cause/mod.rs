@@ -302,13 +302,6 @@ fn explain_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> 
         }
         causes.sort_by_key(|cause| !cause.is_sure());
     }
-
-    // One right read shows that the swaps have stored the right sum.
-    let final_reads = timeline.run.history.iter().filter(|op| op.is_final);
-    let mut sums = final_reads.filter_map(Operation::counter);
-    if causes.is_empty() && !sums.any(|sum| acceptable.contains(sum)) {
-        causes.extend(swaps::explain_overlap(timeline));
-    }
     causes
 }
 

@@ -13,7 +13,7 @@ use crate::check::AcceptableSums;
 ///
 /// If the service's newest state is an acceptable sum, the only cause is a stale read. Lost updates and repeated adds
 /// are verified causes if that state, plus what was overwritten, minus what was done twice, is acceptable. Otherwise
-/// they are possible causes, and a cause about refused swaps can precede or replace them. In both cases, a stale read
+/// a lost update is a possible cause, and a cause about refused swaps can precede or replace it. In both cases, a stale read
 /// can follow as a possible cause.
 pub(super) fn find(
     timeline: &Timeline<'_>,
@@ -55,10 +55,11 @@ pub(super) fn find(
         .filter(|_| lost != 0)
         .and_then(|(example, count)| lost_update_cause(example, read, count));
 
+    // After a lost update, later changes can look like repeats. Only a sum that they make right proves them.
     let example = mistakes
         .repeated
         .iter()
-        .find(|repeated| repeated.is_unambiguous);
+        .find(|repeated| sure && repeated.is_unambiguous);
     let twice = example
         .and_then(|example| done_twice_cause(timeline, example, read, mistakes.repeated.len()));
     let mut causes: Vec<Cause> = lost_update.into_iter().chain(twice).collect();

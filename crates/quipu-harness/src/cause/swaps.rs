@@ -322,35 +322,6 @@ fn explain_dropped_swaps(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
     })
 }
 
-/// Finds two swaps of one node and key that were in flight together. A correct node may send such swaps, so this is the
-/// last resort for a wrong sum.
-pub(super) fn explain_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
-    let swaps = || {
-        timeline
-            .rpcs
-            .iter()
-            .filter(|rpc| increase(rpc).is_some_and(|by| by != 0))
-    };
-    let pairs = || {
-        swaps().filter_map(|second| {
-            let first = in_flight(timeline, second).find(|first| increase(first) != Some(0))?;
-            Some((first, second))
-        })
-    };
-    let (first, second) = pairs()
-        .find(|(_, second)| second.is_rejected())
-        .or_else(|| pairs().next())?;
-    Some(Cause {
-        message: Some(second.request_id),
-        evidence: first.messages().chain(second.messages()).collect(),
-        ..Cause::possible(
-            CauseKind::OverlappingSwaps,
-            "compare-and-swap",
-            describe_overlap(first, second),
-        )
-    })
-}
-
 /// Finds the same node's concurrent swap whose success made the swap `refused` fail.
 fn own_winning_swap<'t, 'a>(
     timeline: &'t Timeline<'a>,

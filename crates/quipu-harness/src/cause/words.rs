@@ -23,6 +23,7 @@ pub(super) fn reply(
     }: &TraceEvent,
 ) -> String {
     if let Some(value) = label.strip_prefix("read_ok ") {
+        let value = if value.is_empty() { "empty" } else { value };
         return format!("{from} tells {to} that the value is {value}");
     }
     match label.strip_suffix("_ok") {

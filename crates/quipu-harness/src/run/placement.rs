@@ -28,19 +28,15 @@ const MAX_INTERLEAVINGS: usize = 4;
 /// The seconds that the nodes of a challenge get to recover from a fault, enough for a long lease to expire.
 const CHALLENGE_QUIET_TIME: f64 = 30.0;
 
-/// A kind of fault that a task or a challenge requires its nodes to tolerate.
+/// A kind of fault that a challenge requires its nodes to tolerate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// Nodes restart at any time, without their memory and their files.
     Kills,
     /// Messages between nodes are lost, as in a short partition.
     Drops,
-    /// Messages between nodes arrive twice.
-    Duplicates,
     /// Messages between nodes overtake each other.
     Delays,
-    /// Requests to stores overtake each other.
-    StoreDelays,
 }
 
 impl Promise {
@@ -49,10 +45,7 @@ impl Promise {
         match (self, to) {
             (Self::Kills, _) => Some(PlacedKind::Kill),
             (Self::Drops, Recipient::Node(_)) => Some(PlacedKind::Drop),
-            (Self::Duplicates, Recipient::Node(_)) => Some(PlacedKind::Duplicate),
-            (Self::Delays, Recipient::Node(_)) | (Self::StoreDelays, Recipient::Store) => {
-                Some(PlacedKind::Delay)
-            }
+            (Self::Delays, Recipient::Node(_)) => Some(PlacedKind::Delay),
             _ => None,
         }
     }
@@ -69,9 +62,6 @@ pub struct FaultSearch {
     pub options: Options,
     /// The faults to place.
     pub promises: Vec<Promise>,
-    /// The preferred number of nodes. A program that crashes with so few, or fails without a fault, gets those of
-    /// `options`.
-    pub node_count: u16,
     /// The limit on the number of runs times their nodes. Beyond it, the seed selects a sample of the faults.
     pub max_starts: usize,
     /// True if equal options give equal runs, as in virtual time.
@@ -101,11 +91,6 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// True if the failure may come from the size of the cluster, as when a program names a peer that does not exist.
-    fn may_need_more_nodes(&self) -> bool {
-        self.options.placed_fault().is_none() || !self.run.mistakes.is_empty()
-    }
-
     /// True if the run ends the search. A fault may hit the only operation of its kind, so `stats` does not count.
     fn has_failed(&self) -> bool {
         let Self {
@@ -143,8 +128,6 @@ impl FaultSearch {
                 ..official.clone()
             },
             promises,
-            // Solutions may be tuned to the size of the cluster.
-            node_count: official.node_count,
             max_starts: if is_real_time { 60 } else { 225 },
             is_repeatable: !is_real_time,
         })
@@ -156,19 +139,6 @@ impl FaultSearch {
             return Ok(Searched::default());
         }
 
-        if self.node_count < self.options.node_count
-            && let Ok(small) = self.run_on(self.node_count, execute)
-            && !small
-                .failure
-                .as_ref()
-                .is_some_and(Trial::may_need_more_nodes)
-        {
-            return Ok(small);
-        }
-        self.run_on(self.options.node_count, execute)
-    }
-
-    fn run_on<E>(&self, node_count: u16, execute: Execute<'_, E>) -> Result<Searched, E> {
         let mut searched = Searched::default();
         let mut delays = Vec::new();
         for is_minimal in [true, false] {
@@ -178,13 +148,13 @@ impl FaultSearch {
                 ends_early: true,
                 fault: None,
             };
-            let baseline = self.trial(node_count, plan, execute)?;
+            let baseline = self.trial(plan, execute)?;
             if baseline.has_failed() {
                 searched.failure = Some(self.simplify(baseline, plan, execute)?);
                 break;
             }
 
-            let runs = self.max_starts / usize::from(node_count);
+            let runs = self.max_starts / usize::from(self.options.node_count);
             let limit = if is_minimal {
                 runs / 4
             } else {
@@ -199,7 +169,7 @@ impl FaultSearch {
                     fault: Some(fault),
                     ..plan
                 };
-                let trial = self.trial(node_count, plan, execute)?;
+                let trial = self.trial(plan, execute)?;
                 if trial.has_failed() {
                     searched.failure = Some(self.simplify(trial, plan, execute)?);
                     return Ok(searched);
@@ -212,7 +182,7 @@ impl FaultSearch {
 
         for delay in delays {
             if searched.failure.is_none() {
-                searched.failure = self.interleave(node_count, delay, execute)?;
+                searched.failure = self.interleave(delay, execute)?;
             }
         }
         Ok(searched)
@@ -220,26 +190,21 @@ impl FaultSearch {
 
     /// Sends a second update `delay` after the first. If kills are promised, repeats that with a kill after the last
     /// acknowledgement. Returns the run that fails.
-    fn interleave<E>(
-        &self,
-        node_count: u16,
-        delay: Duration,
-        execute: Execute<'_, E>,
-    ) -> Result<Option<Trial>, E> {
+    fn interleave<E>(&self, delay: Duration, execute: Execute<'_, E>) -> Result<Option<Trial>, E> {
         let mut plan = ShortRun {
             is_minimal: true,
             second_client: Some(delay),
             ends_early: true,
             fault: None,
         };
-        let mut trial = self.trial(node_count, plan, execute)?;
+        let mut trial = self.trial(plan, execute)?;
 
         if !trial.has_failed() && self.promises.contains(&Promise::Kills) {
-            let second_acknowledgement = places(&trial.run, node_count)
+            let second_acknowledgement = places(&trial.run, self.options.node_count)
                 .filter(acknowledges_add)
                 .nth(1);
             plan.fault = second_acknowledgement.map(|place| place.fault(PlacedKind::KillAll));
-            trial = self.trial(node_count, plan, execute)?;
+            trial = self.trial(plan, execute)?;
         }
         trial
             .has_failed()
@@ -283,12 +248,11 @@ impl FaultSearch {
             return Ok(failed);
         }
 
-        let node_count = failed.options.node_count;
         let patient = ShortRun {
             ends_early: false,
             ..plan
         };
-        match self.trial(node_count, patient, execute) {
+        match self.trial(patient, execute) {
             Ok(simple)
                 if simple.has_failed()
                     && simple.checked.kinds.first() == failed.checked.kinds.first() =>
@@ -296,20 +260,14 @@ impl FaultSearch {
                 Ok(simple)
             }
             // The caller may keep files of the last run.
-            _ => self.trial(node_count, plan, execute),
+            _ => self.trial(plan, execute),
         }
     }
 
     /// Executes a short run on a network without random faults.
-    fn trial<E>(
-        &self,
-        node_count: u16,
-        plan: ShortRun,
-        execute: Execute<'_, E>,
-    ) -> Result<Trial, E> {
+    fn trial<E>(&self, plan: ShortRun, execute: Execute<'_, E>) -> Result<Trial, E> {
         let mut options = Options {
-            node_count,
-            concurrency: 2 * u32::from(node_count),
+            concurrency: 2 * u32::from(self.options.node_count),
             idle_nodes: 0,
             time_limit: 0,
             latency: LATENCY,

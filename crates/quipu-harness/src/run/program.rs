@@ -1,7 +1,6 @@
 //! Runs a test of a user's program in virtual time, in the world [`lockstep`].
 
 mod divergence;
-mod scratch;
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -9,9 +8,9 @@ use std::ops::ControlFlow;
 use super::run;
 use crate::history::{Options, Plan, Progress, Run, SetupError};
 use crate::world::lockstep::{self, Escape, EscapeSlot, Program};
+pub use crate::world::process::Scratch;
 use crate::world::process::{ProcessConfig, StartError};
 pub use divergence::Divergence;
-pub use scratch::Scratch;
 
 /// The reason why a run of a program has no verdict.
 #[derive(Debug)]

@@ -35,7 +35,7 @@ mod transactions;
 mod unique_ids;
 mod verdict;
 
-use quipu_node::MicroKind;
+use quipu_node::{MicroKind, Reply};
 
 pub use cart::{LOST as CART_ADDITION_LOST, RESURRECTED as CART_LINE_RESURRECTED};
 pub(crate) use counter::acceptable_sums;
@@ -81,4 +81,17 @@ pub(crate) fn rules(workload: Workload) -> &'static dyn Rules {
         Workload::Queue => &queue::Queue,
         Workload::Lock => &lock::Lock,
     }
+}
+
+/// The value in the reply to a read. Sets are sorted, because some languages list them in random order.
+pub fn value_text(reply: &Reply) -> String {
+    let items = match reply {
+        Reply::Elements(items) => items.iter(),
+        Reply::Siblings { values, .. } => values.iter(),
+        _ => return reply.to_string().trim_start_matches("read_ok ").to_owned(),
+    };
+
+    let mut items: Vec<_> = items.map(ToString::to_string).collect();
+    items.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
+    format!("[{}]", items.join(", "))
 }

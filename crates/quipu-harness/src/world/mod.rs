@@ -10,6 +10,7 @@ pub mod process;
 #[cfg(all(feature = "servers", not(target_family = "wasm")))]
 pub mod servers;
 mod simulated;
+pub mod stepped;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,10 +19,8 @@ pub enum SubjectError {
     Interpreter(String),
     /// Two runs with the same seed had different results.
     Unrepeatable,
-    /// The node failed in the scene that delivers messages twice.
-    OnDuplicates(Box<Self>),
-    /// The node failed in the scene that delivers messages late.
-    OnDelays(Box<Self>),
+    /// The search of all short executions could not start or simulate a node, for this reason.
+    Unusable(String),
     /// The temporary directory for a program's files could not be created.
     #[cfg(not(target_family = "wasm"))]
     TempDir(Arc<io::Error>),
@@ -39,13 +37,11 @@ impl fmt::Display for SubjectError {
         match self {
             Self::Setup(error) => error.fmt(f),
             Self::Mistake(mistake) => mistake.fmt(f),
-            Self::Interpreter(message) => f.write_str(message),
+            Self::Interpreter(message) | Self::Unusable(message) => f.write_str(message),
             Self::Unrepeatable => f.write_str(
                 "Two runs with the same seed had different results. The node must depend only on its messages, its \
                  timers and the random numbers of its runtime.",
             ),
-            Self::OnDuplicates(error) => write!(f, "when messages arrive twice, {error}"),
-            Self::OnDelays(error) => write!(f, "when messages arrive late, {error}"),
             #[cfg(not(target_family = "wasm"))]
             Self::TempDir(error) => {
                 let directory = std::env::temp_dir();

@@ -3,6 +3,7 @@
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Action, Options, Outcome, Plan, Run, Script, Workload};
 use quipu_harness::run::{confirm, world_seed};
+use quipu_harness::workload::value_text;
 use quipu_maelstrom::ReplyShape;
 use quipu_sim::Probes;
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::SubjectError;
 use super::story::{Arrow, arrows};
 use super::subject::Subject;
-use crate::lab::steps::{Steps, uses_store, value_text};
+use crate::lab::steps::{Steps, uses_store};
 
 /// Everything that determines a run, except its node.
 #[derive(Clone, Debug, Serialize, Deserialize)]

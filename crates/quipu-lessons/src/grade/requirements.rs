@@ -1,4 +1,4 @@
-//! The demands of a task's text that its test runs do not check, or only by luck.
+//! The demands of a task's text that neither its test runs nor the search of all short executions check.
 //!
 //! A node can return correct values without doing the task: with a leader instead of compare-and-swap, or with a tick
 //! (the period of its timer) that is 500 times as fast. Each requirement has a scene that returns the reason why a node
@@ -6,19 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use quipu_harness::history::{NemesisKind, SeqKv};
-use quipu_sim::Distribution;
+use quipu_harness::history::NemesisKind;
 use serde::Deserialize;
 
 use super::SubjectError;
-use super::redelivery::{Redelivery, find_changed_read};
 use super::rules::Rules;
 use super::scene::{Action, Link, Player};
-use super::stage::{LATENCY, Stage, add, read};
-use super::subject::Cluster;
+use super::stage::{LATENCY, Stage, add};
 use super::techniques::{replicated, stored};
 use super::updates::{includes_update, update};
-use super::{edges, rare, stale};
+use super::{edges, rare};
 
 /// A requirement, with its name in `task.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -32,12 +29,8 @@ pub(super) enum Requirement {
     Duplicates,
     /// A message that arrives after newer ones changes no read.
     Reordering,
-    /// An add is acknowledged only once the store has it, so that later reads at the same node include it.
-    OwnAdds,
     /// A read includes the acknowledged adds of all nodes.
     CurrentReads,
-    /// A read long after the last add is current, even if requests to the store overtake each other.
-    SettledReads,
     /// The sum changes only by compare-and-swap.
     CompareAndSwap,
     /// The nodes take turns to change the sum.
@@ -58,8 +51,6 @@ pub(super) enum Requirement {
     Uptime,
     /// An edit beyond the end of the text is refused.
     Positions,
-    /// The largest of concurrently set quantities wins.
-    LargerSetting,
     /// Updates take effect although the nodes' clocks differ.
     SkewedClocks,
     /// A node that was cut off for minutes brings nothing back.
@@ -75,8 +66,9 @@ type Reason = Result<Option<String>, SubjectError>;
 
 /// The requirements that a task lists or implies. A task with several nodes also implies separate
 /// memory and, depending on its faults and stores, tolerance of lost, duplicated and reordered messages.
-pub(super) fn of_task(stage: &Stage<'_>, rules: &Rules) -> BTreeSet<Requirement> {
+pub(super) fn of_task(rules: &Rules) -> BTreeSet<Requirement> {
     let options = &rules.options;
+    let has_stores = !options.nemesis.contains(&NemesisKind::NoStore);
     let implied = [
         (Requirement::SeparateMemory, true),
         (
@@ -85,9 +77,9 @@ pub(super) fn of_task(stage: &Stage<'_>, rules: &Rules) -> BTreeSet<Requirement>
         ),
         (
             Requirement::Duplicates,
-            !stage.has_stores() || options.duplicate > 0.0,
+            !has_stores || options.duplicate > 0.0,
         ),
-        (Requirement::Reordering, !stage.has_stores()),
+        (Requirement::Reordering, !has_stores),
     ];
 
     let implied = implied
@@ -99,22 +91,10 @@ pub(super) fn of_task(stage: &Stage<'_>, rules: &Rules) -> BTreeSet<Requirement>
         .collect()
 }
 
-/// The reasons why a node misses the requirements of a task.
+/// The reasons why a node misses the requirements of a task that have scenes.
 pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
-    let mut all = of_task(stage, rules);
-    let mut reasons = Vec::new();
-    while let Some(requirement) = all.pop_first() {
-        let Some(reason) = requirement.check(stage)? else {
-            continue;
-        };
-        reasons.push(reason);
-        // A node that fails with duplicates usually fails with reordering for the same reason, so report only the
-        // first.
-        if requirement == Requirement::Duplicates {
-            all.remove(&Requirement::Reordering);
-        }
-    }
-    Ok(reasons)
+    let reasons = of_task(rules).into_iter().map(|it| it.check(stage));
+    reasons.filter_map(Result::transpose).collect()
 }
 
 impl Requirement {
@@ -123,16 +103,12 @@ impl Requirement {
         match self {
             Self::SeparateMemory => shared_memory(stage),
             Self::LossRecovery => unrepeated_message(stage),
-            Self::Duplicates => find_changed_read(stage, Redelivery::Duplicate),
-            Self::Reordering => find_changed_read(stage, Redelivery::Delayed),
-            Self::OwnAdds => early_acknowledgement(stage),
-            Self::CurrentReads => stale_read(stage),
+            // The search of all short executions checks these.
+            Self::Duplicates | Self::Reordering | Self::CurrentReads => Ok(None),
             Self::Forwarding => unforwarded_update(stage),
             Self::IdleBudget => idle_messages(stage),
-            Self::SettledReads => rare::overtaken_fence(stage),
             Self::Uptime => rare::update_after_uptime(stage),
             Self::Positions => rare::position_beyond_end(stage),
-            Self::LargerSetting => rare::concurrent_settings(stage),
             Self::SkewedClocks => edges::skewed_clocks(stage),
             Self::LongAbsence => edges::long_absence(stage),
             Self::SimilarValues => edges::similar_values(stage),
@@ -284,157 +260,6 @@ fn unforwarded_update(stage: &Stage<'_>) -> Reason {
          of n0. Also send what you have heard from others."
             .into()
     }))
-}
-
-/// Fails a node that acknowledges an add before the store has accepted it, or whose reads still miss an add after the
-/// quiet time.
-fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
-    // Competing adds take many round trips, and a read can overtake them.
-    let load = Load {
-        adds: (12, 0.0),
-        reads: (12, 11.0),
-        is_cut: false,
-        expected: Expected::Own,
-    };
-    let advice = "In this run, twelve adds arrived at once. Acknowledge an add only when every later read on this node \
-                  will include it: wait until the store has accepted it.";
-    if let Some(reason) = load.missed_add(stage, stage.cluster(5.0), advice)? {
-        return Ok(Some(reason));
-    }
-
-    // The second read comes 10 s later than the task's quiet time requires.
-    let mut cluster = stage.cluster(5.0);
-    cluster.network.latency.distribution = Distribution::Exponential;
-    let pause = 1000.0 * (stage.options.quiet_time + 10.0);
-    let load = Load {
-        adds: (120, 25.0),
-        reads: (2, pause),
-        is_cut: false,
-        expected: Expected::All,
-    };
-    let advice = "In this run, requests overtook each other on their way to the store. Check that the node waits for \
-                  the answer to a write before it sends a request that depends on it.";
-    load.missed_add(stage, cluster, advice)
-}
-
-/// Fails a node whose reads miss an acknowledged add of any node.
-fn stale_read(stage: &Stage<'_>) -> Reason {
-    // Run again with the links cut: otherwise a peer's message can arrive as fast as the client's next request.
-    for is_cut in [false, true] {
-        let load = Load {
-            adds: (6, 101.0),
-            reads: (100, 7.0),
-            is_cut,
-            expected: Expected::All,
-        };
-        // On Maelstrom's own store, a node that reads often enough is almost always lucky.
-        let cluster = Cluster {
-            seq_kv: SeqKv::Lazy,
-            ..stage.cluster(1.0)
-        };
-        let advice = "A read must also include the adds of other nodes. In this run, the store showed a node nothing \
-                      new until that node changed something, so reading again does not help.";
-        if let Some(reason) = load.missed_add(stage, cluster, advice)? {
-            return Ok(Some(reason));
-        }
-    }
-
-    // A read that does not wait for its fence overtakes the fence half of the time.
-    let mut cluster = stage.cluster(5.0);
-    cluster.network.latency.distribution = Distribution::Uniform;
-    let load = Load {
-        adds: (60, 200.0),
-        reads: (80, 150.0),
-        is_cut: false,
-        expected: Expected::All,
-    };
-    let advice = "In this run, requests overtook each other on their way to the store. A write makes a read current only \
-                  if the node sends it after the read has arrived, and waits for its answer.";
-    if let Some(reason) = load.missed_add(stage, cluster, advice)? {
-        return Ok(Some(reason));
-    }
-
-    // Reads that share a fence fail if its answer is slower than that of another node's later add.
-    cluster = stage.cluster(20.0);
-    cluster.network.latency.distribution = Distribution::Exponential;
-    cluster.seq_kv = SeqKv::Lazy;
-    let load = Load {
-        adds: (30, 80.0),
-        reads: (400, 6.0),
-        ..load
-    };
-    load.missed_add(stage, cluster, advice)
-}
-
-/// A series of adds and a concurrent series of reads, each sent to the nodes in turn.
-struct Load {
-    /// The number of adds, and the milliseconds between two of them.
-    adds: (u16, f64),
-    /// The number of reads, and the milliseconds between two of them.
-    reads: (u16, f64),
-    /// True if all links between nodes are cut.
-    is_cut: bool,
-    expected: Expected,
-}
-
-/// The acknowledged adds that a read must include.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Expected {
-    /// The adds at the reading node.
-    Own,
-    /// The adds at all nodes.
-    All,
-}
-
-impl Load {
-    /// Plays the load, and describes the first read that misses an acknowledged add. The `advice` follows, unless the
-    /// messages show a better explanation.
-    fn missed_add(&self, stage: &Stage<'_>, cluster: Cluster, advice: &str) -> Reason {
-        let ((adds, reads), recording) = stage.play(cluster, |player| {
-            if self.is_cut {
-                stage.set_all_links(player, 0.0, Action::Cut);
-            }
-            let [adds, reads] =
-                [(self.adds, add(1)), (self.reads, read())].map(|((count, every), body)| {
-                    let request = |turn: u16| {
-                        player.request(
-                            100.0 + every * f64::from(turn),
-                            turn % stage.options.node_count,
-                            body.clone(),
-                        )
-                    };
-                    (0..count).map(request).collect::<Vec<_>>()
-                });
-            player.run_until(1500.0 + self.reads.1 * f64::from(self.reads.0));
-            (adds, reads)
-        })?;
-
-        let replies = adds.iter().filter_map(|client| recording.reply(*client));
-        let acknowledged: Vec<_> = replies
-            .filter(|reply| reply.body["type"] == "add_ok")
-            .filter_map(|reply| Some((reply.from, reply.arrived?)))
-            .collect();
-        let whose = if self.expected == Expected::Own {
-            "its own"
-        } else {
-            "the"
-        };
-
-        Ok(reads.into_iter().find_map(|client| {
-            let request = recording.request(client)?;
-            let value = recording.reply_body(client)["value"].as_f64()?;
-            let is_expected = |node| self.expected == Expected::All || node == request.to;
-            let expected = acknowledged.iter().filter(|(node, at)| is_expected(*node) && *at < request.sent).count();
-            (value < expected as f64).then(|| {
-                let seen = (self.expected == Expected::All).then(|| stale::explain(&recording, client));
-                format!(
-                    "A read on {} returned {value}, although {whose} acknowledged adds already came to {expected}. {}",
-                    request.to,
-                    seen.flatten().as_deref().unwrap_or(advice)
-                )
-            })
-        }))
-    }
 }
 
 /// The period of the starting code's timer, in seconds.

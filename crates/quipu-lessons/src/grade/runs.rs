@@ -17,12 +17,12 @@ use serde_json::{Value as Json, json};
 
 use super::SubjectError;
 use super::deadline::{Lateness, is_late, with_long_quiet_time};
+use super::failure::Failure;
 use super::replay::{Replay, Traced};
 use super::story::{Line, MAX_SENTENCES, lines};
 use super::subject::Subject;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::steps::Steps;
-use crate::lab::trim::shorten;
 
 /// The maximum number of runs for shrinking a failure in the simulator. They take a few seconds.
 const SHRINK_RUNS: u64 = 6_000;
@@ -65,23 +65,6 @@ pub struct Explored {
     pub first_wrong: Option<u64>,
 }
 
-/// A failing run, made as short as possible.
-#[derive(Clone, Debug, Serialize)]
-pub struct Failure {
-    /// The seed of the run that was shrunk.
-    pub seed: u64,
-    /// Set if that run fails only because of the deadline.
-    pub late: Option<Lateness>,
-    /// The summary of the short run.
-    pub summary: Vec<String>,
-    /// The short run in sentences.
-    pub story: Vec<Line>,
-    /// Its page, a whole HTML document.
-    pub page: String,
-    /// Its [`Replay`] as JSON text, in which JavaScript cannot round the seeds.
-    pub replay: String,
-}
-
 /// Runs the test with the options' seed, and explains its result. The page of the run mentions `command` and `files`.
 pub fn test(
     subject: &Subject,
@@ -116,7 +99,7 @@ pub fn test(
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, sentences, &Steps::default()),
+        story: lines(&run, &checked, sentences, &Steps::default(), None),
     })
 }
 
@@ -320,33 +303,19 @@ fn describe_failure(
 ) -> Failure {
     let options = &replay.options;
     let Traced {
-        mut run,
+        run,
         mut checked,
         steps,
     } = traced;
     mark_culprit(options, &run, &steps, &mut checked);
     blame_deadline(&mut checked, late.as_ref());
     replay.confirm(subject, &run, &mut checked);
-    let summary = summary::lines(options, &run, &checked);
 
-    shorten(&mut run, &checked, &steps);
-    let sentences = narrate(&run, &checked);
-    let labels = RunLabels {
-        node: &subject.label,
-        command: "",
-        is_virtual: true,
-        files: &[],
-    };
-    let page = page::render(&PageData::from_run(
-        options, labels, &run, &checked, &sentences,
-    ));
     Failure {
-        seed,
+        seed: Some(seed),
         late,
-        summary,
-        story: lines(&run, &checked, sentences, &steps),
-        page,
         replay: json!(replay).to_string(),
+        ..Failure::of_run(&subject.label, options, run, &checked, &steps, None)
     }
 }
 

@@ -10,9 +10,7 @@ use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use quipu_harness::check::Checked;
-use quipu_harness::history::{NemesisKind, Options, Plan, Run};
-use quipu_harness::run::world_seed;
+use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::Service;
 use quipu_sim::Endpoint;
 use serde_json::{Value as Json, json};
@@ -94,14 +92,6 @@ impl<'a> Stage<'a> {
             }
             script_fn(player)
         })
-    }
-
-    /// Runs and checks a short test with a trace. It counts as a scene. Further runs are possible after an error.
-    pub(super) fn run(&self, options: &Options) -> Result<(Run, Checked), SubjectError> {
-        self.count_scene();
-        self.subject
-            .run(options, &Plan::Random, world_seed(options.seed), true)
-            .inspect_err(|_| self.subject.forget_error())
     }
 
     fn count_scene(&self) {

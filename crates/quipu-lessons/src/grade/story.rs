@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quipu_harness::cause::story::{Sentence, SentenceKind};
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Answer, Run};
-use quipu_node::Time;
-use quipu_sim::{TraceEvent, TraceKind};
+use quipu_node::{Service, Time};
+use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use serde::Serialize;
 
 use crate::lab::culprit::wrong_answer;
@@ -30,6 +30,35 @@ pub struct Line {
     pub outcome: bool,
     /// The value that each node shows afterwards, by the node's name. Empty if the nodes were not probed.
     pub values: BTreeMap<String, String>,
+    /// The state that has answered, if the line is about a request to `seq-kv`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub store: Option<StoreStep>,
+}
+
+/// An answer of `seq-kv`. State n is the store after its first n changes.
+#[derive(Clone, Debug, Serialize)]
+pub struct StoreStep {
+    /// The node that has asked.
+    pub node: String,
+    /// The state that has answered, and is now the node's position.
+    pub state: usize,
+    /// The newest state.
+    pub newest: usize,
+}
+
+impl Line {
+    /// A sentence about the result.
+    pub(super) const fn outcome(at: f64, text: String) -> Self {
+        Self {
+            at,
+            text,
+            guilty: false,
+            messages: Vec::new(),
+            outcome: true,
+            values: BTreeMap::new(),
+            store: None,
+        }
+    }
 }
 
 /// A message in the picture of a story.
@@ -54,16 +83,19 @@ pub struct Arrow {
 }
 
 /// The lines of a story, followed by the cause of the failure if one is known. A long story without values is
-/// reduced to the messages that show its cause.
+/// reduced to the messages that show its cause. `marked` is the time of the step that goes wrong; without it, the cause
+/// tells that step.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
     mut sentences: Vec<Sentence>,
     steps: &Steps,
+    mut marked: Option<Time>,
 ) -> Vec<Line> {
     let cause = checked.causes.first();
     if sentences.len() > MAX_SENTENCES
         && !steps.has_values()
+        && marked.is_none()
         && let Some(cause) = cause
     {
         sentences.retain(|sentence| sentence.at.is_none());
@@ -84,6 +116,7 @@ pub(super) fn lines(
         None => wrong.is_some_and(|(at, kind)| sentence.at == Some(at) && sentence.kind == kind),
     };
 
+    let is_marked_by_time = marked.is_some();
     let mut lines = Vec::new();
     let mut outcomes = Vec::new();
     for sentence in sentences {
@@ -95,9 +128,16 @@ pub(super) fn lines(
             .messages
             .iter()
             .filter_map(|id| arrow(run, steps, *id, at));
+        let guilty = if is_marked_by_time {
+            let is_step = !sentence.messages.is_empty();
+            marked.take_if(|marked| is_step && *marked == at).is_some()
+        } else {
+            is_guilty(&sentence, at)
+        };
         lines.push(Line {
             at: millis(at),
-            guilty: is_guilty(&sentence, at),
+            guilty,
+            store: store_step(run, &sentence),
             messages: arrows.collect(),
             text: sentence.text,
             outcome: false,
@@ -115,15 +155,27 @@ pub(super) fn lines(
         outcomes.push(format!("{label}: {}.", cause.sentence));
     }
     let at = lines.last().map_or(0.0, |line| line.at);
-    lines.extend(outcomes.into_iter().map(|text| Line {
-        at,
-        text,
-        guilty: false,
-        messages: Vec::new(),
-        outcome: true,
-        values: BTreeMap::new(),
-    }));
+    lines.extend(outcomes.into_iter().map(|text| Line::outcome(at, text)));
     lines
+}
+
+/// The answer of `seq-kv` that a sentence describes, if it describes one.
+fn store_step(run: &Run, sentence: &Sentence) -> Option<StoreStep> {
+    let [request, _answer] = sentence.messages[..] else {
+        return None;
+    };
+    run.trace.iter().find_map(|event| match &event.kind {
+        TraceKind::Observed(seen)
+            if event.id == request && event.from == Endpoint::Service(Service::SeqKv) =>
+        {
+            Some(StoreStep {
+                node: event.to.to_string(),
+                state: usize::try_from(seen.picked).ok()?,
+                newest: usize::try_from(seen.newest).ok()?,
+            })
+        }
+        _ => None,
+    })
 }
 
 /// Every arrival and loss of a message in a run.

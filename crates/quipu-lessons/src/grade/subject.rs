@@ -11,6 +11,7 @@ use quipu_harness::history::{Options, Plan, Run, SeqKv};
 use quipu_harness::run::run;
 #[cfg(not(target_family = "wasm"))]
 use quipu_harness::world::lockstep::Program;
+use quipu_harness::world::stepped::{Launcher, Simulated};
 use quipu_harness::world::{MakeNode, VirtualWorld, World, network_config, seq_kv_model};
 use quipu_maelstrom::ReplyShape;
 use quipu_sim::{NetworkConfig, Probes, SimConfig};
@@ -115,6 +116,27 @@ impl Subject {
             Nodes::Simulated { make, .. } => Some(make),
             #[cfg(not(target_family = "wasm"))]
             Nodes::Program(_) => None,
+        }
+    }
+
+    /// The node in the form that the model checker steps.
+    pub(super) fn launcher(&self) -> Box<dyn Launcher> {
+        match &self.nodes {
+            Nodes::Simulated {
+                make,
+                error,
+                forget,
+            } => {
+                let (error, forget) = (*error, *forget);
+                let take_error = move || {
+                    let error = error();
+                    forget();
+                    error
+                };
+                Box::new(Simulated::interpreted(make.clone(), take_error))
+            }
+            #[cfg(not(target_family = "wasm"))]
+            Nodes::Program(program) => Box::new(program.clone()),
         }
     }
 

@@ -7,31 +7,13 @@ use super::stage::{add, amount, amounts_in, contains_adds};
 
 /// The request for the update with this index. [`includes_update`] recognizes it in a read.
 pub(super) fn update(workload: Workload, index: u16) -> Json {
-    update_with_number(workload, index, amount(index))
-}
-
-/// Like [`update`], with a small number that is easy to read. Not for use with `includes_update`.
-pub(super) fn small_update(workload: Workload, index: u16) -> Json {
-    update_with_number(workload, index, i64::from(index) + 2)
-}
-
-fn update_with_number(workload: Workload, index: u16, number: i64) -> Json {
+    let number = amount(index);
     match workload {
         Workload::MvRegister => json!({ "type": "write", "value": number }),
         Workload::Cart => json!({ "type": "add_item", "product": "milk", "quantity": number }),
         Workload::OrSet => json!({ "type": "add", "element": index }),
         Workload::Text => json!({ "type": "insert", "position": 0, "text": index.to_string() }),
         _ => add(number),
-    }
-}
-
-/// A request that removes some of what the update with this index has added, if the workload has one.
-pub(super) fn removal(workload: Workload, index: u16) -> Option<Json> {
-    match workload {
-        Workload::PnCounter => Some(add(-1)),
-        Workload::Cart => Some(json!({ "type": "remove_item", "product": "milk" })),
-        Workload::OrSet => Some(json!({ "type": "remove", "element": index })),
-        _ => None,
     }
 }
 

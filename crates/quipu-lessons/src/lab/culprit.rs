@@ -6,7 +6,7 @@
 //! already wrong.
 //!
 //! A message need not carry the whole causal past. The step is therefore a certain cause only if no part of that past
-//! explains the new value.
+//! explains the new value. A client's request is one only if no merge came before it.
 
 use std::collections::BTreeSet;
 
@@ -15,11 +15,11 @@ use quipu_harness::check::{
 };
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::text::printable;
-use quipu_harness::workload::check;
+use quipu_harness::workload::{check, value_text};
 use quipu_node::Reply;
 use quipu_sim::TraceKind;
 
-use super::steps::{Past, State, Step, Steps, uses_store, value_text};
+use super::steps::{Past, State, Step, Steps, uses_store};
 
 /// The maximum number of changes whose subsets are tried as explanations of a value.
 const MAX_UNCERTAIN_CHANGES: usize = 7;
@@ -190,7 +190,15 @@ impl Search<'_> {
         };
         let seen = format!("the marked step {effect}");
 
+        // A merge can drop what no read shows, such as one of two adds of an element. A later request then only reveals it.
         let sender = step.event.from;
+        if sender.is_client() && self.follows_merge(step) {
+            let advice = format!(
+                "An earlier message to n{node} may have damaged its state without changing its value"
+            );
+            return Some((format!("{seen}. Now {sentence}. {advice}"), false));
+        }
+
         Some(match kind {
             MismatchKind::Contradiction => {
                 (format!("{seen}, which fails a check ({sentence})"), true)
@@ -210,6 +218,16 @@ impl Search<'_> {
                 };
                 (format!("{seen}. Now {sentence}{advice}"), is_sure)
             }
+        })
+    }
+
+    /// True if the node has received a message before this step that can have carried a change.
+    fn follows_merge(&self, step: &Step) -> bool {
+        let all = &self.steps.all;
+        let mut earlier = std::iter::successors(Some(step), |step| all.get(step.previous?));
+        earlier.any(|step| {
+            let sent_after = step.source.map(|source| &all[source].after.past);
+            sent_after.is_some_and(|past| !past.is_disjoint(&self.steps.changes))
         })
     }
 

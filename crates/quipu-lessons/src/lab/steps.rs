@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_harness::history::{Action, Operation, Run};
+use quipu_harness::workload::value_text;
 use quipu_node::Reply;
 use quipu_sim::{Endpoint, Probes, TraceEvent, TraceKind};
 
@@ -164,19 +165,6 @@ impl State {
     pub(crate) fn text(&self) -> Option<String> {
         self.value.as_ref().map(value_text)
     }
-}
-
-/// The value in the reply to a read. Sets are sorted, because some languages list them in random order.
-pub(crate) fn value_text(reply: &Reply) -> String {
-    let items = match reply {
-        Reply::Elements(items) => items.iter(),
-        Reply::Siblings { values, .. } => values.iter(),
-        _ => return reply.to_string().trim_start_matches("read_ok ").to_owned(),
-    };
-
-    let mut items: Vec<_> = items.map(ToString::to_string).collect();
-    items.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
-    format!("[{}]", items.join(", "))
 }
 
 /// True if a node of a traced run calls a key-value store.

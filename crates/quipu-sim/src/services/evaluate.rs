@@ -4,21 +4,22 @@ use quipu_node::{Answer, KvError, KvRequest, Value};
 
 /// The effect of a request on one state of the store.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Evaluation {
-    pub(super) answer: Result<Answer, KvError>,
+pub struct Evaluation {
+    /// The answer to the caller.
+    pub answer: Result<Answer, KvError>,
     /// The value put under the key, even if it was there already.
-    pub(super) put: Option<Value>,
+    pub put: Option<Value>,
 }
 
 impl Evaluation {
     /// Returns the key's new value if it differs from `stored`, the value before the request.
-    pub(super) fn changed_value(&self, stored: Option<&Value>) -> Option<&Value> {
+    pub fn changed_value(&self, stored: Option<&Value>) -> Option<&Value> {
         self.put.as_ref().filter(|put| Some(*put) != stored)
     }
 }
 
 /// Computes the effect of a request on a state in which its key holds `stored`.
-pub(super) fn evaluate(stored: Option<&Value>, request: &KvRequest) -> Evaluation {
+pub fn evaluate(stored: Option<&Value>, request: &KvRequest) -> Evaluation {
     match (request, stored) {
         (KvRequest::Read { .. }, Some(stored)) => Evaluation {
             answer: Ok(Answer::Value(stored.clone())),
@@ -59,7 +60,7 @@ pub(super) fn evaluate(stored: Option<&Value>, request: &KvRequest) -> Evaluatio
 }
 
 /// The key of a request. `None` for a timestamp request, which key-value stores do not serve.
-pub(super) const fn key_of(request: &KvRequest) -> Option<&Value> {
+pub const fn key_of(request: &KvRequest) -> Option<&Value> {
     match request {
         KvRequest::Read { key }
         | KvRequest::Write { key, .. }

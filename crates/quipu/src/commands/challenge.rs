@@ -1,6 +1,8 @@
 //! `quipu challenge`: runs a challenge of Gossip Glomers with its official options, and checks its goals.
 
 mod attempt;
+mod outcome;
+mod placement;
 mod progress;
 mod reliance;
 mod search;
@@ -8,29 +10,38 @@ mod seeds;
 mod shrink;
 mod story;
 
+use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
 use quipu_harness::history::{Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology};
+use quipu_lessons::grade::Found;
 use quipu_node::nodes::BuiltIn;
 
 use super::test::{NodeUnderTest, ProgramFlags, Repeat};
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::print_line;
-use crate::test_flags::{name_parser, program_name, push_option, random_seed, shell_command};
-use attempt::{Attempt, Outcome, Output};
+use crate::terminal::{Paint, print_line};
+use crate::test_flags::{name_parser, program_name, push_option, shell_command};
+use attempt::{Attempt, Output};
+use outcome::Outcome;
 use seeds::Tally;
+
+/// The seed without `--seed`. It is fixed, so that a program gets the same verdict each time.
+const DEFAULT_SEED: u64 = 1;
 
 /// Run a Gossip Glomers challenge and check its goals.
 ///
 /// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the
 /// challenge's text demands, such as the limits on messages and latency, and prints each goal beside the
-/// measured value. A challenge with partitions always gets one under load. Challenge 4 has two more runs: one
-/// restarts the nodes, and one provokes overlapping requests and stale reads. Short runs then place each of the
-/// challenge's faults at each message in turn. Challenge 4 ends by saying what the counter relies on.
+/// measured value. A challenge with partitions always gets one under load, and short runs that place each of its
+/// faults at each message in turn.
+///
+/// Challenge 4 begins with a search of every short execution, as in `quipu search`; in real time it runs only a few of
+/// them. It has two more runs: one restarts the nodes, and one provokes overlapping requests and stale reads. It ends
+/// by saying what the counter relies on.
 ///
 /// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
 /// results.
@@ -43,7 +54,7 @@ pub struct ChallengeCommand {
     /// A program that was given without --bin.
     #[arg(hide = true)]
     misplaced: Option<String>,
-    /// Seed of all random choices [default: random]
+    /// Seed of all random choices [default: 1]
     #[arg(long, requires = "challenge", allow_negative_numbers = true)]
     seed: Option<u64>,
     /// Run N seeds from --seed on, and show the first failure
@@ -68,6 +79,12 @@ pub struct ChallengeCommand {
     /// [default: store/WORKLOAD/challenge-NUMBER-NODE-SEED]
     #[arg(long, value_name = "DIR", requires = "challenge")]
     out: Option<PathBuf>,
+    /// Print every run, and go on after a short failure
+    ///
+    /// On a terminal, only runs that fail are printed otherwise. A short execution in which your program fails ends the
+    /// challenge, unless --verbose, --json or --seeds is given.
+    #[arg(long, short, requires = "challenge")]
+    verbose: bool,
     /// Print the results, or the list, as JSON
     #[arg(long)]
     json: bool,
@@ -115,7 +132,7 @@ impl ChallengeCommand {
             return self.list_challenges();
         };
 
-        let seed = self.seed.unwrap_or_else(random_seed);
+        let seed = self.seed.unwrap_or(DEFAULT_SEED);
         let workload = challenge.runs(seed)[0].workload;
         let node = self.node_or_solution(challenge);
         let subject = NodeUnderTest {
@@ -125,8 +142,11 @@ impl ChallengeCommand {
         subject.check(workload)?;
 
         interrupt::listen();
-        let (attempt, mut outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
-        let reliance = reliance::find(&attempt, &outcome);
+        let (attempt, mut outcome, tally) = self.grade(challenge, seed, subject)?;
+        // The class of a counter that has failed at once would only delay that news.
+        let reliance = outcome
+            .maelstrom
+            .and_then(|_| reliance::find(&attempt, &outcome));
         if interrupt::is_requested() && outcome.status == Status::Passed {
             outcome.status = Status::Interrupted;
         }
@@ -153,10 +173,22 @@ impl ChallengeCommand {
             return Ok(outcome.status);
         }
 
-        print_line("");
+        let is_overview = self.output() == Output::Failures && outcome.status == Status::Passed;
+        if is_overview {
+            let heading = format!(
+                "Challenge {challenge}: {}, seed {}",
+                challenge.title(),
+                attempt.seed
+            );
+            print_line(format!("{}\n", Paint::of_stdout().bold(&heading)));
+            outcome.overview().into_iter().for_each(print_line);
+        } else if outcome.maelstrom.is_some() || outcome.search.is_null() {
+            print_line("");
+        }
         if self.uses_built_in_solution() {
             print_line(format!(
-                "This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
+                "{}This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
+                if is_overview { "\n" } else { "" },
                 attempt.label(),
                 program_name()
             ));
@@ -173,7 +205,16 @@ impl ChallengeCommand {
                 directory.unwrap_or(".")
             ));
         }
-        let remarks = reliance.iter().flat_map(reliance::Finding::lines).collect();
+        let mut remarks: Vec<_> = reliance.iter().flat_map(reliance::Finding::lines).collect();
+        // The summary of a run names its page. The overview and a counterexample have no summary.
+        if is_overview || outcome.search["counterexample"].is_object() {
+            remarks.extend(
+                outcome
+                    .page
+                    .iter()
+                    .map(|page| format!("page         {}", page.display())),
+            );
+        }
         outcome
             .conclusion(challenge, remarks)
             .into_iter()
@@ -226,32 +267,109 @@ impl ChallengeCommand {
         }
     }
 
-    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
-    /// in virtual time, the deciding seed then runs again to write its files. A failure in either run counts.
+    const fn stops_early(&self) -> bool {
+        self.program.bin.is_some() && !self.verbose && !self.json && self.seeds.is_none()
+    }
+
+    fn output(&self) -> Output {
+        if self.json {
+            Output::Files
+        } else if self.verbose || !stdout().is_terminal() {
+            Output::Summary
+        } else {
+            Output::Failures
+        }
+    }
+
+    /// Grades the subject: first the search, then the run that failed last time, and then all runs.
     ///
     /// Returns the attempt that decides the result, its outcome, and with `--seeds` the counts over all seeds.
-    fn attempt_seeds<'a>(
+    fn grade<'a>(
         &self,
         challenge: Challenge,
-        first: u64,
+        seed: u64,
         subject: NodeUnderTest<'a>,
     ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
-        let out = self.out.as_deref();
-        let output = if self.json {
-            Output::Files
-        } else {
-            Output::Summary
+        let first = self.new_attempt(challenge, seed, subject);
+        let Some(mut searched) = search::run(&first, self.output())? else {
+            return self.attempt_seeds(seed, &|seed| self.new_attempt(challenge, seed, subject));
         };
+
+        let mut found = searched.take_urgent();
+        if let Some(found) = &found {
+            search::print(&first, found, self.output());
+        }
+        let new_attempt = |seed| Attempt {
+            is_searched: !subject.is_real_time(),
+            shrinks: found.is_none(),
+            ..self.new_attempt(challenge, seed, subject)
+        };
+
+        // A node that never answers would only make the long runs very slow.
+        let hangs = |found: &Found| found.counterexample.hangs && subject.program.bin.is_some();
+        let (attempt, mut outcome, tally) = match &found {
+            Some(found) if self.stops_early() || hangs(found) => {
+                (new_attempt(seed), first.begin(self.out.as_deref()), None)
+            }
+            _ => self.attempt_seeds(seed, &new_attempt)?,
+        };
+
+        if let Some(crash) = searched
+            .found
+            .take()
+            .filter(|_| outcome.status == Status::Passed)
+        {
+            search::print(&first, &crash, self.output());
+            found = Some(crash);
+        }
+        if outcome.status.is_finished() {
+            attempt.add_search(&searched, found.as_ref(), &mut outcome)?;
+        }
+        Ok((attempt, outcome, tally))
+    }
+
+    /// Repeats the run that failed in the last attempt of this program. Returns it if it fails again.
+    fn repeat_failure<'a>(
+        &self,
+        new_attempt: &dyn Fn(u64) -> Attempt<'a>,
+    ) -> Option<(Attempt<'a>, Outcome)> {
+        let usual = new_attempt(DEFAULT_SEED);
+        if !self.stops_early() || self.seed.is_some() || usual.subject.is_real_time() {
+            return None;
+        }
+        let (seed, index) = progress::failed_run(usual.challenge, &usual.label())?;
+        // The attempt begins with that run anyway.
+        if (seed, index) == (DEFAULT_SEED, 0) || index >= usual.runs.len() {
+            return None;
+        }
+
+        let attempt = new_attempt(seed);
+        let outcome = attempt.run_alone(index, self.out.as_deref());
+        (outcome.status != Status::Passed).then_some((attempt, outcome))
+    }
+
+    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
+    /// in virtual time, the deciding seed then runs again to write its files. A failure in either run counts.
+    fn attempt_seeds<'a>(
+        &self,
+        first: u64,
+        new_attempt: &dyn Fn(u64) -> Attempt<'a>,
+    ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
+        if let Some((attempt, outcome)) = self.repeat_failure(new_attempt) {
+            return Ok((attempt, outcome, None));
+        }
+
+        let out = self.out.as_deref();
+        let output = self.output();
         let Some(count) = self.seeds else {
-            let attempt = self.new_attempt(challenge, first, subject);
+            let attempt = new_attempt(first);
             let outcome = attempt.run(out, output, Repeat::Twice);
             return Ok((attempt, outcome, None));
         };
 
-        let attempts =
-            (0..count).map(|index| self.new_attempt(challenge, first.wrapping_add(index), subject));
+        let attempts = (0..count).map(|index| new_attempt(first.wrapping_add(index)));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
-        if !subject.is_real_time() && outcome.status != Status::Interrupted {
+        if !attempt.subject.is_real_time() && outcome.status != Status::Interrupted {
             // Run the seed again to write its files. If the program passes this time, the first failure still counts.
             let repeated = attempt.run(out, output, Repeat::Twice);
             if repeated.status != Status::Passed || outcome.status == Status::Passed {
@@ -293,6 +411,9 @@ impl ChallengeCommand {
             subject,
             command: shell_command(&args),
             runs,
+            stops_early: self.stops_early(),
+            is_searched: false,
+            shrinks: true,
         }
     }
 

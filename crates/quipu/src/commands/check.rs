@@ -15,7 +15,8 @@ use crate::terminal::print_line;
 
 /// Build and check your solution of a task or challenge.
 ///
-/// Works in a project of `quipu new`. The program runs in virtual time, under the faults of its task.
+/// Works in a project of `quipu new`. The program runs in virtual time, under the faults of its task: first every
+/// short execution, then long runs with fixed seeds. The same program always gets the same verdict.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -38,6 +39,9 @@ pub struct CheckCommand {
     /// Print the result as JSON
     #[arg(long, group = "mode")]
     json: bool,
+    /// Print the details of every run of a challenge
+    #[arg(long, short)]
+    verbose: bool,
     /// Number of seeds to run; a task counts as solved from 20 on [default: 20 for a task, 1 for a challenge]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     seeds: Option<u64>,
@@ -92,6 +96,7 @@ impl CheckCommand {
                     .map_or(Program::STEP_TIMEOUT, Duration::from_secs),
                 should_shrink: !self.no_shrink,
                 as_json: self.json,
+                is_verbose: self.verbose,
             };
             let status = if self.watch {
                 watch::watch(project, settings)?

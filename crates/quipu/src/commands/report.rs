@@ -182,8 +182,8 @@ impl RunReport<'_> {
         } = *self;
 
         let mut results = results::to_json(options, &labels.node, run, checked);
-        if !labels.is_virtual {
-            // This run cannot be repeated exactly, so the results include all that `quipu replay` prints.
+        if !labels.is_virtual || self.saved.is_none() {
+            // `quipu replay` cannot repeat this run, so the results include all that it prints.
             results["command"] = json!(labels.command);
             results["reasons"] = json!(checked.reasons(options.strict));
         }

@@ -1,13 +1,17 @@
-//! `quipu search`: checks every short execution of a counter over seq-kv, with every answer that the store may give.
+//! `quipu search`: checks every short execution. This file has the search of built-in counters, with every answer that
+//! `seq-kv` may give.
+
+pub(super) mod program;
 
 use std::fmt::Write;
 
 use clap::Args;
+use clap::builder::ArgPredicate;
 use quipu_harness::history::Workload;
 use quipu_harness::run::search::{
     Bounds, MAX_OPERATIONS, Property, Rule, SearchStats, Searched, Verdict, search, unlucky_seed,
 };
-use quipu_harness::text::counted;
+use quipu_harness::text::{counted, with_commas};
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use serde_json::{Value as Json, json};
 
@@ -17,8 +21,9 @@ use crate::interrupt;
 use crate::node_flags::{NodeFlags, SettingFlags, node_parser};
 use crate::server::build_node;
 use crate::terminal::{Paint, ProgressLine, now, print_line};
+use program::{CommonFlags, ProgramSearchFlags};
 
-/// Model-check a counter on seq-kv: try every short execution.
+/// Model-check your program or a built-in counter: try every short execution.
 ///
 /// Prints either the number of correct executions or the shortest counterexample. That is the one with the fewest
 /// client operations and, among those, the fewest steps.
@@ -33,8 +38,8 @@ pub struct SearchCommand {
     /// `definition` allows every answer that is sequentially consistent, `maelstrom` only those of Maelstrom's store.
     #[arg(long, value_name = "RULE")]
     store: Option<Rule>,
-    /// Number of nodes, each with one client
-    #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
+    /// Number of nodes, each with one client; 3 with --bin
+    #[arg(long, default_value_t = 2, default_value_if("bin", ArgPredicate::IsPresent, "3"), value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     nodes: u8,
     /// Maximum number of client operations; every combination of adds and reads is tried
     #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=MAX_OPERATIONS as i64))]
@@ -59,21 +64,26 @@ pub struct SearchCommand {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    program: ProgramSearchFlags,
 }
 
 const EXAMPLES: &str = "\
 The search tries every order in which messages may arrive, and every answer that the store may give. \
-The nodes `chain` and `versioned` must be linearizable. For the other nodes, a read must include every add that was acknowledged before it began.
+The nodes `chain` and `versioned` must be linearizable. For the other nodes, a read must include every add that was acknowledged before it began. \
+A program must end with the right value on all nodes.
 
 Examples:
+  quipu search --bin ./my-counter --faults kill,loss
+  quipu search -w or-set --bin python3 -- set.py
   quipu search
   quipu search --node cas --fence identity --from-zero --store maelstrom
   quipu search --node locked --store definition
   quipu search --node chain --nodes 3 --operations 3 --attempts 1
   quipu search --node cas --fence fresh --blind-retry --lose 1 --operations 3
 
-Exit codes: 0 correct within the bounds, 1 wrong, 2 more states than --states allows, 130 interrupted, \
-254 usage error, 255 crash. Without --node, 0 means that every row of the table has the expected verdict.";
+Exit codes: 0 correct within the bounds, 1 wrong, 2 a limit cut the search short, 130 interrupted, \
+254 usage error, 255 crash. Without --node and --bin, 0 means that every row of the table has the expected verdict.";
 
 /// One search: a node, the rule for the answers of the store, and the bounds.
 struct Case {
@@ -97,6 +107,21 @@ struct Outcome {
 impl SearchCommand {
     pub(crate) fn run(self) -> Result<Status, Exit> {
         interrupt::listen();
+        if let Some(bin) = &self.program.bin {
+            if self.settings != SettingFlags::default() {
+                return Err(Exit::usage(
+                    "--bin cannot be used with the settings of built-in nodes",
+                ));
+            }
+            let common = CommonFlags {
+                nodes: self.nodes.into(),
+                operations: self.operations.into(),
+                states: self.states,
+                as_json: self.json,
+            };
+            return self.program.run(bin, common);
+        }
+
         match self.node {
             Some(kind) => self.run_one(kind),
             None if self.from_zero || self.settings != SettingFlags::default() => {
@@ -466,29 +491,5 @@ impl Outcome {
             "sums-read": stats.reads,
             "counterexample": found,
         })
-    }
-}
-
-/// A number with commas between thousands.
-fn with_commas(number: u128) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_have_thousands_separators() {
-        let formatted = [0, 999, 1000, 12_345, 1_234_567].map(with_commas);
-        assert_eq!(formatted, ["0", "999", "1,000", "12,345", "1,234,567"]);
     }
 }

@@ -10,7 +10,7 @@ use std::{env, fs};
 use quipu_harness::check::Validity;
 use quipu_harness::history::Challenge;
 use quipu_harness::world::lockstep::{Program, Runtime};
-use quipu_lessons::grade::{self, Rules, Subject, Verdict};
+use quipu_lessons::grade::{self, Rules, Seeds, Subject, Verdict};
 use quipu_lessons::task::{Exercise, Task};
 use serde_json::{Value as Json, json};
 
@@ -32,6 +32,8 @@ pub(crate) struct Settings {
     pub(crate) should_shrink: bool,
     /// True if a challenge reports in JSON, and prints nothing.
     pub(crate) as_json: bool,
+    /// True if a challenge prints the details of every run.
+    pub(crate) is_verbose: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +86,7 @@ pub(crate) fn check(
 }
 
 /// Grades the program against a task. Prints the first failure at once, and writes the diagram of the shortest one
-/// to `.quipu/failure.html`.
+/// to `.quipu/failure.html`. The seed of a failed run is kept, and runs first in the next check.
 fn check_task(
     project: &Project,
     task: &Task,
@@ -117,11 +119,23 @@ fn check_task(
             interrupt::break_if_requested()
         }
     };
-    let grade = grade::grade(&subject, &rules, seeds, &mut watch, &on_failure);
+    // The file is only a hint, so it may be missing or damaged.
+    let failed_seed = project.private_file("failed-seed")?;
+    let first = fs::read_to_string(&failed_seed)
+        .ok()
+        .and_then(|text| text.trim().parse().ok());
+    let plan = Seeds {
+        count: seeds,
+        first,
+    };
+    let grade = grade::grade(&subject, &rules, plan, &mut watch, &on_failure);
     line.borrow().finish();
 
     if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
         return Ok(Outcome::new(CheckStatus::Interrupted, Vec::new()));
+    }
+    if grade.is_solved() {
+        let _ = fs::remove_file(&failed_seed);
     }
     if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
         return Ok(Outcome::new(CheckStatus::Unconfirmed, Vec::new()));
@@ -129,6 +143,10 @@ fn check_task(
 
     let mut lines = grade.lines();
     if let Verdict::Wrong(failure) = &grade.verdict {
+        if let Some(seed) = failure.seed {
+            fs::write(&failed_seed, format!("{seed}\n"))
+                .map_err(|error| file_error("write", &failed_seed, &error))?;
+        }
         let path = project.private_file("failure.html")?;
         fs::write(&path, &failure.page).map_err(|error| file_error("write", &path, &error))?;
         lines.extend([
@@ -164,6 +182,9 @@ fn check_challenge(
             "--step-timeout={}",
             settings.step_timeout.as_secs()
         ));
+    }
+    if settings.is_verbose {
+        command.arg("--verbose");
     }
     if settings.as_json {
         command.arg("--json").stdout(Stdio::piped());

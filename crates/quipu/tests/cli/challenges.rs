@@ -18,6 +18,10 @@ fn a_counter_of_real_processes_passes_challenge_4() {
         "{outcome:?}"
     );
     assert!(
+        outcome.stdout.contains("--virtual checks more"),
+        "{outcome:?}"
+    );
+    assert!(
         outcome.stdout.ends_with("Challenge 4 passed.\n"),
         "{outcome:?}"
     );
@@ -198,7 +202,7 @@ fn challenge_4_says_what_a_counter_relies_on_with_a_run_that_replays() {
 #[ignore = "slow: long simulation"]
 fn a_failure_is_followed_by_a_short_one_that_replays() {
     let dir = TempDir::new();
-    let outcome = dir.quipu("challenge 4 --seed 1 --node lossy");
+    let outcome = dir.quipu("challenge 4 --seed 5 --node cas");
     assert!(
         outcome.stdout.contains("The same kind of failure in"),
         "{outcome:?}"
@@ -217,17 +221,92 @@ fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
     let hasty = solution.replace("await change(cx, event.delta)", "change(cx, event.delta)");
     fs::write(dir.path("counter/node.js"), hasty).unwrap();
 
-    let outcome = dir.quipu("challenge 4 --seed 1 --virtual --bin counter/runtime/main.js");
+    let command = "challenge 4 --virtual --bin counter/runtime/main.js";
+    let outcome = dir.quipu(command);
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(outcome.line(">").ends_with("n0 crashes"), "{outcome:?}");
     assert!(
-        outcome
-            .line("fails when")
-            .starts_with("n0 is killed right after it sends `add_ok`"),
+        outcome.line("not met").contains("nodes are stateless"),
         "{outcome:?}"
     );
+    assert!(
+        outcome.line("Maelstrom").starts_with("not run"),
+        "{outcome:?}"
+    );
+    assert!(dir.read(outcome.line("page")).contains("n0 crashes"));
 
-    let replayed = dir.quipu(outcome.line("replay").strip_prefix("quipu").unwrap());
-    assert_eq!(replayed.line("missed"), outcome.line("missed"));
+    // The report for scripts also has the official run, whose directory must accept it.
+    let report = dir.quipu(&format!("{command} --json")).json();
+    assert_eq!(report["result"], "failed", "{report:#}");
+    assert_eq!(report["runs"][0]["options"]["time_limit"], 20, "{report:#}");
+    let failure = &report["placed-faults"]["failure"];
+    assert_eq!(failure["fault"], "n0 is killed", "{report:#}");
+
+    let replay = failure["command"].as_str().unwrap();
+    let replayed = dir.quipu(replay.strip_prefix("quipu").unwrap());
+    assert_eq!(replayed.code, Some(1), "{replayed:?}");
+    assert!(replayed.stdout.contains("n0 crashes"), "{replayed:?}");
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn a_lost_update_is_found_in_real_time_before_the_official_run() {
+    let node = format!("--bin {} -- node lossy", env!("CARGO_BIN_EXE_quipu"));
+    let outcome = TempDir::new().quipu(&format!("challenge 4 {node}"));
+
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(outcome.stdout.contains("in fixed schedules"), "{outcome:?}");
+    assert!(
+        outcome
+            .line("not met")
+            .contains("every add counts exactly once"),
+        "{outcome:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn on_a_terminal_a_passing_challenge_fits_one_screen() {
+    let dir = TempDir::new();
+    let on_terminal = |flags: &[&str]| {
+        let script = "import pty, sys; pty.spawn(sys.argv[1:])";
+        let command = [
+            "-c",
+            script,
+            env!("CARGO_BIN_EXE_quipu"),
+            "challenge",
+            "4",
+            "--node",
+            "versioned",
+        ];
+        run("python3", &[&command, flags].concat(), &dir.0).stdout
+    };
+
+    let overview = on_terminal(&[]);
+    assert!(overview.lines().count() <= 24, "{overview}");
+    for part in [
+        "met   ",
+        "searched",
+        "relies on",
+        "index.html",
+        "Challenge 4 passed.",
+    ] {
+        assert!(overview.contains(part), "{part}: {overview}");
+    }
+    assert!(on_terminal(&["--verbose"]).contains("run 3 of 3"));
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_run_that_failed_last_time_comes_first() {
+    let dir = TempDir::new();
+    dir.quipu("new 1 --lang js echo");
+
+    let command = "challenge 1 --virtual --bin echo/runtime/main.js";
+    assert_eq!(dir.quipu(&format!("{command} --seed 9")).code, Some(1));
+    let again = dir.quipu(command);
+    assert_eq!(again.code, Some(1), "{again:?}");
+    assert!(again.line("again").contains("--seed 9 "), "{again:?}");
 }
 
 #[test]

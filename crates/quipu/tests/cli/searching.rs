@@ -1,4 +1,4 @@
-//! `quipu search`: the table of all counters, one counterexample, and the JSON.
+//! `quipu search`: the table of all counters, one counterexample, the JSON, and the search of a program.
 
 use crate::TempDir;
 
@@ -93,4 +93,72 @@ fn more_states_than_allowed_give_no_verdict() {
     let outcome = dir.quipu("search --node chain --store definition --states 1000");
     assert_eq!(outcome.code, Some(2), "{outcome:?}");
     assert!(outcome.line("unknown").contains("--states"), "{outcome:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_program_gets_its_counterexample_or_its_coverage() {
+    let dir = TempDir::new();
+    dir.quipu("new or-set --lang python set");
+    let command = "search -w or-set --bin set/runtime/main.py --operations 2";
+
+    let wrong = dir.quipu(command);
+    assert_eq!(wrong.code, Some(1), "{wrong:?}");
+    assert!(wrong.line(">").contains("merge"), "{wrong:?}");
+    assert!(
+        wrong.line("Wrong:").contains("shows 7, although removes"),
+        "{wrong:?}"
+    );
+    let report = dir.quipu(&format!("{command} --json")).json();
+    assert!(report["counterexample"]["marked"].is_u64(), "{report:#}");
+
+    let solution = dir.quipu("check set --solution").stdout;
+    std::fs::write(dir.path("set/node.py"), solution).unwrap();
+    let right = dir.quipu(command);
+    assert_eq!(right.code, Some(0), "{right:?}");
+    assert!(
+        right.line("Right:").starts_with("no failure in all "),
+        "{right:?}"
+    );
+
+    let cut = dir.quipu(&format!("{command} --starts 15"));
+    assert_eq!(cut.code, Some(2), "{cut:?}");
+    assert!(
+        cut.line("Unknown:")
+            .contains("15 node starts cut the search short"),
+        "{cut:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_crash_in_one_execution_is_shown_with_the_way_to_it() {
+    let dir = TempDir::new();
+    dir.quipu("new 4 --lang python counter");
+    let solution = dir.quipu("check counter --solution").stdout;
+    let brittle = solution.replace(r#"!= "precondition-failed":"#, "== 1 / 0:");
+    std::fs::write(dir.path("counter/node.py"), brittle).unwrap();
+
+    let outcome = dir.quipu("search --bin counter/runtime/main.py");
+    assert_eq!(outcome.code, Some(255), "{outcome:?}");
+    assert!(
+        outcome.line(">").contains("n1 tries to change"),
+        "{outcome:?}"
+    );
+    assert!(outcome.stdout.contains("ZeroDivisionError"), "{outcome:?}");
+}
+
+#[test]
+fn a_search_that_is_not_offered_names_the_alternative() {
+    let dir = TempDir::new();
+    for (flags, hint) in [
+        ("-w kafka", "choose one of g-counter"),
+        ("-w cart --faults kill", "--nemesis kill"),
+        ("-w text --current-reads", "g-counter"),
+        ("--node cas", "cannot be used with"),
+    ] {
+        let outcome = dir.quipu(&format!("search --bin false {flags}"));
+        assert_eq!(outcome.code, Some(254), "{outcome:?}");
+        assert!(outcome.stderr.contains(hint), "{outcome:?}");
+    }
 }

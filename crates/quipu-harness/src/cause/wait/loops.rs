@@ -142,9 +142,12 @@ impl<'a> Wait<'_, 'a> {
             return None;
         };
 
-        let rereads = rpcs.iter().filter(|it| {
+        let reads = rpcs
+            .iter()
+            .filter(|it| it.is_read() && it.served_at > first.served_at);
+        let rereads = reads.clone().filter(|it| {
             let shows_it = it.observation.held.as_ref().is_none_or(|held| held == from);
-            it.is_read() && key_of(it) == Some(key) && it.served_at > first.served_at && shows_it
+            key_of(it) == Some(key) && shows_it
         });
 
         let node = self.op.node;
@@ -158,6 +161,11 @@ impl<'a> Wait<'_, 'a> {
                  n{node} {ending}"
             ),
             Some(_) if 2 * rereads.count() >= count => return None,
+            Some(latest) if 2 * reads.count() >= count => format!(
+                "Retry from an outdated value: n{node} read between its swaps, but sent the same {swap} {count} times, \
+                 although the key held {}; n{node} {ending}",
+                quoted(latest)
+            ),
             Some(latest) => format!(
                 "Retry without rereading: n{node} sent the same {swap} {count} times, although the key held {}; \
                  n{node} {ending}",

@@ -17,6 +17,7 @@
 //! | `quota` | the limits on a node's output |
 //! | `inspect` | the memory limit of a native program, and the reason why it hangs |
 //! | `scheduler` | the virtual clock, and the order of steps |
+//! | `stepped` | a single node that its caller steps by hand |
 //! | `affinity` | keeps a run on one core |
 //! | `escape` | the report about a program that cannot be simulated |
 //!
@@ -34,6 +35,7 @@ mod protocol;
 mod quota;
 mod runtime;
 mod scheduler;
+mod stepped;
 
 pub use escape::{Escape, EscapeSlot};
 pub use program::Program;

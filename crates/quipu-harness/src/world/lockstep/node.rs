@@ -177,6 +177,24 @@ impl Node {
         Ok(())
     }
 
+    /// Queues a line for the program's stdin.
+    pub(super) fn queue(&mut self, line: Vec<u8>) {
+        self.inbox.push_back(line);
+    }
+
+    /// True if the node runs, and has not received all lines yet.
+    pub(super) fn has_input(&self) -> bool {
+        self.host.is_some() && !self.inbox.is_empty()
+    }
+
+    /// The last lines of its stderr if the node has ended, and otherwise nothing.
+    pub(super) fn stderr_after_exit(&self) -> Vec<String> {
+        match self.host {
+            Some(_) => Vec::new(),
+            None => self.log.tail().lines(),
+        }
+    }
+
     /// The time of the node's next step, if it has one.
     pub(super) fn due(&self, now: Time) -> Option<Time> {
         if self.host.is_none() || self.is_paused {
@@ -280,7 +298,7 @@ impl Node {
 
     /// Ends the node and releases its host. A host whose answer to `start` is still unread cannot be reused, and is
     /// killed.
-    fn stop(&mut self) {
+    pub(super) fn stop(&mut self) {
         if let Some(mut host) = self.host.take()
             && !self.is_starting
             && self.program.runtime().is_reusable()
@@ -314,7 +332,7 @@ impl SharedNode {
 
 impl Process for SharedNode {
     fn write(&self, line: Vec<u8>) {
-        self.lock().inbox.push_back(line);
+        self.lock().queue(line);
     }
 
     fn end(&mut self) -> Option<ExitStatus> {

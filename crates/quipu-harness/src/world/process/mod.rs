@@ -24,12 +24,15 @@ mod probing;
 mod replies;
 mod routing;
 pub(crate) mod scheduler;
+mod scratch;
 pub(crate) mod slot;
 mod start;
+pub(super) mod stepped;
 pub(crate) mod tail;
 mod world;
 
 pub use launch::{Launch, LaunchError, LaunchErrorKind};
 pub use names::{NameError, NodeNames};
+pub use scratch::Scratch;
 pub use start::{ProcessConfig, StartError};
 pub use world::ProcessWorld;

@@ -16,6 +16,7 @@ mod kafka;
 mod lin_kv;
 mod lock;
 mod log;
+mod model_check;
 mod mv_register;
 mod node;
 mod or_set;

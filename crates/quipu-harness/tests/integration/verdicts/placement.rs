@@ -1,25 +1,22 @@
 //! Short runs: the faults that a search finds, the unusual nodes that it accepts, and what a counter relies on.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_harness::cause::account_for_overload;
 use quipu_harness::check::{Checked, GoalName, Validity};
-use quipu_harness::history::{
-    Challenge, CpuSample, CpuUse, Operation, Options, Plan, Run, SetupError,
-};
-use quipu_harness::run::placement::{FaultSearch, Promise, Trial};
+use quipu_harness::history::{Challenge, CpuSample, CpuUse, Options, Plan, Run, SetupError};
+use quipu_harness::run::placement::{FaultSearch, Trial};
 use quipu_harness::run::reliance::Reliance;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
-use quipu_node::{Event, Node, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
+use quipu_node::{Event, Node, Reply, Request, Time};
 use quipu_sim::TraceKind;
 
 use crate::verdicts::challenges::built_in;
 use crate::verdicts::log;
-use crate::verdicts::node::{map_replies, node};
+use crate::verdicts::node::node;
 use crate::verdicts::swap_counter::{Ack, Reads, swap_counter};
 
 fn execute(make: &MakeNode, options: &Options) -> Result<(Run, Checked), SetupError> {
@@ -44,22 +41,7 @@ fn challenge_4(seed: u64) -> FaultSearch {
     FaultSearch::of_challenge(&Challenge::Counter.runs(seed), false).expect("it has faults")
 }
 
-/// A strict search on a counter, as in a task of the course.
-fn task(promise: Promise) -> FaultSearch {
-    FaultSearch {
-        options: Options {
-            node_count: 3,
-            strict: true,
-            ..Options::default()
-        },
-        promises: vec![promise],
-        node_count: 2,
-        max_starts: 100,
-        is_repeatable: true,
-    }
-}
-
-fn named(name: &str) -> MakeNode {
+pub(crate) fn named(name: &str) -> MakeNode {
     let kind: BuiltIn = name.parse().expect("a built-in node");
     Arc::new(move || kind.build(&Settings::default()))
 }
@@ -232,105 +214,6 @@ fn the_solutions_of_the_challenges_with_faults_survive_them() {
 }
 
 #[test]
-fn a_delta_that_is_sent_once_survives_only_a_delay() {
-    let make =
-        node(|deltas, cx, event| log::replicate(deltas, cx, event, log::every_peer, log::sum));
-    let fault = |promise| fatal_fault(&task(promise), &make);
-
-    assert!(fault(Promise::Drops).is_some_and(|fault| fault.ends_with("is lost")));
-    assert!(fault(Promise::Duplicates).is_some_and(|fault| fault.contains("arrives again")));
-    assert_eq!(fault(Promise::Delays), None);
-}
-
-#[test]
-fn an_overwritten_total_is_read_before_the_next_gossip_repairs_it() {
-    let make = node(|totals: &mut BTreeMap<NodeId, i128>, cx, event| {
-        let own = totals.entry(cx.me().clone()).or_default();
-        match event {
-            Event::Request {
-                from,
-                request: Request::Add(delta),
-            } => {
-                *own += i128::from(delta);
-                cx.reply(from, Reply::AddOk);
-            }
-            Event::Request { from, .. } => cx.reply(from, Reply::Counter(totals.values().sum())),
-            Event::Peer {
-                from,
-                message: PeerMessage::Custom { content },
-            } => {
-                totals.insert(from, content.as_int().expect("a total"));
-            }
-            _ => {
-                let content = Value::Int(*own);
-                cx.send(&log::every_peer(cx)[0], PeerMessage::Custom { content });
-                cx.set_timer(Duration::from_millis(60), Timer::Round(0));
-            }
-        }
-    });
-
-    assert_eq!(fatal_fault(&task(Promise::Drops), &make), None);
-    assert!(
-        fatal_fault(&task(Promise::Delays), &make).is_some_and(|fault| fault.ends_with("late"))
-    );
-}
-
-#[test]
-fn an_update_arrives_between_a_message_and_its_acknowledgement() {
-    // The acknowledgement of an old total stops the retransmission of a newer one.
-    let make = node(
-        |(own, other, is_unsent): &mut (i128, i128, bool), cx, event| match event {
-            Event::Request {
-                from,
-                request: Request::Add(delta),
-            } => {
-                *own += i128::from(delta);
-                *is_unsent = true;
-                cx.reply(from, Reply::AddOk);
-            }
-            Event::Request { from, .. } => cx.reply(from, Reply::Counter(*own + *other)),
-            Event::Peer {
-                from,
-                message:
-                    PeerMessage::Custom {
-                        content: Value::Int(total),
-                    },
-            } => {
-                *other = total.max(*other);
-                cx.send(
-                    &from,
-                    PeerMessage::Custom {
-                        content: Value::Null,
-                    },
-                );
-            }
-            Event::Peer { .. } => *is_unsent = false,
-            _ => {
-                if *is_unsent {
-                    let content = Value::Int(*own);
-                    cx.send(&log::every_peer(cx)[0], PeerMessage::Custom { content });
-                }
-                cx.set_timer(Duration::from_millis(190), Timer::Round(0));
-            }
-        },
-    );
-
-    let mut search = task(Promise::Drops);
-    search.options.node_count = 2;
-    let trial = failure(&search, &make).expect("a failure");
-    assert_eq!(trial.options.placed_fault(), None);
-    assert_eq!(
-        trial
-            .run
-            .history
-            .iter()
-            .filter_map(Operation::delta)
-            .collect::<Vec<_>>(),
-        [1, 2]
-    );
-}
-
-#[test]
 fn ids_from_a_clock_in_milliseconds_collide() {
     let make = node(|(): &mut (), cx, event| {
         if let Event::Request { from, .. } = event {
@@ -347,9 +230,13 @@ fn ids_from_a_clock_in_milliseconds_collide() {
 }
 
 #[test]
-fn a_node_that_needs_the_full_cluster_gets_it() {
-    let make = map_replies(NodeKind::Gossip, |(), cx, reply| {
-        (cx.nodes().len() == 3).then_some(reply)
+fn a_value_that_is_broadcast_once_is_lost_with_its_message() {
+    let make = node(|values, cx, event| {
+        log::replicate(values, cx, event, log::every_peer, |log| {
+            Reply::Messages(log.into())
+        });
     });
-    assert_eq!(fatal_fault(&task(Promise::Drops), &make), None);
+    let runs = Challenge::FaultTolerantBroadcast.runs(1);
+    let search = FaultSearch::of_challenge(&runs, false).expect("it has faults");
+    assert!(fatal_fault(&search, &make).is_some_and(|fault| fault.ends_with("is lost")));
 }

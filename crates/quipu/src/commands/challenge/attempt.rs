@@ -1,21 +1,26 @@
 //! One attempt at a challenge: its runs with one seed, and the verdict on all of them.
 //!
 //! An *official* run has the options of the challenge's own Maelstrom test. An *extra* run ([`ExtraRun`]) provokes a
-//! bug that those find only by luck. A [`Goal`] is one requirement, with its verdict.
+//! bug that those find only by luck. Short executions come before both, because they fail fast and explain best.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_harness::check::{Checked, FindingName, Goal, GoalName, ReadCheckName, Validity};
+use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{Challenge, ExtraRun, Options, Run};
-use quipu_harness::report::results;
 use quipu_harness::run::placement::FaultSearch;
+use quipu_lessons::grade::{Found, Searched};
 use serde_json::{Value as Json, json};
 
-use super::{search, shrink};
+use super::outcome::Outcome;
+use super::{placement, search, shrink};
 use crate::commands::report::{Style, run_dir_path};
 use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
 use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, eprint_line, print_line};
+
+/// The subdirectory of a short run with a placed fault.
+const PLACED_FAULT: &str = "placed-fault";
 
 /// The runs of a challenge with one seed.
 pub(super) struct Attempt<'a> {
@@ -25,6 +30,12 @@ pub(super) struct Attempt<'a> {
     /// The shell command that repeats the attempt.
     pub command: String,
     pub runs: Vec<Options>,
+    /// True if a short execution that fails ends the attempt. Otherwise the long runs follow, for Maelstrom's verdict.
+    pub stops_early: bool,
+    /// True if the search of all short executions replaces the short runs with placed faults.
+    pub is_searched: bool,
+    /// True if a failed official run is shrunk. A counterexample of the search makes that unnecessary.
+    pub shrinks: bool,
 }
 
 /// The output of each run.
@@ -32,105 +43,157 @@ pub(super) struct Attempt<'a> {
 pub(super) enum Output {
     /// Its files and its summary.
     Summary,
+    /// Its files, and its summary only if it has not passed.
+    Failures,
     /// Its files, and a heading on stderr.
     Files,
     /// Nothing but the logs of its nodes.
     Nothing,
 }
 
-/// The result of an attempt.
-pub(super) struct Outcome {
-    pub status: Status,
-    /// The error that ended the attempt early.
-    pub error: Option<Exit>,
-    /// The verdict of Maelstrom's checks on the official runs. `None` if none of them was finished.
-    pub maelstrom: Option<Validity>,
-    /// The goals that were missed or could not be checked, each once.
-    pub unmet: Vec<Goal>,
-    /// True if an overloaded machine has left a run without a verdict.
-    was_overloaded: bool,
-    /// The results of the runs.
-    results: Vec<Json>,
-    /// The directory whose subdirectories hold the short runs. They stay out of `store/latest`, which scripts read.
-    pub directory: PathBuf,
-    /// The result of the search with placed faults, or null if there was none.
-    search: Json,
+impl Output {
+    /// The output of a run that has not passed.
+    pub(super) const fn after_failure(self) -> Self {
+        match self {
+            Self::Failures => Self::Summary,
+            output => output,
+        }
+    }
 }
 
 impl Attempt<'_> {
-    /// Executes the runs, until one crashes or is interrupted. Skips the extra runs once a history was not valid.
-    /// If all are valid, the search with placed faults follows.
-    ///
-    /// `out` replaces the default directory. `repeat` applies only to the first run.
+    /// Executes the runs, until one crashes or is interrupted. `out` replaces the default directory. `repeat` applies
+    /// only to the last run: any run with a load shows whether a program is deterministic.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
-        let mut outcome = Outcome {
-            status: Status::Passed,
-            error: None,
-            maelstrom: None,
-            unmet: Vec::new(),
-            was_overloaded: false,
-            results: Vec::new(),
-            directory: out.map_or_else(|| self.directory(None, 0), Path::to_owned),
-            search: Json::Null,
-        };
-        let mut worst = Validity::Valid;
-        let mut has_invalid_history = false;
+        let mut outcome = self.begin(out);
+        // In real time, short runs take longer than the official one.
+        let places_faults_first = self.stops_early && !self.subject.is_real_time();
 
+        if places_faults_first {
+            outcome.attempt(|outcome| self.place_faults(output, outcome));
+        }
+        outcome.attempt(|outcome| self.run_long(out, output, repeat, outcome));
+        if !places_faults_first {
+            outcome.attempt(|outcome| self.place_faults(output, outcome));
+        }
+        outcome
+    }
+
+    /// Executes only the run with this index, and prints it only if it fails.
+    pub(super) fn run_alone(&self, index: usize, out: Option<&Path>) -> Outcome {
+        let mut outcome = self.begin(out);
+        outcome.attempt(|outcome| {
+            let tested = self.run_one(
+                index,
+                &self.directory(out, index),
+                Output::Failures,
+                Repeat::Once,
+            )?;
+            outcome.record_run(Some(index), &self.runs[index], &tested);
+            shrink::print_shortest(self.subject, &tested, &outcome.directory.join("shrunk"));
+            Ok(())
+        });
+        outcome
+    }
+
+    /// An outcome without runs. Removes the short failures of an earlier attempt, which would mislead.
+    pub(super) fn begin(&self, out: Option<&Path>) -> Outcome {
+        let directory = out.map_or_else(|| self.directory(None, 0), Path::to_owned);
+        for name in [search::DIRECTORY, PLACED_FAULT] {
+            let earlier = directory.join(name);
+            if earlier.join("node-logs").is_dir() {
+                let _ = fs::remove_dir_all(earlier);
+            }
+        }
+        Outcome::new(directory)
+    }
+
+    /// Adds the result of the search to an outcome, and saves its counterexample.
+    pub(super) fn add_search(
+        &self,
+        searched: &Searched,
+        found: Option<&Found>,
+        outcome: &mut Outcome,
+    ) -> Result<(), Exit> {
+        outcome.search = searched.coverage.to_json();
+        outcome.search["counterexample"] = Json::Null;
+        if self.is_searched {
+            outcome.placed_faults =
+                json!({ "tried": searched.coverage.faults, "skipped": 0, "failure": null });
+        }
+        let Some(found) = found else {
+            outcome
+                .searched
+                .splice(0..0, search::coverage_lines(self, searched));
+            return Ok(());
+        };
+
+        let (tested, report) =
+            search::save(self, found, &outcome.directory.join(search::DIRECTORY))?;
+        outcome.record_run(None, &found.counterexample.options, &tested);
+        outcome.page = Some(tested.dir.path().join("index.html"));
+        if let Some(fault) = found
+            .counterexample
+            .faults
+            .last()
+            .filter(|_| self.is_searched)
+        {
+            outcome.placed_faults["failure"] =
+                json!({ "fault": fault, "command": report["command"] });
+        }
+        outcome.search["counterexample"] = report;
+        Ok(())
+    }
+
+    /// Executes the official and the extra runs. Skips the extra runs once a history was not valid.
+    fn run_long(
+        &self,
+        out: Option<&Path>,
+        output: Output,
+        repeat: Repeat,
+        outcome: &mut Outcome,
+    ) -> Result<(), Exit> {
+        let mut has_invalid_history = false;
         for (index, options) in self.runs.iter().enumerate() {
             // An extra run would show the same failure again, under a misleading name.
             if options.extra_run.is_some() && has_invalid_history {
                 break;
             }
 
-            let repeat = if index == 0 { repeat } else { Repeat::Once };
-            let tested = match self.run_one(index, &self.directory(out, index), output, repeat) {
-                Ok(tested) => tested,
-                Err(error) => {
-                    return Outcome {
-                        status: Status::Crashed,
-                        error: Some(error),
-                        ..outcome
-                    };
-                }
-            };
-
-            outcome.record_run(options, &tested);
-            let status = tested.report(options).status();
-            if !status.is_finished() {
-                return Outcome { status, ..outcome };
+            let is_last = index + 1 == self.runs.len();
+            let repeat = if is_last { repeat } else { Repeat::Once };
+            let tested = self.run_one(index, &self.directory(out, index), output, repeat)?;
+            outcome.record_run(Some(index), options, &tested);
+            if !outcome.status.is_finished() {
+                break;
             }
 
             let checked = &tested.checked;
-            if output == Output::Summary && !has_invalid_history {
+            if output.after_failure() == Output::Summary && !has_invalid_history && self.shrinks {
                 shrink::print_shortest(self.subject, &tested, &outcome.directory.join("shrunk"));
             }
-            worst = worst.max(checked.verdict);
             has_invalid_history |=
                 checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
-
-        outcome.status = worst.into();
-        if worst == Validity::Valid
-            && let Err(error) = self.place_faults(output, &mut outcome)
-        {
-            outcome.status = Status::Crashed;
-            outcome.error = Some(error);
-        }
-        outcome
+        Ok(())
     }
 
-    /// Searches with placed faults if the challenge has faults, and adds the result to `outcome`.
+    /// Places faults in short runs if the challenge has faults, and adds the result to `outcome`.
     fn place_faults(&self, output: Output, outcome: &mut Outcome) -> Result<(), Exit> {
-        let Some(plan) = FaultSearch::of_challenge(&self.runs, self.subject.is_real_time()) else {
+        let plan = FaultSearch::of_challenge(&self.runs, self.subject.is_real_time());
+        let Some(plan) = plan.filter(|_| !self.is_searched) else {
             return Ok(());
         };
 
-        let directory = outcome.directory.join("placed-fault");
-        let found = search::run(self, &plan, &directory, output)?;
-        outcome.search = found.report;
+        let found = placement::run(self, &plan, &outcome.directory.join(PLACED_FAULT), output)?;
+        outcome.placed_faults = found.report;
+        outcome.searched.extend(
+            found
+                .coverage
+                .map(|clause| format!("short runs   {clause}")),
+        );
         if let Some((options, tested)) = found.failure {
-            outcome.record_run(&options, &tested);
-            outcome.status = tested.report(&options).status();
+            outcome.record_run(None, &options, &tested);
         }
         Ok(())
     }
@@ -162,7 +225,8 @@ impl Attempt<'_> {
             "seed": self.seed,
             "command": self.command,
             "runs": outcome.results,
-            "placed-faults": outcome.search,
+            "search": outcome.search,
+            "placed-faults": outcome.placed_faults,
         })
     }
 
@@ -185,28 +249,31 @@ impl Attempt<'_> {
             heading = format!("{heading} (run {} of {})", index + 1, self.runs.len());
         }
 
-        match output {
-            Output::Summary => {
-                print_line(format!(
-                    "{}{}",
-                    if index > 0 { "\n" } else { "" },
-                    Paint::of_stdout().bold(&heading)
-                ));
-                if let Some(text) = options.extra_run.and_then(description) {
-                    print_line(text);
-                }
-                print_line("");
+        let print_heading = || {
+            let gap = if index > 0 { "\n" } else { "" };
+            print_line(format!("{gap}{}", Paint::of_stdout().bold(&heading)));
+            if let Some(text) = options.extra_run.and_then(description) {
+                print_line(text);
             }
-            Output::Files => eprint_line(heading),
-            Output::Nothing => {}
+            print_line("");
+        };
+        match output {
+            Output::Summary => print_heading(),
+            Output::Files => eprint_line(&heading),
+            Output::Failures | Output::Nothing => {}
         }
 
         let tested = self
             .subject
             .run_as(self.command.clone(), options, Some(directory), repeat)?;
+        let report = tested.report(options);
         match output {
-            Output::Summary => drop(tested.report(options).write_and_print(Style::Goals)?),
-            Output::Files => drop(tested.report(options).write()?),
+            Output::Summary => drop(report.write_and_print(Style::Goals)?),
+            Output::Failures if report.status() != Status::Passed => {
+                print_heading();
+                report.write_and_print(Style::Goals)?;
+            }
+            Output::Failures | Output::Files => drop(report.write()?),
             Output::Nothing => {}
         }
         Ok(tested)
@@ -242,103 +309,6 @@ impl Attempt<'_> {
     }
 }
 
-impl Outcome {
-    /// Returns the last lines of the output: both verdicts, the unmet goals with advice, `remarks`, and the result.
-    pub(super) fn conclusion(&self, challenge: Challenge, remarks: Vec<String>) -> Vec<String> {
-        let (validity, result) = match self.status {
-            Status::Passed => (Validity::Valid, "passed"),
-            Status::Failed => (Validity::Invalid, "failed"),
-            Status::Unknown if self.was_overloaded => (
-                Validity::Unknown,
-                "has no verdict: this machine was overloaded. Close other programs, or add --virtual",
-            ),
-            Status::Unknown => (Validity::Unknown, "has no verdict: a run was inconclusive"),
-            Status::Interrupted | Status::Terminated => (Validity::Unknown, "was interrupted"),
-            Status::Crashed => (Validity::Invalid, "failed: a node crashed"),
-        };
-
-        let mut lines = Vec::new();
-        if let Some(maelstrom) = self.maelstrom
-            && self.status.is_finished()
-        {
-            lines.push(format!(
-                "Maelstrom    {}, by its own checks of the official test",
-                maelstrom.word()
-            ));
-            lines.push(format!(
-                "Quipu        {}, by all goals of the challenge",
-                validity.word()
-            ));
-        }
-
-        let unmet: &[Goal] = if self.status == Status::Interrupted {
-            &[]
-        } else {
-            &self.unmet
-        };
-        for goal in unmet {
-            let is_missed = goal.validity == Some(Validity::Invalid);
-            lines.push(format!(
-                "{:<12} {}",
-                if is_missed { "not met" } else { "not checked" },
-                goal.quoted()
-            ));
-            if is_missed && let Some(advice) = advice(goal.name) {
-                lines.push(format!("{:13}{advice}", ""));
-            }
-        }
-        lines.extend(remarks);
-        lines.push(
-            Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {result}.")),
-        );
-        lines
-    }
-
-    /// Adds a finished run.
-    fn record_run(&mut self, options: &Options, tested: &CompletedTest) {
-        let CompletedTest {
-            labels,
-            run,
-            checked,
-            dir,
-            ..
-        } = tested;
-        if options.extra_run.is_none() {
-            self.maelstrom = self.maelstrom.max(Some(checked.maelstrom));
-        }
-
-        for goal in &checked.goals {
-            let is_listed =
-                |listed: &Goal| listed.name == goal.name && listed.validity == goal.validity;
-            if goal.validity > Some(Validity::Valid) && !self.unmet.iter().any(is_listed) {
-                self.unmet.push(goal.clone());
-            }
-        }
-
-        let all = results::to_json(options, &labels.node, run, checked);
-        let mut result = json!({
-            "result": tested.report(options).status().name(),
-            "directory": dir.path().display().to_string(),
-            "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
-        });
-        for name in [
-            "valid?",
-            "maelstrom-valid?",
-            "options",
-            "fault-counts",
-            "failure-kinds",
-        ] {
-            result[name] = all[name].clone();
-        }
-        let mut findings = checked.findings.iter();
-        if let Some(overload) = findings.find(|finding| finding.name == FindingName::Overload) {
-            result[overload.name.as_str()] = overload.to_json();
-            self.was_overloaded |= overload.validity == Validity::Unknown;
-        }
-        self.results.push(result);
-    }
-}
-
 /// Describes a run that Maelstrom does not have.
 const fn description(run: ExtraRun) -> Option<&'static str> {
     Some(match run {
@@ -352,43 +322,5 @@ const fn description(run: ExtraRun) -> Option<&'static str> {
             "Transactions often write the same register twice, and messages overtake each other."
         }
         ExtraRun::IdleReader | ExtraRun::Short(_) => return None,
-    })
-}
-
-/// Returns the usual fix for a missed goal, unless the goal's own text implies it.
-const fn advice(goal: GoalName) -> Option<&'static str> {
-    Some(match goal {
-        GoalName::SeqKvRequests => "Keep the count in seq-kv, not in memory or in another store.",
-        GoalName::Stateless => {
-            "Store each add, and await the store's answer, before `add_ok`. Do not overwrite a key at `init`, or with a total from memory."
-        }
-        GoalName::OverlappingRequests => {
-            "A node may receive an add while it still waits for the store on behalf of another."
-        }
-        GoalName::FreshReads => {
-            "seq-kv may return an old value at any time, until the node changes something in the store."
-        }
-        GoalName::ReadCheck(ReadCheckName::OwnWrites) => {
-            "Execute the operations of a transaction in order, each on the result of those before it."
-        }
-        GoalName::ReadCheck(ReadCheckName::WritesKept) => {
-            "Store the last write of each register before you reply."
-        }
-        GoalName::ReadCheck(ReadCheckName::WriteCycles) => {
-            "Give all writes of a transaction one version, and apply them in one step."
-        }
-        GoalName::SingleFault => {
-            "Repeat a message until it is acknowledged, and make a repeated or late message harmless."
-        }
-        GoalName::Timing => {
-            "Two requests can arrive at the same moment, and a request can arrive while the node waits for an answer."
-        }
-        GoalName::Recovery => {
-            "Never wait without a timeout: an answer may be lost, and a killed node releases no lock."
-        }
-        GoalName::CommittedReads => {
-            "Send all writes of a transaction in one message, and apply them in one step."
-        }
-        _ => return None,
     })
 }

@@ -39,6 +39,17 @@ pub(super) fn save(challenge: Challenge, report: &Json) {
     }
 }
 
+/// The seed and the index of the first run that failed in the last attempt, if `node` made that attempt.
+pub(super) fn failed_run(challenge: Challenge, node: &str) -> Option<(u64, usize)> {
+    let last = load(challenge).filter(|last| last["node"] == node)?;
+    let mut runs = last["runs"].as_array()?.iter();
+    let failed = runs.find(|run| run["result"] == Status::Failed.name())?;
+    Some((
+        last["seed"].as_u64()?,
+        failed["index"].as_u64()?.try_into().ok()?,
+    ))
+}
+
 /// Prints all challenges with their last results.
 pub(super) fn print_list(as_json: bool) {
     if as_json {

@@ -6,14 +6,19 @@ use quipu_harness::history::Challenge;
 use quipu_harness::run::reliance::Reliance;
 use serde_json::{Value as Json, json};
 
-use super::attempt::{Attempt, Outcome};
+use super::attempt::Attempt;
+use super::outcome::Outcome;
 use super::story::replay_command;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 
+const OVERLOADED: &str = "The counter failed while this machine was overloaded, which can make its requests time out. \
+                          Close other programs, or add --virtual.";
+
 /// The class of a counter, with the run that shows it.
 pub(super) struct Finding {
-    reliance: Reliance,
+    /// `None` if the run has failed on an overloaded machine.
+    reliance: Option<Reliance>,
     sentence: String,
     directory: PathBuf,
     /// The command that shows the run.
@@ -24,7 +29,10 @@ impl Finding {
     /// The finding as lines of a summary.
     pub(super) fn lines(&self) -> [String; 3] {
         [
-            format!("relies on    {}", self.reliance.name()),
+            format!(
+                "relies on    {}",
+                self.reliance.map_or("unknown", Reliance::name)
+            ),
             format!("{:13}{}", "", self.sentence),
             format!("{:13}See the run: {}", "", self.command),
         ]
@@ -62,17 +70,28 @@ fn classify(attempt: &Attempt<'_>, outcome: &Outcome) -> Result<Option<Finding>,
     let is_true = |reliance: &Reliance| {
         outcome.status == Status::Passed || *reliance != Reliance::SequentialConsistency
     };
-    Ok(reliance.filter(is_true).map(|reliance| Finding {
+    let reliance = reliance.filter(is_true);
+    let sentence = match reliance {
+        Some(reliance) => reliance.sentence(&tested.run, &tested.checked),
+        None if Reliance::is_hidden_by_overload(&tested.checked) => OVERLOADED.to_owned(),
+        None => return Ok(None),
+    };
+    Ok(Some(Finding {
         reliance,
-        sentence: reliance.sentence(&tested.run, &tested.checked),
+        sentence,
         directory,
         command: replay_command(&tested),
     }))
 }
 
-/// Adds the fields `relies_on` and `relies_on_run` to a report. They are null without a finding.
+/// Adds the fields `relies_on` and `relies_on_run` to a report. Both are null without a finding, and the
+/// first is also null after an overload.
 pub(super) fn add_to_report(finding: Option<&Finding>, report: &mut Json) {
-    report["relies_on"] = json!(finding.map(|finding| finding.reliance.name()));
+    report["relies_on"] = json!(
+        finding
+            .and_then(|finding| finding.reliance)
+            .map(Reliance::name)
+    );
     report["relies_on_run"] = finding.map_or(Json::Null, |finding| {
         json!({
             "sentence": finding.sentence,

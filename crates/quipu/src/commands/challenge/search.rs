@@ -1,111 +1,122 @@
-//! Runs and reports a challenge's search with placed faults.
+//! Runs and reports the search of all short executions, with which challenge 4 begins.
 
-use std::fs;
 use std::path::Path;
 
-use quipu_harness::history::Options;
-use quipu_harness::run::placement::{FaultSearch, Promise, Searched};
-use quipu_harness::text::counted;
+use quipu_harness::model_check::{Limits, Spec};
+use quipu_lessons::grade::{Found, Searched};
 use serde_json::{Value as Json, json};
 
 use super::attempt::{Attempt, Output};
-use super::story;
-use crate::commands::report::Style;
+use super::story::replay_command;
+use crate::commands::report::create_run_dir;
+use crate::commands::search::program::search_with_progress;
 use crate::commands::test::CompletedTest;
 use crate::exit::Exit;
 use crate::terminal::{Paint, eprint_line, print_line};
 
-/// The result of a search.
-pub(super) struct Found {
-    /// Its part of the attempt's JSON report.
-    pub report: Json,
-    /// The run that failed or was interrupted.
-    pub failure: Option<(Options, CompletedTest)>,
+/// The subdirectory of a counterexample.
+pub(super) const DIRECTORY: &str = "search";
+
+/// Searches the executions of the attempt's node. Returns `None` if the challenge has no search, or if it was
+/// interrupted.
+pub(super) fn run(attempt: &Attempt<'_>, output: Output) -> Result<Option<Searched>, Exit> {
+    let official = &attempt.runs[0];
+    let Some(spec) = Spec::of_challenge(official) else {
+        return Ok(None);
+    };
+    let Some(launcher) = attempt.subject.launcher(official)? else {
+        return Ok(None);
+    };
+
+    match output {
+        Output::Summary => print_heading(attempt),
+        Output::Files => eprint_line(heading(attempt)),
+        Output::Failures | Output::Nothing => {}
+    }
+    let searched = search_with_progress(&*launcher, &attempt.label(), &spec, Limits::QUICK)?;
+    if let Some(searched) = searched
+        .as_ref()
+        .filter(|it| it.found.is_none() && output == Output::Summary)
+    {
+        coverage_lines(attempt, searched)
+            .into_iter()
+            .for_each(print_line);
+        print_line("");
+    }
+    Ok(searched)
 }
 
-/// Searches in `directory`, which remains only if a run fails.
-pub(super) fn run(
+/// Says what a search without a failure has covered, in lines of a summary.
+pub(super) fn coverage_lines(attempt: &Attempt<'_>, searched: &Searched) -> Vec<String> {
+    let mut clauses = searched.coverage.clauses();
+    if attempt.subject.is_real_time() {
+        clauses.push(
+            "--virtual checks more: every short execution, with stale answers and kills".into(),
+        );
+    }
+    let labels = std::iter::once("searched").chain(std::iter::repeat(""));
+    labels
+        .zip(clauses)
+        .map(|(label, clause)| format!("{label:<12} {clause}"))
+        .collect()
+}
+
+/// Prints the story of a counterexample, unless the output is for programs.
+pub(super) fn print(attempt: &Attempt<'_>, found: &Found, output: Output) {
+    if output == Output::Failures {
+        print_heading(attempt);
+    }
+    if output.after_failure() == Output::Summary {
+        found.failure.lines().into_iter().for_each(print_line);
+        print_line("");
+    }
+}
+
+/// Writes the files of a counterexample. Returns them with its part of the attempt's JSON report.
+pub(super) fn save(
     attempt: &Attempt<'_>,
-    search: &FaultSearch,
+    found: &Found,
     directory: &Path,
-    output: Output,
-) -> Result<Found, Exit> {
-    announce(attempt, search, output);
-    let mut last = None;
-    let searched = search.run(&mut |options| attempt.run_short(options, directory, &mut last))?;
-    let mut report =
-        json!({ "tried": searched.tried, "skipped": searched.skipped, "failure": null });
+) -> Result<(CompletedTest, Json), Exit> {
+    let Found {
+        counterexample,
+        failure,
+        ..
+    } = found;
+    let options = &counterexample.options;
+    let mut labels = attempt.subject.labels(options, attempt.command.clone())?;
+    labels.has_logs = false;
 
-    let Some((options, tested)) = last.filter(|_| searched.failure.is_some()) else {
-        // Leftover logs do not affect the verdict.
-        let _ = fs::remove_dir_all(directory);
-        if output == Output::Summary {
-            print_line(format!("searched     {}", describe_success(&searched)));
-        }
-        return Ok(Found {
-            report,
-            failure: None,
-        });
+    let tested = CompletedTest {
+        labels,
+        run: counterexample.run.clone(),
+        checked: counterexample.checked.clone(),
+        saved: None,
+        dir: create_run_dir(Some(directory), options, "")?,
     };
+    tested.report(options).write()?;
+    // This page leaves out the messages that explain nothing.
+    tested
+        .dir
+        .write("index.html", &failure.page)
+        .map_err(Exit::crash)?;
 
-    let fault = tested.run.describe_placed_fault(&options);
-    if !tested.run.interrupted {
-        report["failure"] = json!({ "fault": fault, "command": story::replay_command(&tested) });
-        if output == Output::Summary {
-            print_line(format!(
-                "fails when   {}",
-                fault
-                    .as_deref()
-                    .unwrap_or("requests have this timing, without any fault")
-            ));
-            story::print(&tested);
-            print_line("");
-        }
-    }
-
-    match output {
-        Output::Summary => drop(tested.report(&options).write_and_print(Style::Goals)?),
-        Output::Files => drop(tested.report(&options).write()?),
-        Output::Nothing => {}
-    }
-    Ok(Found {
-        report,
-        failure: Some((options, tested)),
-    })
+    let mut report = crate::commands::search::program::describe(found);
+    report["directory"] = json!(directory.display().to_string());
+    report["command"] = json!(replay_command(&tested));
+    Ok((tested, report))
 }
 
-fn announce(attempt: &Attempt<'_>, search: &FaultSearch, output: Output) {
+fn heading(attempt: &Attempt<'_>) -> String {
     let challenge = attempt.challenge;
-    let heading = format!(
-        "Challenge {challenge}: {}, in short runs with one fault each",
-        challenge.title()
-    );
-    let describe = |promise: &Promise| match promise {
-        Promise::Kills => "A node is killed after each of its messages in turn.",
-        Promise::Drops => "Each message between nodes is lost in turn.",
-        Promise::Duplicates => "Each message between nodes is duplicated in turn.",
-        Promise::Delays => "Each message between nodes is delayed in turn.",
-        Promise::StoreDelays => "Each request to a store is delayed in turn.",
+    let part = if attempt.subject.is_real_time() {
+        "in fixed schedules"
+    } else {
+        "in every short execution"
     };
-
-    match output {
-        Output::Summary => {
-            let faults: Vec<_> = search.promises.iter().map(describe).collect();
-            print_line(format!("\n{}", Paint::of_stdout().bold(&heading)));
-            print_line(format!("{}\n", faults.join(" ")));
-        }
-        Output::Files => eprint_line(heading),
-        Output::Nothing => {}
-    }
+    format!("Challenge {challenge}: {}, {part}", challenge.title())
 }
 
-fn describe_success(searched: &Searched) -> String {
-    let faults = counted(searched.tried + searched.skipped, "fault");
-    match (searched.tried, searched.skipped) {
-        (0, 0) => "nothing, because the nodes sent each other no message".into(),
-        (_, 0) => format!("{faults}, and no run failed"),
-        (tried, _) => {
-            format!("{tried} of {faults}, and no run failed; another seed selects others")
-        }
-    }
+fn print_heading(attempt: &Attempt<'_>) {
+    print_line(format!("{}\n", Paint::of_stdout().bold(&heading(attempt))));
 }

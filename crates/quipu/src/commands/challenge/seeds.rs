@@ -10,7 +10,8 @@ use quipu_harness::run::program::Scratch;
 use quipu_harness::text::counted;
 use serde_json::{Value as Json, json};
 
-use super::attempt::{Attempt, Outcome, Output};
+use super::attempt::{Attempt, Output};
+use super::outcome::Outcome;
 use crate::commands::test::Repeat;
 use crate::exit::{Exit, Status};
 use crate::interrupt;

@@ -145,7 +145,7 @@ impl ProgramFlags {
         })
     }
 
-    fn launch(&self, bin: &Path) -> Result<Launch, Exit> {
+    pub(super) fn launch(&self, bin: &Path) -> Result<Launch, Exit> {
         Launch::new(bin, self.args.clone()).map_err(Exit::usage)
     }
 

@@ -7,6 +7,7 @@ use quipu_harness::history::{Options, Plan, Run, Script, Workload};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::saved::{SavedRun, VERSION};
 use quipu_harness::run::{confirm, simulate_watched, world_seed};
+use quipu_harness::world::stepped::{Launcher, Simulated};
 
 use super::{ProgramFlags, Repeat, Stop, with_progress};
 use crate::commands::report::{Labels, RunReport, create_run_dir};
@@ -202,7 +203,21 @@ impl NodeUnderTest<'_> {
             .unwrap_or_else(|| self.node.to_args(workload))
     }
 
-    fn labels(self, options: &Options, command: String) -> Result<Labels, Exit> {
+    /// The subject in the form that the model checker steps. `None` for a program whose nodes have their own names,
+    /// because the model checker calls them n0, n1, and so on.
+    pub(crate) fn launcher(self, options: &Options) -> Result<Option<Box<dyn Launcher>>, Exit> {
+        Ok(match &self.program.bin {
+            None => Some(Box::new(Simulated::new(
+                self.node.constructor(options.workload),
+            ))),
+            Some(_) if !self.program.ignores_names(options) => None,
+            Some(_) if self.program.is_virtual => Some(Box::new(self.program.prepare()?.clone())),
+            Some(bin) => Some(Box::new(self.program.launch(bin)?)),
+        })
+    }
+
+    /// The names of a run in its report. `command` repeats the run.
+    pub(crate) fn labels(self, options: &Options, command: String) -> Result<Labels, Exit> {
         let mut labels = Labels::new(
             self.label(options.workload),
             command,

@@ -28,11 +28,11 @@ fn expected_reason(exercise: Exercise) -> Reason {
     match exercise.id().as_str() {
         "lost-update" => WrongReads(|reads, sum| all_equal(reads) && reads[0] < sum),
         "stale-reads" | "official" => Phrases(&["Cause: Stale read"]),
-        "compare-and-swap" | "4" => Phrases(&["is lost", "overwrote"]),
+        "compare-and-swap" | "4" => Phrases(&["Cause: Lost update", "overwrote"]),
         // This task loses no messages, so only overwriting can lose adds.
         "shared-integer" => WrongReads(|reads, sum| reads.iter().all(|read| *read < sum)),
         "maximum" => Phrases(&["Cause: Maximum of totals"]),
-        "g-counter" => Phrases(&["adds up the numbers it receives"]),
+        "g-counter" => Phrases(&["is duplicated", "changes n1's value from 1 to 2"]),
         "implement" => Phrases(&["`counts` is not commutative"]),
         "laws" => Phrases(&[
             "`likes` is not idempotent",
@@ -40,12 +40,12 @@ fn expected_reason(exercise: Exercise) -> Reason {
             "`status` is not associative",
         ]),
         // The maximum undoes decrements.
-        "pn-counter" => WrongReads(|reads, sum| reads.iter().all(|read| *read > sum)),
+        "pn-counter" => Phrases(&["changes n0's value from -3 to 0"]),
         // An update stops at the next of six nodes.
         "gossip" => WrongReads(|reads, _| reads.len() < 6 || !all_equal(reads)),
         "or-set" => Phrases(&["although removes had seen every add"]),
         "mv-register" => Phrases(&["no later writer had read it"]),
-        "text" => Phrases(&["Result: the final read"]),
+        "text" => Phrases(&["shows 'a' twice"]),
         "cart" => Phrases(&["Result: the final read", "; expected"]),
         "locks" => Phrases(&["- `likes`:", "- `orders`:", "- `invoices`:"]),
         "local-reads" => Phrases(&["sent no message to another node"]),

@@ -1,0 +1,310 @@
+//! The nodes under test as functions of their inputs.
+//!
+//! The input sequences that a node has had form a tree, in which each [`HistoryId`] stands for one state of the node. A
+//! known input is answered from the tree. A new one needs a running node in that state. One instance of each node is
+//! kept, and if it has gone down another branch, a fresh one repeats the inputs. A depth-first search therefore needs
+//! about one start for each leaf.
+
+use std::collections::BTreeMap;
+use std::ops::Add;
+use std::rc::Rc;
+
+use quipu_maelstrom::{Body, decode_body, decode_kv_request};
+use quipu_node::{KvRequest, Time};
+use quipu_sim::Endpoint;
+
+use super::Watch;
+use super::coverage::Limit;
+use super::spec::Limits;
+use crate::world::stepped::{Instance, Launcher, Message, Start, Stopped};
+
+/// The steps that a search may take for each start that it may make. It ends a storm of messages.
+const STEPS_PER_START: u64 = 150;
+
+/// The number of false alarms that ends a search. Each costs a long quiet time.
+const MAX_FALSE_ALARMS: u64 = 6;
+
+/// The limits of an execution on fresh nodes, with the reruns that explain it.
+const REPLAY: Limits = Limits {
+    starts: 200,
+    ..Limits::QUICK
+};
+
+/// A state of a node, identified by the inputs that lead to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HistoryId(usize);
+
+/// A message that a node has sent, with its body parsed.
+#[derive(Debug)]
+pub(super) struct Packet {
+    /// A number that no other packet of the search has. It is 0 for a message that no node has sent.
+    pub(super) id: usize,
+    pub(super) message: Message,
+    pub(super) fields: Body,
+    /// The request, if the message goes to a service that understands it.
+    pub(super) request: Option<KvRequest>,
+}
+
+/// A node's reaction to one input.
+#[derive(Debug)]
+pub(super) struct Reaction {
+    /// Its state afterwards.
+    pub(super) history: HistoryId,
+    pub(super) sent: Vec<Rc<Packet>>,
+    pub(super) deadline: Option<Time>,
+    /// The clause that describes its crash, if it has crashed.
+    pub(super) crash: Option<String>,
+}
+
+/// The work of a search.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Effort {
+    /// The number of starts of nodes.
+    pub starts: u64,
+    /// The number of steps that running nodes have taken.
+    pub steps: u64,
+}
+
+impl Add for Effort {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            starts: self.starts + other.starts,
+            steps: self.steps + other.steps,
+        }
+    }
+}
+
+/// The reason why a search ends early.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Halt {
+    Limit(Limit),
+    Unusable(String),
+    Interrupted,
+}
+
+/// A time and a message. Without a message, the node's timers fire.
+type Input = (Time, Option<Message>);
+
+struct History {
+    start: Start,
+    /// The previous state, and the input that leads from it to this one. `None` before the first input.
+    origin: Option<(HistoryId, Input)>,
+    reactions: BTreeMap<Input, Rc<Reaction>>,
+}
+
+/// The nodes of a search.
+pub(super) struct Nodes<'a> {
+    launcher: &'a dyn Launcher,
+    limits: Limits,
+    watch: Watch<'a>,
+    histories: Vec<History>,
+    roots: BTreeMap<Start, HistoryId>,
+    /// The running instance of each node, with its state.
+    running: BTreeMap<u16, (HistoryId, Box<dyn Instance>)>,
+    packets: usize,
+    false_alarms: u64,
+    effort: Effort,
+}
+
+impl<'a> Nodes<'a> {
+    pub(super) fn new(launcher: &'a dyn Launcher, limits: Limits, watch: Watch<'a>) -> Self {
+        Self {
+            launcher,
+            limits,
+            watch,
+            histories: Vec::new(),
+            roots: BTreeMap::new(),
+            running: BTreeMap::new(),
+            packets: 0,
+            false_alarms: 0,
+            effort: Effort::default(),
+        }
+    }
+
+    /// The state of a node before its first input.
+    pub(super) fn root(&mut self, start: Start) -> HistoryId {
+        *self.roots.entry(start).or_insert_with(|| {
+            self.histories.push(History {
+                start,
+                origin: None,
+                reactions: BTreeMap::new(),
+            });
+            HistoryId(self.histories.len() - 1)
+        })
+    }
+
+    /// The reaction of a node in the state `history` to a message, or else to the time `now`.
+    pub(super) fn step(
+        &mut self,
+        history: HistoryId,
+        now: Time,
+        message: Option<Message>,
+    ) -> Result<Rc<Reaction>, Halt> {
+        let input = (now, message);
+        if let Some(known) = self.histories[history.0].reactions.get(&input) {
+            return Ok(Rc::clone(known));
+        }
+
+        let start = self.histories[history.0].start;
+        let next = HistoryId(self.histories.len());
+        let mut instance = self.instance_in(history)?;
+        self.count_step()?;
+        let reaction = match instance.step(now, input.1.as_ref()) {
+            Ok(output) => {
+                self.running.insert(start.node, (next, instance));
+                Reaction {
+                    history: next,
+                    sent: output.sent.into_iter().map(|it| self.packet(it)).collect(),
+                    deadline: output.deadline,
+                    crash: None,
+                }
+            }
+            Err(Stopped::Crashed(clause)) => Reaction {
+                history: next,
+                sent: Vec::new(),
+                deadline: None,
+                crash: Some(clause),
+            },
+            Err(Stopped::Unusable(reason)) => return Err(Halt::Unusable(reason)),
+        };
+
+        let reaction = Rc::new(reaction);
+        self.histories.push(History {
+            start,
+            origin: Some((history, input.clone())),
+            reactions: BTreeMap::new(),
+        });
+        let reactions = &mut self.histories[history.0].reactions;
+        reactions.insert(input, Rc::clone(&reaction));
+        Ok(reaction)
+    }
+
+    /// Runs `body` on nodes that share nothing with these. Their work counts as that of this search. Returns `None` if
+    /// they reach their own limit.
+    pub(super) fn on_fresh_nodes<T>(
+        &mut self,
+        body: impl FnOnce(&mut Nodes<'_>) -> Result<Option<T>, Halt>,
+    ) -> Result<Option<T>, Halt> {
+        // The hosts of these instances can serve the fresh ones.
+        self.running.clear();
+        let (earlier, watch) = (self.effort, self.watch);
+        let watch = |effort| watch(earlier + effort);
+        let mut fresh = Nodes::new(self.launcher, REPLAY, &watch);
+        let result = body(&mut fresh);
+        self.effort = earlier + fresh.effort;
+
+        match result {
+            Err(Halt::Limit(_)) => Ok(None),
+            result => result,
+        }
+    }
+
+    /// Counts a failure that fresh nodes have not repeated. Too many end the search.
+    pub(super) const fn count_false_alarm(&mut self) -> Result<(), Halt> {
+        self.false_alarms += 1;
+        if self.false_alarms < MAX_FALSE_ALARMS {
+            Ok(())
+        } else {
+            Err(Halt::Limit(Limit::FalseAlarms(MAX_FALSE_ALARMS)))
+        }
+    }
+
+    /// True if a node is running in this state, so that a new input needs no start.
+    pub(super) fn is_running(&self, history: HistoryId) -> bool {
+        let node = self.histories[history.0].start.node;
+        matches!(self.running.get(&node), Some((state, _)) if *state == history)
+    }
+
+    pub(super) const fn effort(&self) -> Effort {
+        self.effort
+    }
+
+    pub(super) fn is_real_time(&self) -> bool {
+        self.launcher.is_real_time()
+    }
+
+    /// Returns an instance in the state `target`: the running one if it is on the way there, and otherwise a new one.
+    fn instance_in(&mut self, target: HistoryId) -> Result<Box<dyn Instance>, Halt> {
+        let start = self.histories[target.0].start;
+        let running = self.running.remove(&start.node);
+
+        let mut missing = Vec::new();
+        let mut state = target;
+        let is_reached = |state| matches!(&running, Some((at, _)) if *at == state);
+        while !is_reached(state)
+            && let Some((previous, input)) = &self.histories[state.0].origin
+        {
+            missing.push(input.clone());
+            state = *previous;
+        }
+
+        let mut instance = match running.filter(|(at, _)| *at == state) {
+            Some((_, instance)) => instance,
+            None => self.launch(start)?,
+        };
+        for (now, message) in missing.iter().rev() {
+            self.count_step()?;
+            if let Err(error) = instance.step(*now, message.as_ref()) {
+                return Err(Halt::Unusable(match error {
+                    Stopped::Unusable(reason) => reason,
+                    Stopped::Crashed(clause) => format!(
+                        "n{} is not deterministic: with inputs that it has handled before, it {clause}",
+                        start.node
+                    ),
+                }));
+            }
+        }
+        Ok(instance)
+    }
+
+    fn launch(&mut self, start: Start) -> Result<Box<dyn Instance>, Halt> {
+        if self.effort.starts >= self.limits.starts {
+            return Err(Halt::Limit(Limit::Starts(self.limits.starts)));
+        }
+        self.effort.starts += 1;
+        self.report_progress()?;
+
+        let launched = self.launcher.launch(start);
+        launched.map_err(|error| Halt::Unusable(error.to_string()))
+    }
+
+    fn count_step(&mut self) -> Result<(), Halt> {
+        let limit = self.limits.starts.saturating_mul(STEPS_PER_START);
+        if self.effort.steps >= limit {
+            return Err(Halt::Limit(Limit::Steps(limit)));
+        }
+        self.effort.steps += 1;
+        if self.effort.steps.is_multiple_of(STEPS_PER_START) {
+            self.report_progress()?;
+        }
+        Ok(())
+    }
+
+    fn report_progress(&self) -> Result<(), Halt> {
+        let flow = (self.watch)(self.effort);
+        flow.continue_value().ok_or(Halt::Interrupted)
+    }
+
+    fn packet(&mut self, message: Message) -> Rc<Packet> {
+        self.packets += 1;
+        Packet::new(self.packets, message)
+    }
+}
+
+impl Packet {
+    pub(super) fn new(id: usize, message: Message) -> Rc<Self> {
+        let fields = decode_body(&message.body).unwrap_or_default();
+        let request = match message.dest {
+            Endpoint::Service(service) => decode_kv_request(service, &fields),
+            _ => None,
+        };
+        Rc::new(Self {
+            id,
+            message,
+            fields,
+            request,
+        })
+    }
+}

@@ -1,0 +1,166 @@
+//! A key-value service whose caller chooses the state that answers each request.
+//!
+//! The rules are those of Maelstrom's `seq-kv`. The store keeps its whole history, and each node has a *position* in it.
+//! A request may run on any state from that position on, and moves the position there. A request that would change the
+//! chosen state runs on the newest one instead. A store that always gets the newest state is linearizable.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use quipu_node::{Answer, KvError, KvRequest, Value};
+use quipu_sim::{Endpoint, Observation, StoreChange, evaluate, key_of};
+
+/// One service.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Store {
+    /// The changes in order, each with the packet that made it. State n is the state after the first n.
+    changes: Vec<(usize, Rc<StoreChange>)>,
+    positions: BTreeMap<u16, usize>,
+}
+
+/// The result of a request.
+pub(super) struct Served {
+    pub(super) answer: Result<Answer, KvError>,
+    pub(super) observation: Option<Observation>,
+}
+
+impl Store {
+    /// Executes the request in the packet with the id `packet` on `state`.
+    pub(super) fn serve(
+        &mut self,
+        node: u16,
+        packet: usize,
+        request: &KvRequest,
+        mut state: usize,
+    ) -> Served {
+        let Some(key) = key_of(request) else {
+            return self.next_timestamp(node, packet);
+        };
+        debug_assert!((self.position(node)..=self.newest()).contains(&state));
+        if self.would_change(request, state) {
+            state = self.newest();
+        }
+
+        let held = self.value(key, state).cloned();
+        let latest = self.value(key, self.newest()).cloned();
+        let evaluation = evaluate(held.as_ref(), request);
+        let change = evaluation.changed_value(held.as_ref()).cloned();
+        let changed = change.is_some();
+        if let Some(to) = change {
+            self.push(node, packet, key.clone(), held.clone(), to);
+            state = self.newest();
+        }
+        self.positions.insert(node, state);
+
+        let missed = self.changes[state..].iter();
+        Served {
+            answer: evaluation.answer,
+            observation: Some(Observation {
+                request: request.clone(),
+                held,
+                latest,
+                picked: state as u64,
+                newest: self.newest() as u64,
+                missed: missed.map(|(_, change)| (**change).clone()).collect(),
+                changed,
+            }),
+        }
+    }
+
+    /// The number of the newest state.
+    pub(super) const fn newest(&self) -> usize {
+        self.changes.len()
+    }
+
+    pub(super) fn position(&self, node: u16) -> usize {
+        self.positions.get(&node).copied().unwrap_or(0)
+    }
+
+    /// The older states that can answer a request of a node.
+    pub(super) fn stale_states(&self, node: u16, request: &KvRequest) -> Vec<usize> {
+        let older: Range<usize> = self.position(node)..self.newest();
+        older
+            .filter(|state| !self.would_change(request, *state))
+            .collect()
+    }
+
+    pub(super) fn changes(&self) -> impl Iterator<Item = &StoreChange> {
+        self.changes.iter().map(|(_, change)| &**change)
+    }
+
+    /// Appends numbers that tell this store from every other one of the same search.
+    pub(super) fn identify(&self, key: &mut Vec<usize>) {
+        key.push(self.changes.len());
+        key.extend(self.changes.iter().map(|(packet, _)| *packet));
+        key.push(self.positions.len());
+        for (node, position) in &self.positions {
+            key.extend([usize::from(*node), *position]);
+        }
+    }
+
+    /// Serves `lin-tso`, whose every answer is a change.
+    fn next_timestamp(&mut self, node: u16, packet: usize) -> Served {
+        let timestamp = self.newest() as u64;
+        self.push(node, packet, Value::Null, None, timestamp.into());
+        Served {
+            answer: Ok(Answer::Timestamp(timestamp)),
+            observation: None,
+        }
+    }
+
+    fn push(&mut self, node: u16, packet: usize, key: Value, from: Option<Value>, to: Value) {
+        let change = StoreChange {
+            state: self.newest() as u64 + 1,
+            by: Endpoint::Node(node),
+            key,
+            from,
+            to,
+        };
+        self.changes.push((packet, Rc::new(change)));
+    }
+
+    fn would_change(&self, request: &KvRequest, state: usize) -> bool {
+        let held = key_of(request).and_then(|key| self.value(key, state));
+        evaluate(held, request).changed_value(held).is_some()
+    }
+
+    fn value(&self, key: &Value, state: usize) -> Option<&Value> {
+        let mut changes = self.changes[..state].iter().map(|(_, change)| change);
+        changes
+            .rfind(|change| change.key == *key)
+            .map(|change| &change.to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(key: &str, value: i64) -> KvRequest {
+        KvRequest::Write {
+            key: Value::text(key),
+            value: value.into(),
+        }
+    }
+
+    #[test]
+    fn only_a_change_moves_a_node_to_the_newest_state() {
+        let read = KvRequest::Read {
+            key: Value::text("sum"),
+        };
+        let mut store = Store::default();
+        store.serve(0, 1, &write("fence", 1), 0);
+        store.serve(0, 2, &write("sum", 5), 1);
+        assert_eq!(store.stale_states(1, &read), [0, 1]);
+
+        store.serve(1, 3, &write("fence", 1), 1);
+        assert_eq!(store.stale_states(1, &read), [1]);
+        let answer = store.serve(1, 4, &read, 1).answer;
+        assert_eq!(answer, Err(KvError::KeyDoesNotExist));
+
+        store.serve(1, 5, &write("fence", 2), 1);
+        assert_eq!((store.position(1), store.newest()), (3, 3));
+        assert!(store.stale_states(1, &read).is_empty());
+    }
+}

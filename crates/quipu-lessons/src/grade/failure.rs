@@ -1,0 +1,278 @@
+//! A short failing run, as the browser shows it and as text for a terminal.
+
+use std::collections::BTreeMap;
+
+use quipu_harness::cause::story::narrate;
+use quipu_harness::check::{Cause, Checked};
+use quipu_harness::history::{Options, Run};
+use quipu_harness::model_check::Counterexample;
+use quipu_harness::report::page::{self, PageData, RunLabels};
+use quipu_harness::report::summary::{self, MISTAKE_LABEL, STDERR_LABEL};
+use quipu_harness::text::{counted, printable};
+use quipu_node::Time;
+use serde::Serialize;
+
+use super::deadline::Lateness;
+use super::story::{Line, lines};
+use crate::lab::culprit::mark_culprit;
+use crate::lab::steps::Steps;
+use crate::lab::trim::shorten;
+use crate::plain::wrapped;
+
+/// The columns at which the steps of a story are wrapped.
+const WIDTH: usize = 100;
+/// The maximum width of all nodes' values side by side.
+const MAX_VALUES_WIDTH: usize = 35;
+/// The maximum number of steps that are printed.
+const MAX_STEPS: usize = 40;
+/// The maximum number of states of the store that are printed.
+const MAX_STATES: usize = 8;
+
+/// A short failing run: a counterexample of the search, or a test run that was shrunk.
+#[derive(Clone, Debug, Serialize)]
+pub struct Failure {
+    /// The seed of the run that was shrunk. `None` for a counterexample.
+    pub seed: Option<u64>,
+    /// Set if that run fails only because of the deadline.
+    pub late: Option<Lateness>,
+    /// The summary of the short run.
+    pub summary: Vec<String>,
+    /// The short run in sentences.
+    pub story: Vec<Line>,
+    /// The changes of `seq-kv`, if the run is a counterexample. State n is the store after the first n.
+    pub changes: Vec<StoreChange>,
+    /// Its page, a whole HTML document.
+    pub page: String,
+    /// The [`Replay`](super::Replay) of a shrunk run as JSON text, in which JavaScript cannot round the seeds.
+    pub replay: String,
+}
+
+/// A change of `seq-kv`, as text.
+#[derive(Clone, Debug, Serialize)]
+pub struct StoreChange {
+    /// The node that made it.
+    pub by: String,
+    /// The key.
+    pub key: String,
+    /// The new value.
+    pub value: String,
+}
+
+impl Failure {
+    /// Tells the story of a counterexample. It names a cause only if the execution proves it.
+    pub(super) fn of_counterexample(label: &str, counterexample: &Counterexample) -> Self {
+        let Counterexample {
+            options,
+            run,
+            marked,
+            faults,
+            ..
+        } = counterexample;
+        let steps = Steps::of(run, counterexample.probes.clone());
+        let mut checked = counterexample.checked.clone();
+        let mut marked = *marked;
+
+        if marked.is_none() && !counterexample.hangs {
+            mark_culprit(options, run, &steps, &mut checked);
+            marked = checked.causes.first().and_then(|cause| cause.delivered_at);
+        }
+        // The trace has each kill and restart already.
+        let run = Run {
+            faults: Vec::new(),
+            ..run.clone()
+        };
+        let mut failure = Self::of_run(label, options, run, &checked, &steps, marked);
+        if checked
+            .causes
+            .first()
+            .is_some_and(|cause| !Cause::is_sure(cause))
+        {
+            failure.label_cause_as_observation();
+        }
+
+        if !faults.is_empty() {
+            let at = failure.story.last().map_or(0.0, |line| line.at);
+            let text = format!("Faults in this execution: {}.", faults.join("; "));
+            failure.story.push(Line::outcome(at, text));
+        }
+        let describe = |change: &quipu_sim::StoreChange| StoreChange {
+            by: change.by.to_string(),
+            key: change.key.to_string(),
+            value: change.to.to_string(),
+        };
+        failure.changes = counterexample.changes.iter().map(describe).collect();
+        failure
+    }
+
+    /// Describes a traced run. `marked` is the time of the step that goes wrong, if its cause does not tell.
+    pub(super) fn of_run(
+        label: &str,
+        options: &Options,
+        mut run: Run,
+        checked: &Checked,
+        steps: &Steps,
+        marked: Option<Time>,
+    ) -> Self {
+        let summary = summary::lines(options, &run, checked);
+        shorten(&mut run, checked, steps);
+        let sentences = narrate(&run, checked);
+
+        let labels = RunLabels {
+            node: label,
+            command: "",
+            is_virtual: true,
+            files: &[],
+        };
+        let data = PageData::from_run(options, labels, &run, checked, &sentences);
+        Self {
+            seed: None,
+            late: None,
+            summary,
+            page: page::render(&data),
+            story: lines(&run, checked, sentences, steps, marked),
+            changes: Vec::new(),
+            replay: String::new(),
+        }
+    }
+
+    /// The failure as text for a terminal: its story with `>` at the wrong step, and the nodes' mistakes and last log
+    /// lines.
+    pub fn lines(&self) -> Vec<String> {
+        let heading = match self.seed {
+            Some(_) => "The shortest failing run that was found:",
+            None => "The shortest wrong execution:",
+        };
+        let (outcomes, steps): (Vec<_>, Vec<_>) = self.story.iter().partition(|line| line.outcome);
+
+        let mut lines = vec![heading.to_owned()];
+        lines.extend(step_lines(&steps));
+        lines.push(String::new());
+        lines.extend(self.history_lines(&steps));
+        lines.extend(outcomes.into_iter().map(|line| line.text.clone()));
+
+        let summary = || self.summary.iter().cloned();
+        lines.extend(summary().filter(|line| line.starts_with(MISTAKE_LABEL)));
+        lines.extend(summary().skip_while(|line| !line.starts_with(STDERR_LABEL)));
+        lines
+    }
+
+    /// An unproven cause still says what the run shows.
+    fn label_cause_as_observation(&mut self) {
+        for line in self.story.iter_mut().filter(|line| line.outcome) {
+            if let Some(sentence) = line.text.strip_prefix("Possible cause: ") {
+                line.text = format!("Seen: {sentence}");
+            }
+        }
+    }
+
+    /// The store's history with each node's position in it, at the first stale answer. Empty without one.
+    fn history_lines(&self, steps: &[&Line]) -> Vec<String> {
+        let mut positions = BTreeMap::new();
+        let mut served = steps.iter().filter_map(|step| step.store.as_ref());
+        let stale = served.find(|step| {
+            positions.insert(step.node.as_str(), step.state);
+            step.state < step.newest
+        });
+        let Some(stale) = stale.filter(|stale| stale.newest <= self.changes.len().min(MAX_STATES))
+        else {
+            return Vec::new();
+        };
+
+        let describe = |StoreChange { by, key, value }: &StoreChange| {
+            printable(&format!("{by} sets {key} to {value}"), 2 * MAX_VALUES_WIDTH)
+        };
+        let states: Vec<_> = std::iter::once("empty".to_owned())
+            .chain(self.changes[..stale.newest].iter().map(describe))
+            .collect();
+        let width = states
+            .iter()
+            .map(|state| state.chars().count())
+            .max()
+            .unwrap_or(0);
+
+        let mut lines = vec![format!(
+            "The history of seq-kv, and each node's position in it, when {} gets an old state:",
+            stale.node
+        )];
+        for (number, state) in states.iter().enumerate() {
+            let here = positions
+                .iter()
+                .filter(|(_, position)| **position == number);
+            let nodes: Vec<_> = here.map(|(node, _)| format!("  <- {node}")).collect();
+            let line = format!("  state {number}  {state:<width$}{}", nodes.concat());
+            lines.push(line.trim_end().to_owned());
+        }
+        lines.push(String::new());
+        lines
+    }
+}
+
+/// The steps of a story, with a column for the value of each node. Wider values are printed below the step that leads to
+/// them. A long story is cut to the steps around the marked one.
+fn step_lines(steps: &[&Line]) -> Vec<String> {
+    let marked = steps
+        .iter()
+        .position(|step| step.guilty)
+        .unwrap_or(steps.len());
+    let end = (marked + MAX_STEPS / 4).max(MAX_STEPS).min(steps.len());
+    let start = end.saturating_sub(MAX_STEPS);
+    let shown = &steps[start..end];
+    let omitted = |count, noun| (count > 0).then(|| format!("  ({})", counted(count, noun)));
+
+    let columns = value_columns(shown);
+    let row = |cell: &dyn Fn(&str) -> String| {
+        let cells = columns
+            .iter()
+            .map(|(node, width)| format!("{:<width$}", cell(node)));
+        cells.collect::<Vec<_>>().concat()
+    };
+
+    let mut lines: Vec<_> = omitted(start, "earlier step").into_iter().collect();
+    if !columns.is_empty() {
+        lines.push(format!(
+            "{:15}{}(each node's value after the step)",
+            "",
+            row(&str::to_owned)
+        ));
+    }
+    let mut printed = BTreeMap::new();
+    for step in shown {
+        let mark = if step.guilty { '>' } else { ' ' };
+        let values = row(&|node| step.values.get(node).cloned().unwrap_or_default());
+        lines.extend(wrapped(
+            &format!("{mark} {:>8.1} ms  {values}", step.at),
+            &step.text,
+            WIDTH,
+            "",
+        ));
+
+        if columns.is_empty()
+            && let Some(message) = step.messages.first()
+            && let Some(value) = &message.value
+            && printed.insert(&message.to, value) != Some(value)
+        {
+            lines.push(format!(
+                "{:17}{} now shows {}",
+                "",
+                message.to,
+                printable(value, WIDTH)
+            ));
+        }
+    }
+    lines.extend(omitted(steps.len() - end, "later step"));
+    lines
+}
+
+/// The name and the width of each node's column. Empty if the columns do not fit.
+fn value_columns<'a>(steps: &[&'a Line]) -> BTreeMap<&'a str, usize> {
+    let mut columns = BTreeMap::new();
+    for (node, value) in steps.iter().flat_map(|step| &step.values) {
+        let width = columns.entry(node.as_str()).or_insert(node.len() + 2);
+        *width = (value.chars().count() + 2).max(*width);
+    }
+
+    if columns.values().sum::<usize>() > MAX_VALUES_WIDTH {
+        columns.clear();
+    }
+    columns
+}

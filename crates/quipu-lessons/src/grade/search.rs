@@ -1,0 +1,110 @@
+//! The first part of every grading: the search of all short executions. Tasks and challenges share it.
+
+use std::time::Duration;
+
+use quipu_harness::history::{LatencyDistribution, NemesisKind};
+use quipu_harness::model_check::{
+    self, Counterexample, Coverage, Faults, Limits, SearchError, Spec, Watch,
+};
+use quipu_harness::world::stepped::Launcher;
+
+use super::failure::Failure;
+use super::requirements::{self, Requirement, SLOW_RECOVERY};
+use super::rules::Rules;
+use super::subject::Subject;
+
+/// The result of a search.
+#[derive(Clone, Debug)]
+pub struct Searched {
+    /// The executions that were searched.
+    pub coverage: Coverage,
+    /// The shortest wrong execution.
+    pub found: Option<Found>,
+}
+
+/// A wrong execution.
+#[derive(Clone, Debug)]
+pub struct Found {
+    /// Its record.
+    pub counterexample: Counterexample,
+    /// Its story.
+    pub failure: Failure,
+    /// True if a grader reports it only once the test runs have passed. That holds for a crash, which a test run
+    /// describes with advice on the node's output, and for a fault that comes later in the task than its test runs.
+    pub is_deferred: bool,
+}
+
+impl Searched {
+    /// Takes the wrong execution, unless it is deferred.
+    pub fn take_urgent(&mut self) -> Option<Found> {
+        self.found.take_if(|found| !found.is_deferred)
+    }
+}
+
+/// Searches all short executions of a node, and tells the story of the shortest wrong one. `label` names the node.
+pub fn search(
+    launcher: &dyn Launcher,
+    label: &str,
+    spec: &Spec,
+    limits: Limits,
+    watch: Watch<'_>,
+) -> Result<Searched, SearchError> {
+    let searched = model_check::search(launcher, spec, limits, watch)?;
+    let found = searched.counterexample.map(|counterexample| Found {
+        failure: Failure::of_counterexample(label, &counterexample),
+        is_deferred: counterexample.is_crash,
+        counterexample,
+    });
+    Ok(Searched {
+        coverage: searched.coverage,
+        found,
+    })
+}
+
+/// Searches all short executions of a node in a task. Returns `None` if the task's workload cannot be searched.
+pub fn search_task(
+    subject: &Subject,
+    rules: &Rules,
+    watch: Watch<'_>,
+) -> Result<Option<Searched>, SearchError> {
+    let Some(spec) = rules.spec() else {
+        return Ok(None);
+    };
+    let mut searched = search(
+        &*subject.launcher(),
+        &subject.label,
+        &spec,
+        Limits::QUICK,
+        watch,
+    )?;
+
+    let options = &rules.options;
+    let tests_lose_messages =
+        options.loss > 0.0 || options.nemesis.contains(&NemesisKind::Partition);
+    if let Some(found) = &mut searched.found {
+        found.is_deferred |= found.counterexample.loses_message() && !tests_lose_messages;
+    }
+    Ok(Some(searched))
+}
+
+impl Rules {
+    /// The demands of the task on a search: the faults that its network and its requirements imply. `None` if its
+    /// workload cannot be searched.
+    fn spec(&self) -> Option<Spec> {
+        let all = requirements::of_task(self);
+        let requires = |requirement| all.contains(&requirement);
+        let has_random_delays = self.options.latency_dist != LatencyDistribution::Constant;
+        let faults = Faults {
+            loss: requires(Requirement::LossRecovery),
+            duplicates: requires(Requirement::Duplicates),
+            reordering: requires(Requirement::Reordering) || has_random_delays,
+            ..Faults::default()
+        };
+
+        let mut spec = Spec::new(&self.options, faults)?;
+        spec.current_reads = requires(Requirement::CurrentReads);
+        // The test runs judge the speed. A slow node must not look wrong here.
+        spec.patience = Duration::from_secs_f64(SLOW_RECOVERY);
+        Some(spec)
+    }
+}

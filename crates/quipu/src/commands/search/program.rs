@@ -1,0 +1,255 @@
+//! `quipu search --bin`: model-checks the user's own program in virtual time.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use quipu_harness::check::Validity;
+use quipu_harness::history::{Options, Workload};
+use quipu_harness::model_check::{Effort, Faults, Limits, SearchError, Spec};
+use quipu_harness::text::{counted, with_commas};
+use quipu_harness::world::lockstep::{Program, Runtime};
+use quipu_harness::world::stepped::Launcher;
+use quipu_lessons::grade::{self, Found, Searched};
+use serde_json::{Value as Json, json};
+
+use crate::exit::{Exit, Status};
+use crate::interrupt;
+use crate::terminal::{Paint, ProgressLine, eprint_line, print_line};
+use crate::test_flags::name_parser;
+
+/// The flags of a search of a program.
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Your own program")]
+pub(super) struct ProgramSearchFlags {
+    /// Program to check; anything that `quipu test --virtual --bin` accepts
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["node", "store", "lose", "timers", "from_zero", "attempts"])]
+    pub bin: Option<PathBuf>,
+    /// Its workload: g-counter, pn-counter, or-set, mv-register, text or cart [default: g-counter]
+    #[arg(long, short, requires = "bin", value_parser = name_parser::<Workload>(), hide_possible_values = true)]
+    workload: Option<Workload>,
+    /// Faults to inject besides stale answers, separated by commas [default: loss,duplicate,reorder]
+    #[arg(long, requires = "bin", value_delimiter = ',')]
+    faults: Vec<FaultKind>,
+    /// Maximum number of faults in one execution [default: 2]
+    #[arg(long, requires = "bin", value_name = "N", value_parser = clap::value_parser!(u8).range(0..=8))]
+    max_faults: Option<u8>,
+    /// Maximum number of node starts; the verdict is unknown if more are needed [default: 5000]
+    #[arg(long, requires = "bin", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    starts: Option<u64>,
+    /// g-counter: require every read to include all acknowledged adds, not only the final reads
+    #[arg(long, requires = "bin")]
+    current_reads: bool,
+    /// Real time in seconds for which a node may compute without waiting [default: 10]
+    #[arg(long, value_name = "SECONDS", requires = "bin", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    step_timeout: Option<u64>,
+    /// A search always runs in virtual time.
+    #[arg(long = "virtual", hide = true, requires = "bin")]
+    _is_virtual: bool,
+    /// Arguments of the program
+    #[arg(last = true, value_name = "ARGS", requires = "bin")]
+    args: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum FaultKind {
+    /// Only stale answers
+    None,
+    /// A node restarts without its memory and its files (counters)
+    Kill,
+    /// A message between nodes is lost
+    Loss,
+    /// A message between nodes arrives twice
+    Duplicate,
+    /// A message between nodes arrives after much newer ones
+    Reorder,
+    /// A request to a store, or its answer, is lost
+    StoreLoss,
+}
+
+/// The default of `--starts`.
+const STARTS: u64 = 5000;
+
+/// The flags that a search of a program shares with one of a built-in node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CommonFlags {
+    pub nodes: u16,
+    pub operations: usize,
+    pub states: u64,
+    pub as_json: bool,
+}
+
+impl ProgramSearchFlags {
+    pub(super) fn run(&self, bin: &Path, common: CommonFlags) -> Result<Status, Exit> {
+        let spec = self.spec(common.nodes)?;
+        let limits = Limits {
+            operations: common.operations,
+            faults: self.max_faults.unwrap_or(Limits::QUICK.faults),
+            depth: usize::MAX,
+            starts: self.starts.unwrap_or(STARTS),
+            states: common.states,
+        };
+
+        let runtime = Runtime::prepare(bin, &self.args, &mut |note| eprint_line(note))
+            .map_err(Exit::usage)?;
+        let step_timeout = self
+            .step_timeout
+            .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
+        let program = Program::new(runtime, step_timeout);
+        let label = bin.display().to_string();
+        let Some(searched) = search_with_progress(&program, &label, &spec, limits)? else {
+            return Ok(interrupt::status_or(Status::Interrupted));
+        };
+
+        let (status, verdict) = match (&searched.found, searched.coverage.limit) {
+            (Some(found), _) if found.counterexample.is_crash => (Status::Crashed, "crashed"),
+            (Some(_), _) => (Status::Failed, "wrong"),
+            (None, Some(_)) => (Status::Unknown, "unknown"),
+            (None, None) => (Status::Passed, "right"),
+        };
+        if common.as_json {
+            let mut report = searched.coverage.to_json();
+            report["node"] = json!(label);
+            report["verdict"] = json!(verdict);
+            report["counterexample"] = searched.found.as_ref().map_or(Json::Null, describe);
+            print_line(format!("{report:#}"));
+        } else {
+            print(&searched);
+        }
+        Ok(status)
+    }
+
+    fn spec(&self, node_count: u16) -> Result<Spec, Exit> {
+        let workload = self.workload.unwrap_or(Workload::GCounter);
+        let usual = [FaultKind::Loss, FaultKind::Duplicate, FaultKind::Reorder];
+        let kinds = if self.faults.is_empty() {
+            &usual[..]
+        } else {
+            &self.faults
+        };
+        let faults = Faults {
+            kills: kinds.contains(&FaultKind::Kill),
+            loss: kinds.contains(&FaultKind::Loss),
+            duplicates: kinds.contains(&FaultKind::Duplicate),
+            reordering: kinds.contains(&FaultKind::Reorder),
+            store_loss: kinds.contains(&FaultKind::StoreLoss),
+        };
+
+        let is_counter = matches!(workload, Workload::GCounter | Workload::PnCounter);
+        let options = Options {
+            workload,
+            node_count,
+            // Maelstrom checks only the final reads of a counter.
+            strict: !is_counter,
+            ..Options::default()
+        };
+        let Some(mut spec) = Spec::new(&options, faults) else {
+            let names: Vec<_> = Spec::WORKLOADS.iter().map(ToString::to_string).collect();
+            return Err(Exit::usage(format!(
+                "--workload: {workload} cannot be searched; choose one of {}, or use `quipu explore --virtual`",
+                names.join(", ")
+            )));
+        };
+
+        if faults.kills && !is_counter {
+            return Err(Exit::usage(format!(
+                "--faults kill applies only to counters; test {workload} with `quipu explore --virtual --nemesis kill`"
+            )));
+        }
+        if self.current_reads && workload != Workload::GCounter {
+            return Err(Exit::usage(
+                "--current-reads applies only to the workload g-counter",
+            ));
+        }
+        spec.current_reads = self.current_reads;
+        Ok(spec)
+    }
+}
+
+/// Searches, and shows the progress. Returns `None` if the user interrupts it.
+pub(crate) fn search_with_progress(
+    launcher: &dyn Launcher,
+    label: &str,
+    spec: &Spec,
+    limits: Limits,
+) -> Result<Option<Searched>, Exit> {
+    let line = RefCell::new(ProgressLine::new());
+    let watch = |Effort { starts, .. }| {
+        let message = || {
+            format!(
+                "short executions: {starts} of at most {} node starts",
+                limits.starts
+            )
+        };
+        line.borrow_mut().update(message);
+        interrupt::break_if_requested()
+    };
+    let result = grade::search(launcher, label, spec, limits, &watch);
+    line.borrow().finish();
+
+    match result {
+        Ok(searched) => Ok(Some(searched)),
+        Err(SearchError::Interrupted) => Ok(None),
+        Err(SearchError::Unusable(reason)) if launcher.is_real_time() => Err(Exit::usage(reason)),
+        Err(SearchError::Unusable(reason)) => Err(Exit::crash(format!(
+            "{reason}\nto run the program in real time, use `quipu test` or `quipu challenge`, and leave out --virtual"
+        ))),
+    }
+}
+
+/// A counterexample as it appears in JSON reports.
+pub(crate) fn describe(found: &Found) -> Json {
+    let Found {
+        counterexample,
+        failure,
+        ..
+    } = found;
+    let (outcomes, steps): (Vec<_>, Vec<_>) = failure.story.iter().partition(|line| line.outcome);
+    json!({
+        "complaint": counterexample.symptom(),
+        "faults": counterexample.faults,
+        "story": steps.iter().map(|line| line.text.as_str()).collect::<Json>(),
+        "marked": steps.iter().position(|line| line.guilty),
+        "result": outcomes.iter().map(|line| line.text.as_str()).collect::<Json>(),
+    })
+}
+
+fn print(searched: &Searched) {
+    let Searched { coverage, found } = searched;
+    for level in &coverage.levels {
+        let executions = with_commas(level.executions.into());
+        print_line(format!("{executions:>13}  {}", level.describe()));
+    }
+    if !coverage.levels.is_empty() {
+        let starts = counted(with_commas(coverage.effort.starts.into()), "node start");
+        let executions = with_commas(coverage.executions().into());
+        print_line(format!(
+            "{executions:>13}  executions are right; they took {starts}\n"
+        ));
+    }
+
+    let paint = Paint::of_stdout();
+    let Some(found) = found else {
+        let (validity, verdict) = match coverage.limit {
+            Some(_) => (Validity::Unknown, "Unknown"),
+            None => (Validity::Valid, "Right"),
+        };
+        return print_line(format!(
+            "{}: {}.",
+            paint.coloured(validity, verdict),
+            coverage.clauses().join("; ")
+        ));
+    };
+    found.failure.lines().into_iter().for_each(print_line);
+    let symptom = found
+        .counterexample
+        .symptom()
+        .lines()
+        .next()
+        .unwrap_or_default();
+    print_line(format!(
+        "\n{}: {symptom}.",
+        paint.coloured(Validity::Invalid, "Wrong")
+    ));
+}
