@@ -169,7 +169,13 @@ impl Failure {
                 let kill = self.cluster.faults.first();
                 return Ok(kill.map(|(at, _)| Mark::Step(*at)));
             }
-            Violation::Wrong | Violation::MissedAdd { .. } => {}
+            Violation::MissedAdd { read, .. } => {
+                let stale = self
+                    .observations_during(*read)
+                    .filter(|(_, seen)| is_stale(seen));
+                return Ok(stale.last().map(|(event, _)| Mark::Step(event.at)));
+            }
+            Violation::Wrong => {}
         }
         if let Some((_, at)) = self.overtaken_read() {
             return Ok(Some(Mark::Step(at)));
@@ -473,15 +479,12 @@ impl Failure {
 
     /// Explains a read that missed an add, if its node got a stale answer meanwhile.
     fn stale_read_cause(&self, read: usize) -> Option<Explanation> {
-        let call = &self.cluster.calls[read];
-        let node = Endpoint::Node(call.node);
-        let (replied, _) = call.reply.as_ref()?;
+        let node = Endpoint::Node(self.cluster.calls[read].node);
         let during: Vec<_> = self
-            .observations()
-            .filter(|(event, _)| event.to == node && (call.invoked..=*replied).contains(&event.at))
+            .observations_during(read)
             .map(|(_, seen)| seen)
             .collect();
-        let stale = during.iter().rposition(|seen| seen.held != seen.latest)?;
+        let stale = during.iter().rposition(|seen| is_stale(seen))?;
 
         let is_idle_fence =
             |seen: &&Observation| !matches!(seen.request, KvRequest::Read { .. }) && !seen.changed;
@@ -515,6 +518,18 @@ impl Failure {
                 TraceKind::Observed(seen) => Some((event, &**seen)),
                 _ => None,
             })
+    }
+
+    /// What the stores did for the node of a call, while the call was open.
+    fn observations_during(
+        &self,
+        call: usize,
+    ) -> impl Iterator<Item = (&TraceEvent, &Observation)> {
+        let call = &self.cluster.calls[call];
+        self.observations().filter(move |(event, _)| {
+            let is_open = matches!(&call.reply, Some((replied, _)) if (call.invoked..=*replied).contains(&event.at));
+            is_open && event.to == Endpoint::Node(call.node)
+        })
     }
 
     fn acceptable_sums(&self) -> Option<AcceptableSums> {
@@ -583,4 +598,8 @@ fn old_message_cause(old: &OldMessage) -> Explanation {
 
 fn quoted(value: &str) -> String {
     printable(value, MAX_VALUE_CHARS)
+}
+
+fn is_stale(seen: &Observation) -> bool {
+    seen.held != seen.latest
 }
