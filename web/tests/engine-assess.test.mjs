@@ -141,10 +141,14 @@ const examineStart = (name) => calls.examine({ language: "javascript", source: t
 
 test("a node that overwrites counts is refused by a duplicate, and by a late message", async () => {
   const source = mutated("one-per-node", "Math.max(s.counts[n], event.counts[n])", "n === event.from ? event.counts[n] : s.counts[n]");
-  const marksMerge = /^> .*merge/m;
-  assert.match(await counterexample("one-per-node", source), marksMerge);
-  assert.match(await counterexample("official", source, { requires: ["reordering"] }), marksMerge);
-  assert.match(await counterexample("official", source), marksMerge);
+  const ignoresDuplicates = source
+    .replace('{ type: "merge", counts', '{ type: "merge", id: cx.me + cx.now, counts')
+    .replace('case "merge":', 'case "merge": if ((s.seen ??= {})[event.id]) break; s.seen[event.id] = true;');
+
+  for (const name of ["one-per-node", "official"]) {
+    assert.match(await counterexample(name, source), /^> .*merge/m, name);
+    assert.match(await counterexample(name, ignoresDuplicates), /A late message changes the result/, name);
+  }
 });
 
 test("a fence without await is refused", async () => {
