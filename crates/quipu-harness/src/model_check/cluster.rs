@@ -612,7 +612,11 @@ impl Cluster {
         member.history = reaction.crash.is_none().then_some(reaction.history);
         member.deadline = reaction.deadline.map(|deadline| deadline - member.lead);
         if let Some(clause) = &reaction.crash {
-            self.note_crash(node, clause);
+            if member.is_ready {
+                self.note_crash(node, clause);
+            } else {
+                self.note_crash(node, &format!("does not answer `init`, but {clause}"));
+            }
         }
 
         for packet in &reaction.sent {

@@ -73,11 +73,6 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
 
 /// The goals of a challenge as a table: each demand beside its measured value, and whether Maelstrom checks it too.
 pub fn goals(checked: &Checked) -> Vec<String> {
-    goal_table(&checked.goals)
-}
-
-/// Goals as a table with a heading. Empty if there are none.
-pub fn goal_table(goals: &[Goal]) -> Vec<String> {
     let row = |goal: &Goal| {
         let harness = match (goal.validity, goal.is_beyond_maelstrom) {
             (None, _) => "",
@@ -93,7 +88,10 @@ pub fn goal_table(goals: &[Goal]) -> Vec<String> {
     };
 
     let heading = ["result", "goal", "measured", "checked by"].map(String::from);
-    let rows: Vec<_> = [heading].into_iter().chain(goals.iter().map(row)).collect();
+    let rows: Vec<_> = [heading]
+        .into_iter()
+        .chain(checked.goals.iter().map(row))
+        .collect();
 
     let [demand_width, value_width] =
         [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
@@ -102,7 +100,7 @@ pub fn goal_table(goals: &[Goal]) -> Vec<String> {
             .trim_end()
             .to_owned()
     };
-    if goals.is_empty() {
+    if checked.goals.is_empty() {
         Vec::new()
     } else {
         rows.iter().map(line).collect()

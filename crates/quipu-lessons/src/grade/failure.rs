@@ -144,9 +144,12 @@ impl Failure {
         };
         let (outcomes, steps): (Vec<_>, Vec<_>) = self.story.iter().partition(|line| line.outcome);
 
-        let mut lines = vec![heading.to_owned()];
-        lines.extend(step_lines(&steps));
-        lines.push(String::new());
+        let mut lines = Vec::new();
+        if !steps.is_empty() {
+            lines.push(heading.to_owned());
+            lines.extend(step_lines(&steps));
+            lines.push(String::new());
+        }
         lines.extend(self.history_lines(&steps));
         lines.extend(outcomes.into_iter().map(|line| line.text.clone()));
 

@@ -70,8 +70,8 @@ pub struct SearchCommand {
 
 const EXAMPLES: &str = "\
 The search tries every order in which messages may arrive, and every answer that the store may give. \
-The nodes `chain` and `versioned` must be linearizable. For the other nodes, a read must include every add that was acknowledged before it began. \
-A program must end with the right value on all nodes.
+A program must end with the right value on all nodes. Its final reads get the store's newest state; --current-reads also finds stale reads. \
+The built-in nodes `chain` and `versioned` must be linearizable. For the other ones, a read must include every add that was acknowledged before it began.
 
 Examples:
   quipu search --bin ./my-counter --faults kill,loss

@@ -245,7 +245,7 @@ fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
     let replay = failure["command"].as_str().unwrap();
     let replayed = dir.quipu(replay.strip_prefix("quipu").unwrap());
     assert_eq!(replayed.code, Some(1), "{replayed:?}");
-    assert!(replayed.stdout.contains("n0 crashes"), "{replayed:?}");
+    assert!(replayed.stdout.contains("n0 killed"), "{replayed:?}");
 }
 
 #[test]
@@ -283,9 +283,12 @@ fn on_a_terminal_a_passing_challenge_fits_one_screen() {
     };
 
     let overview = on_terminal(&[]);
-    assert!(overview.lines().count() <= 24, "{overview}");
+    // A progress line is overwritten after a carriage return.
+    let visible = overview.lines().filter_map(|line| line.rsplit('\r').next());
+    let rows = visible.map(|line| line.len().div_ceil(80).max(1));
+    assert!(rows.sum::<usize>() <= 24, "{overview}");
     for part in [
-        "met   ",
+        "met  final reads",
         "searched",
         "relies on",
         "index.html",

@@ -132,8 +132,8 @@ pub(in crate::world) fn collect(
         ChildEventKind::Ended => {
             let lines: Vec<_> = stderr.iter().map(|line| quoted(line)).collect();
             return Err(Stopped::Crashed(match &lines[..] {
-                [] => "exits".into(),
-                _ => format!("exits with this output:\n{}", lines.join("\n")),
+                [] => "exits without any output".into(),
+                _ => format!("exits.\nIts output was:\n{}", lines.join("\n")),
             }));
         }
     };

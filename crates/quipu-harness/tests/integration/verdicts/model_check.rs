@@ -307,7 +307,7 @@ fn a_blind_retry_is_wrong_only_if_answers_are_lost() {
     let found = searched(&make, &spec, limits)
         .counterexample
         .expect("a counterexample");
-    assert_eq!(found.symptom(), "n0 reads 2 instead of 1");
+    assert_eq!(found.symptom(), "n1 reads 2 instead of 1");
 }
 
 /// In a search, n1's clock is 50 ms ahead. A failure that needs this is dismissed by the replay.

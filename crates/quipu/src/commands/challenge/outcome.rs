@@ -1,5 +1,6 @@
 //! The result of an attempt at a challenge, and its last lines. A [`Goal`] is one requirement, with its verdict.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use quipu_harness::check::{FindingName, Goal, GoalName, ReadCheckName, Validity};
@@ -71,7 +72,16 @@ impl Outcome {
 
     /// Summarizes the runs of an attempt that has passed, in place of their own summaries.
     pub(super) fn overview(&self) -> Vec<String> {
-        let mut lines = summary::goal_table(&self.goals);
+        // Several runs can check the same goal.
+        let mut demands = BTreeSet::new();
+        let goals = self
+            .goals
+            .iter()
+            .filter(|goal| demands.insert(&goal.demand));
+        let describe =
+            |goal: &Goal| format!("{}  {} ({})", goal.status(), goal.demand, goal.measured);
+
+        let mut lines: Vec<_> = goals.map(describe).collect();
         lines.push(String::new());
         lines.extend(self.final_reads.iter().chain(&self.searched).cloned());
         lines

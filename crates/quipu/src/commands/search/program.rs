@@ -32,7 +32,7 @@ pub(super) struct ProgramSearchFlags {
     /// Faults to inject besides stale answers, separated by commas [default: loss,duplicate,reorder]
     #[arg(long, requires = "bin", value_delimiter = ',')]
     faults: Vec<FaultKind>,
-    /// Maximum number of faults in one execution [default: 2]
+    /// Maximum number of faults in one execution [default: 2, or 1 in the largest scenarios]
     #[arg(long, requires = "bin", value_name = "N", value_parser = clap::value_parser!(u8).range(0..=8))]
     max_faults: Option<u8>,
     /// Maximum number of node starts; the verdict is unknown if more are needed [default: 5000]
@@ -71,6 +71,11 @@ enum FaultKind {
 /// The default of `--starts`.
 const STARTS: u64 = 5000;
 
+/// The depth without `--max-faults`. At this one, the usual counters need fewer than [`STARTS`] starts.
+const DEPTH: usize = 6;
+
+const STALE_READS_HINT: &str = "The final reads got the store's newest state. To search for stale reads too, add --current-reads.";
+
 /// The flags that a search of a program shares with one of a built-in node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CommonFlags {
@@ -86,7 +91,7 @@ impl ProgramSearchFlags {
         let limits = Limits {
             operations: common.operations,
             faults: self.max_faults.unwrap_or(Limits::QUICK.faults),
-            depth: usize::MAX,
+            depth: self.max_faults.map_or(DEPTH, |_| usize::MAX),
             starts: self.starts.unwrap_or(STARTS),
             states: common.states,
         };
@@ -116,6 +121,10 @@ impl ProgramSearchFlags {
             print_line(format!("{report:#}"));
         } else {
             print(&searched);
+            let is_g_counter = self.workload.is_none_or(|it| it == Workload::GCounter);
+            if is_g_counter && searched.found.is_none() && !self.current_reads {
+                print_line(STALE_READS_HINT);
+            }
         }
         Ok(status)
     }
@@ -242,12 +251,8 @@ fn print(searched: &Searched) {
         ));
     };
     found.failure.lines().into_iter().for_each(print_line);
-    let symptom = found
-        .counterexample
-        .symptom()
-        .lines()
-        .next()
-        .unwrap_or_default();
+    let mut lines = found.counterexample.symptom().lines();
+    let symptom = lines.next().unwrap_or_default().trim_end_matches('.');
     print_line(format!(
         "\n{}: {symptom}.",
         paint.coloured(Validity::Invalid, "Wrong")
