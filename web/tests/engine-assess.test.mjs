@@ -151,6 +151,11 @@ test("a node that overwrites counts is refused by a duplicate, and by a late mes
   }
 });
 
+test("old gossip arrives again, also if a limit has cut the search short", async () => {
+  const source = attempt("overwrites the counts of the others");
+  assert.match(await counterexample("local-reads", source), /A message that arrives twice changes the result/);
+});
+
 test("a fence without await is refused", async () => {
   const source = mutated("stale-reads", 'await cx.write("fresh"', 'cx.write("fresh"');
   for (const name of ["stale-reads", "official"]) assert.match(await counterexample(name, source), /overtook its own write/, name);

@@ -92,8 +92,12 @@ impl Played {
         }
         for wait in SHORT_WAITS.into_iter().filter(|_| !self.is_suspect) {
             let violation = cluster.read_after(nodes, wait)?;
-            if violation != Some(Violation::Wrong) && (violation.is_none() || nodes.is_real_time())
-            {
+            let is_final = match violation {
+                None | Some(Violation::Changed(_)) => true,
+                Some(Violation::Wrong) => false,
+                Some(_) => nodes.is_real_time(),
+            };
+            if is_final {
                 return Ok(violation);
             }
         }

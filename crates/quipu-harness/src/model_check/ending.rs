@@ -208,7 +208,8 @@ impl Cluster {
         self.run(nodes, until, overtaking, &|it| !it.has_open_calls())
     }
 
-    fn stay_quiet(&mut self, nodes: &mut Nodes<'_>, wait: Duration) -> Result<(), Halt> {
+    /// Delivers messages and fires timers for a while.
+    pub(super) fn stay_quiet(&mut self, nodes: &mut Nodes<'_>, wait: Duration) -> Result<(), Halt> {
         let (began, steps) = (self.now, self.steps);
         let may_end_early = self.faults.is_empty();
         let has_waited_enough = |it: &Self| {

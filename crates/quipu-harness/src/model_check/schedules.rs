@@ -23,6 +23,9 @@ const MAX_RIVAL_STEPS: usize = 12;
 /// The number of steps that the victim may take between two swaps.
 const MAX_VICTIM_STEPS: usize = 200;
 
+/// The time within which most nodes gossip.
+const GOSSIP_TIME: Duration = Duration::from_millis(1200);
+
 type Schedule<'a> = &'a dyn Fn(&mut Nodes<'_>, &mut Cluster) -> Result<(), Halt>;
 
 /// Runs the schedules on fresh nodes, and returns the first failure. In virtual time, the search has covered all but
@@ -32,8 +35,15 @@ pub(super) fn run(
     spec: &Spec,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
-    if !spec.is_counter() || !spec.has_stores() {
+    if !spec.is_counter() {
         return Ok(None);
+    }
+    if !spec.has_stores() {
+        // Gossip can use up a search's limits before any node has added twice.
+        return match coverage.limit {
+            Some(_) => confirm(nodes, &|nodes| play(nodes, spec, &add_twice)),
+            None => Ok(None),
+        };
     }
     let other = spec.options.node_count.min(2) - 1;
     let lost_swaps = Cell::new(0);
@@ -53,13 +63,7 @@ pub(super) fn run(
     let is_real_time = nodes.is_real_time();
 
     for schedule in short.into_iter().filter(|_| is_real_time).chain(long) {
-        let play = |nodes: &mut Nodes<'_>| {
-            let mut cluster = Cluster::start(nodes, spec, Some(Recording::default()))?;
-            cluster.await_inits(nodes)?;
-            schedule(nodes, &mut cluster)?;
-            Ok(Played::unsuspected(cluster))
-        };
-        if let Some(counterexample) = confirm(nodes, &play)? {
+        if let Some(counterexample) = confirm(nodes, &|nodes| play(nodes, spec, schedule))? {
             // In real time, a missing answer may be the machine's fault. The long runs can tell.
             let is_wrong = counterexample.checked.workload().validity == Validity::Invalid;
             return Ok(Some(counterexample).filter(|_| is_wrong || !is_real_time));
@@ -68,6 +72,22 @@ pub(super) fn run(
     }
     coverage.lost_swaps = lost_swaps.get();
     Ok(None)
+}
+
+/// Runs a schedule on a new cluster, up to its ending.
+fn play(nodes: &mut Nodes<'_>, spec: &Spec, schedule: Schedule<'_>) -> Result<Played, Halt> {
+    let mut cluster = Cluster::start(nodes, spec, Some(Recording::default()))?;
+    cluster.await_inits(nodes)?;
+    schedule(nodes, &mut cluster)?;
+    Ok(Played::unsuspected(cluster))
+}
+
+/// A node adds, gossips, and adds again. The ending then delivers the outdated gossip once more.
+fn add_twice(nodes: &mut Nodes<'_>, cluster: &mut Cluster) -> Result<(), Halt> {
+    cluster.call(nodes, 0, &Action::Add(1))?;
+    cluster.stay_quiet(nodes, GOSSIP_TIME)?;
+    cluster.call(nodes, 0, &Action::Add(2))?;
+    Ok(())
 }
 
 /// Adds begin at once on an empty store, one for each of `receivers`. The ending serves their requests in turn.

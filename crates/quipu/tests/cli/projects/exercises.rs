@@ -51,9 +51,7 @@ fn expected_reason(exercise: Exercise) -> Reason {
         "local-reads" => Phrases(&["sent no message to another node"]),
         "tick-only" => Phrases(&["Correct, but too slow"]),
         // Each node lacks the decrements of the others.
-        "half-merged" => {
-            WrongReads(|reads, sum| !all_equal(reads) && reads.iter().all(|read| *read > sum))
-        }
+        "half-merged" => WrongReads(|reads, sum| reads.iter().all(|read| *read > sum)),
         "fixed-point" => Phrases(&["Cause: Rounding error"]),
         "1" => MissedGoal("each reply repeats the payload"),
         "2" => Phrases(&["does not contain the node's name"]),
