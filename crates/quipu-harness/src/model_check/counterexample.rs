@@ -101,7 +101,7 @@ impl Played {
                 return Ok(violation);
             }
         }
-        cluster.read_after(nodes, cluster.spec().patience)
+        cluster.read_after(nodes, cluster.spec().convergence_timeout)
     }
 }
 
@@ -225,7 +225,7 @@ impl Failure {
         let mut sum_from = |state: &Cluster| {
             let mut cluster = cut_off(state);
             cluster.complete_calls(nodes, false)?;
-            cluster.read_after(nodes, cluster.spec().patience)?;
+            cluster.read_after(nodes, cluster.spec().convergence_timeout)?;
             Ok(final_sum(&cluster, 0))
         };
 
@@ -524,7 +524,7 @@ impl Failure {
             })
     }
 
-    /// What the stores did for the node of a call, while the call was open.
+    /// The requests that the stores served for the node of a call, while the call was open.
     fn observations_during(
         &self,
         call: usize,

@@ -90,7 +90,7 @@ impl Waits {
             return Ok(Some(violation));
         }
 
-        let long = [Duration::from_secs(5), cluster.spec().patience];
+        let long = [Duration::from_secs(5), cluster.spec().convergence_timeout];
         let waits = SHORT_WAITS.into_iter().chain(long);
         let sufficient = &mut self.sufficient[usize::from(!cluster.faults.is_empty())];
         let mut violation = None;

@@ -54,7 +54,7 @@ pub(super) fn start<'a>(nodes: &mut Nodes<'_>, spec: &'a Spec) -> Result<Option<
     }
 
     let answers_at_once = !cluster.has_open_calls();
-    cluster.wake(nodes, cluster.now + spec.patience)?;
+    cluster.wake(nodes, cluster.now + spec.convergence_timeout)?;
     if answers_at_once && cluster.in_flight.iter().all(|it| it.rpc().is_none()) {
         Graph::new(nodes, spec)
     } else {

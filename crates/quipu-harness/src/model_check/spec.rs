@@ -15,7 +15,7 @@ pub struct Spec {
     /// reads must, and `seq-kv` gives those its newest state.
     pub current_reads: bool,
     /// The longest time that nodes get to recover and converge.
-    pub patience: Duration,
+    pub convergence_timeout: Duration,
 }
 
 /// The kinds of faults in a search.
@@ -90,7 +90,7 @@ impl Spec {
             faults,
             current_reads: false,
             // This is enough for a long lease to expire.
-            patience: Duration::from_secs(30),
+            convergence_timeout: Duration::from_secs(30),
         })
     }
 

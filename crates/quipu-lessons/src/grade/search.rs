@@ -104,7 +104,7 @@ impl Rules {
         let mut spec = Spec::new(&self.options, faults)?;
         spec.current_reads = requires(Requirement::CurrentReads);
         // The test runs judge the speed. A slow node must not look wrong here.
-        spec.patience = Duration::from_secs_f64(SLOW_RECOVERY);
+        spec.convergence_timeout = Duration::from_secs_f64(SLOW_RECOVERY);
         Some(spec)
     }
 }

@@ -404,7 +404,7 @@ impl<'a> Graph<'a> {
         node: u16,
         cursor: &mut Cursor,
     ) -> Result<Option<Sent>, Halt> {
-        let until = cursor.now + self.spec.patience;
+        let until = cursor.now + self.spec.convergence_timeout;
         let mut sent: Vec<Rc<Packet>> = Vec::new();
         for _ in 0..MAX_TIMERS {
             let Some(deadline) = cursor.deadline.filter(|deadline| *deadline <= until) else {

@@ -92,7 +92,7 @@ fn await_round(
     node: u16,
 ) -> Result<(), Halt> {
     let earlier = cluster.in_flight.len();
-    let until = cluster.now + cluster.spec().patience;
+    let until = cluster.now + cluster.spec().convergence_timeout;
 
     for _ in 0..MAX_TIMERS * cluster.nodes().len() {
         let new = cluster.in_flight[earlier..].iter();
