@@ -34,6 +34,7 @@ pub(crate) const FIXED: Profile = Profile {
     chunk: 100,
     segment: 150,
     disk: None,
+    memory: None,
     min_wal_limit: NEVER,
     forgets_ids: false,
 

@@ -126,6 +126,7 @@ pub(crate) const USUAL: Profile = Profile {
     chunk: 500,
     segment: 4096,
     disk: None,
+    memory: None,
     min_wal_limit: NEVER,
     forgets_ids: false,
     tick: TICK,

@@ -3,6 +3,7 @@
 use quipu_site::{Durability, Role};
 
 use crate::cluster::Cluster;
+use crate::cluster::memory::MemoryLimit;
 use crate::faults::Fault;
 use crate::workloads::Workload;
 
@@ -41,6 +42,8 @@ pub(crate) struct Profile {
     pub(crate) segment: u64,
     /// The size of each disk in bytes, if it has a limit.
     pub(crate) disk: Option<usize>,
+    /// The memory limit of each process, if it has one.
+    pub(crate) memory: Option<MemoryLimit>,
     /// The lowest limit of the WAL that is retained for absent members, in bytes.
     pub(crate) min_wal_limit: u64,
     /// True if idempotency ids expire within the run.

@@ -70,7 +70,7 @@
 //! | `election/` | the elected home: its leader, and the routing of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
-//! | `host/` | [`Host`]: commits, held replies, barriers, and the order of the periodic work |
+//! | `host/` | [`Host`]: commits, held replies, barriers, the limits of memory and disk, and the order of the periodic work |
 //! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
@@ -104,6 +104,7 @@ pub use home::routing::{Placement, SEVERAL, WrongHome};
 pub use home::script_reads::UndeclaredRead;
 pub use host::{Action, Barrier, Dependency, Disk, Durability, Host, HostContext};
 pub use host::{DiskSpace, Intake, SpaceLevel, SpacePlan, SpaceSettings, SpaceStatus};
+pub use host::{Evictor, MemoryStatus, Process};
 pub use maintenance::WalRetention;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{

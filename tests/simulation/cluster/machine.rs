@@ -1,7 +1,7 @@
 //! A machine: its disk, its clock and its settings, which outlive the server's process.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::{Role, Site, WalOffset};
+use quipu_site::{Evictor, Role, Site, WalOffset};
 
 use super::SimulatedHost;
 use super::disk::Disk;
@@ -26,6 +26,9 @@ pub(crate) struct Machine {
 
     /// The host of the process, while that runs.
     pub(crate) host: Option<SimulatedHost>,
+    pub(super) evictor: Evictor,
+    /// The most memory that a process has used while it was catching up, if the profile has a limit.
+    pub(crate) catch_up_peak: u64,
     /// The number of the process. It grows with each start and each end.
     pub(super) process: u64,
     /// The true time at which the process started.
@@ -56,6 +59,8 @@ impl Machine {
             stalled_until: 0,
             clock_offset: 0,
             host: None,
+            evictor: Evictor::default(),
+            catch_up_peak: 0,
             process: 0,
             started: 0,
             paused_until: 0,

@@ -1,7 +1,7 @@
 //! The machines of a run, and the queue of their future events. Time jumps from one event to the next.
 //!
 //! - `process.rs`: a server process, which is the runtime of a host. `machine.rs`: what outlives it.
-//! - `storage.rs`: its WAL and snapshots. `disk.rs`: the files beneath them.
+//! - `storage.rs`: its WAL and snapshots. `disk.rs`: the files beneath them. `memory.rs`: its memory limit.
 //! - `network.rs`: the connections between sites.
 //! - `shared_log.rs`: a model of NATS. `engine.rs`: the connections to it.
 //! - `consensus.rs`: the invariants of elections, which are checked after each step.
@@ -10,6 +10,7 @@ mod consensus;
 pub(crate) mod disk;
 mod engine;
 mod machine;
+pub(crate) mod memory;
 mod network;
 mod process;
 mod shared_log;

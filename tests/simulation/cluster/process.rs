@@ -4,8 +4,8 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{
-    Action, Dependency, Disk as _, Durability, Effect, EngineReply, Host, HostContext, Input,
-    MERGING, ON_SHARED_LOG, Opened, Settings, Site, SnapshotStep, Wal as _,
+    Action, Dependency, Disk as _, Durability, Effect, EngineReply, Evictor, Host, HostContext,
+    Input, MERGING, ON_SHARED_LOG, Opened, Settings, Site, SnapshotStep, Wal as _,
 };
 use quipu_store::{CommandSpec, Frame, Replies, Reply};
 
@@ -98,6 +98,7 @@ impl Cluster {
     pub(crate) fn end_process(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         machine.host = None;
+        machine.evictor = Evictor::default();
         machine.disk.close_files();
         machine.repair_disk();
         machine.process += 1;
@@ -333,6 +334,7 @@ impl Cluster {
             while host.expire(cx) {}
             host.commit(cx);
         });
+        self.enforce_memory_limit(at);
 
         // The server's disk syncs by itself: within a tick with `--fsync always`, and otherwise about once a second.
         if self.timing.durability == Durability::Synced || self.rng.u64(..1000) < self.profile.tick
@@ -394,8 +396,9 @@ impl Cluster {
         let cx = HostContext {
             now: self.clocks(at),
             is_script_paused: false,
-            max_memory: 0,
+            max_memory: self.profile.memory.map_or(0, |limit| limit.bytes),
         };
+        self.measure_memory(at);
         let was_loading = self.site(at).is_loading();
         let has_history = self.profile.workload.has_history();
         let version = has_history.then(|| self.site(at).inspect().version());

@@ -4,7 +4,6 @@ use quipu_site::{EvictionResult, EvictionSettings, Input};
 use quipu_store::{EvictionOrder, Policy};
 
 use crate::cluster::{Cluster, Task};
-use crate::workloads::text;
 
 /// Keys with a TTL that both plain writes and decisions change. Eviction may take them at any time.
 pub(crate) const CACHES: [&str; 3] = ["cache0", "cache1", "cache2"];
@@ -26,19 +25,11 @@ impl Cluster {
         });
 
         for _ in 0..self.rng.u8(..3) {
-            let holder = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
+            let holder = self.lock_holder(at);
             let EvictionResult::Evicted(name) = self.site(at).evict() else {
                 break;
             };
-            self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));
-            self.count_event("evicted keys");
-
-            // As in Redis, an evicted lock is free. Any other holder must keep it.
-            if name == b"lock"
-                && let Some(holder) = holder
-            {
-                self.clients.locks.release(holder);
-            }
+            self.record_eviction(at, &name, holder.as_deref());
         }
         self.commit(at);
     }

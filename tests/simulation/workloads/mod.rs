@@ -118,6 +118,7 @@ impl Cluster {
     /// Runs one random action of a client at a site that accepts writes.
     pub(crate) fn act(&mut self, at: usize) {
         self.set_time(at);
+        self.enforce_memory_limit(at);
         match self.profile.workload {
             Workload::Homes => self.use_home(at),
             Workload::Stocks => self.use_stock(at),

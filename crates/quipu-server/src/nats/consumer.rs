@@ -15,7 +15,7 @@ use super::api::{JetStream, StreamMessage};
 use super::error::{FailureKind, NatsError, failed};
 
 /// The limits of one pull request.
-const MAX_BYTES: usize = 2 << 20;
+pub(super) const MAX_BYTES: usize = 2 << 20;
 const MAX_MESSAGES: usize = 16_384;
 
 /// Maximum number of messages that are passed on at a time.
@@ -114,10 +114,11 @@ impl Consumer {
                 batch.extend(self.process(message)?);
                 // Messages that have arrived already are passed on together.
                 if batch.len() >= MAX_BATCH {
-                    break;
+                    return Ok(batch);
                 }
                 next = self.messages.next().now_or_never().flatten();
             }
+            api.traffic.record_consumed();
         }
         Ok(batch)
     }

@@ -23,6 +23,7 @@ use super::api::{ConditionalWrite, JetStream, WriteOutcome};
 use super::backlog::Backlog;
 use super::bucket::Bucket;
 use super::connection::NatsConnection;
+use super::consumer::MAX_BYTES;
 use super::error::{FailureKind, NatsError, failed};
 use super::layout::LayoutStore;
 use super::provision;
@@ -261,6 +262,11 @@ impl Engine {
 
     pub(crate) fn traffic(&self) -> &Traffic {
         &self.api.traffic
+    }
+
+    /// Estimates the bytes of the messages that have arrived, and wait for the next read.
+    pub(crate) fn read_ahead(&self) -> u64 {
+        self.api.traffic.unconsumed().min(MAX_BYTES as u64)
     }
 
     /// Returns the risks that an operator should know, each with its remedy.

@@ -23,6 +23,8 @@ pub(crate) struct Traffic {
     statistics: Arc<Statistics>,
     /// Sent bytes whose arrival is confirmed. The socket also accepts bytes that never arrive.
     confirmed: Cell<u64>,
+    /// The received bytes up to which a consumer has passed on all its messages.
+    consumed: Cell<u64>,
 }
 
 impl Traffic {
@@ -30,12 +32,27 @@ impl Traffic {
         Self {
             statistics,
             confirmed: Cell::new(0),
+            consumed: Cell::new(0),
         }
     }
 
     /// Counts sent bytes whose arrival NATS has confirmed.
     pub(crate) fn record_confirmed(&self, bytes: usize) {
         self.confirmed.update(|confirmed| confirmed + bytes as u64);
+    }
+
+    /// Records that a consumer has passed on all messages that have arrived.
+    pub(super) fn record_consumed(&self) {
+        self.consumed.set(self.received());
+    }
+
+    /// Returns the bytes that have arrived since then.
+    pub(super) fn unconsumed(&self) -> u64 {
+        self.received().saturating_sub(self.consumed.get())
+    }
+
+    fn received(&self) -> u64 {
+        self.statistics.in_bytes.load(Ordering::Relaxed)
     }
 
     /// Waits for a reply. Fails once the traffic has stayed below `BUSY` for [`SILENCE_TIMEOUT`], and after
@@ -55,7 +72,7 @@ impl Traffic {
     /// Completes when a request has timed out. It counts one-second sleeps, so a suspension of this process counts as
     /// only one second.
     async fn wait_for_silence(&self) -> NatsError {
-        let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
+        let total = || self.received() + self.confirmed.get();
         let mut idle = 0;
 
         for _ in 0..MAX_WAIT.as_secs() {

@@ -1,53 +1,72 @@
-//! `maxmemory` for the whole server. Its ranges share one limit, so any of them can evict for the others.
+//! `maxmemory` for the whole server: the runtime of the [`Evictor`](quipu_site::Evictor), which makes the decisions.
 //!
-//! A *shard* is this server's copy of a range. Its *rank* is that of the next key that its policy would remove, and the
-//! shard with the lowest rank should evict.
+//! Before commands run, keys are evicted for one time slice. If that does not suffice, a background task continues
+//! between the clients' turns. Meanwhile, commands that need memory wait, and all others run.
 
-use std::time::Duration;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use quipu_site::{MonotonicTime, Process};
 
 use super::{Server, Shards};
 use crate::clock;
-use crate::shard::Shard;
-use crate::shard::eviction::MemoryStatus;
+use crate::registry::Outgoing;
+use crate::shard::global::Global;
+use crate::shard::{Shard, ShardHost};
+use crate::storage::wal::FileWal;
 
 /// The time after which an eviction yields to clients.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
-/// The choice of the range that evicts.
-///
-/// The latest choice is compared with one other range at a time. It thus stays with the range whose keys the
-/// policy removes first, and its cost does not grow with the number of ranges.
-#[derive(Default)]
-pub(super) struct EvictingRange {
-    /// The range that was chosen last.
+/// The server during one call of the evictor.
+struct EvictionCycle<'a> {
+    shards: &'a mut Shards,
+    global: &'a Global,
+    /// The range that is about to run commands.
     range: u16,
-    /// The index of the shard that was compared last.
-    candidate: usize,
+    /// The beginning of the time slice, once keys must be evicted.
+    began: Option<Instant>,
 }
 
-impl EvictingRange {
-    /// Chooses the range that evicts next. Returns `None` if there are several ranges and none has a key to evict.
-    fn choose(&mut self, shards: &mut Shards) -> Option<u16> {
-        if !shards.has_several() {
-            return Some(shards.first().range());
+impl Process for EvictionCycle<'_> {
+    type Disk = FileWal;
+    type Client = Rc<Outgoing>;
+
+    fn hosts(&mut self) -> impl Iterator<Item = (u16, &mut ShardHost)> {
+        self.shards
+            .iter_mut()
+            .map(|shard| (shard.range(), &mut shard.host))
+    }
+
+    fn limit(&self) -> u64 {
+        self.global.config.max_memory
+    }
+
+    fn excess(&self) -> u64 {
+        let shard = self.shards.get(self.range);
+        match shard.map_or(0, |shard| shard.excess_memory(self.global)) {
+            0 => 0,
+            excess => excess.saturating_sub(self.shards.sum(Shard::read_ahead_memory)),
         }
+    }
 
-        let ranked = |shard: &mut Shard| Some((shard.eviction_rank()?, shard.range()));
-        let count = shards.iter().count();
-        let latest = shards.get_mut(self.range).and_then(ranked);
-        // The candidate is the next other shard, in round-robin order, that has a key to evict.
-        let candidate = (0..count).find_map(|_| {
-            self.candidate = (self.candidate + 1) % count;
-            shards
-                .iter_mut()
-                .nth(self.candidate)
-                .filter(|shard| shard.range() != self.range)
-                .and_then(ranked)
-        });
+    fn now(&self) -> MonotonicTime {
+        MonotonicTime(clock::monotonic())
+    }
 
-        // The lower rank evicts.
-        (_, self.range) = latest.into_iter().chain(candidate).min()?;
-        Some(self.range)
+    fn is_freeing(&self) -> bool {
+        self.shards.iter().any(Shard::is_freeing)
+    }
+
+    fn must_yield(&mut self) -> bool {
+        let began = self.began.get_or_insert_with(clock::instant);
+        began.elapsed() >= TIME_SLICE || self.global.pause.is_active()
+    }
+
+    fn on_evicted(&mut self, range: u16, _: &[u8]) {
+        if let Some(shard) = self.shards.get_mut(range) {
+            shard.on_evicted(self.global);
+        }
     }
 }
 
@@ -75,59 +94,42 @@ pub(crate) fn recheck_if_full(server: &mut Server, range: u16) -> bool {
 /// Evicts keys for up to one time slice if memory is over the limit. If none can be evicted, the range refuses commands
 /// that need memory. Evicts nothing while a script is paused or the range is loading.
 pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
-    let Ok((shard, global)) = server.shard_mut(range) else {
+    let Server {
+        shards,
+        global,
+        evictor,
+        ..
+    } = server;
+    let Some(shard) = shards.get_mut(range) else {
         return;
     };
+    global.counters.peak = global.counters.peak.max(shard.used_memory(global));
+    if global.script.is_paused() {
+        return;
+    }
 
-    let status = match shard.check_memory(global) {
-        Some(MemoryStatus::MustEvict) => {
-            let begin = server.global.latency.begin();
-            let status = evict(server);
-            let now = server.now();
-            server.global.latency.end("eviction-cycle", begin, now);
-            status
-        }
-        Some(status) => status,
-        None => return,
+    shard.free_lazily();
+    let was_full = shard.is_full();
+    let mut cycle = EvictionCycle {
+        shards,
+        global,
+        range,
+        began: None,
     };
+    let status = evictor.enforce(&mut cycle, range);
+    let began = cycle.began;
 
-    if let Ok((shard, global)) = server.shard_mut(range) {
-        shard.set_memory_status(global, status);
-    }
-}
-
-/// Returns true while eviction must wait in any shard: memory is about to be freed, or clients are paused.
-pub(crate) fn is_eviction_blocked(server: &Server) -> bool {
-    server
-        .shards
-        .iter()
-        .any(|shard| shard.is_eviction_blocked(&server.global))
-}
-
-/// Evicts keys for one time slice, or until there is enough room. Returns `Full` if no key can be evicted, and
-/// `Reclaiming` if the time is up or eviction must wait.
-fn evict(server: &mut Server) -> MemoryStatus {
-    let begin = clock::instant();
-    while begin.elapsed() < TIME_SLICE && !is_eviction_blocked(server) {
-        let Server {
-            shards,
-            global,
-            evicting,
-            ..
-        } = server;
-        let has_several = shards.has_several();
-        let Some(shard) = evicting
-            .choose(shards)
-            .and_then(|range| shards.get_mut(range))
-        else {
-            return MemoryStatus::Full;
-        };
-
-        match shard.evict(global) {
-            MemoryStatus::WithinLimit => return MemoryStatus::WithinLimit,
-            MemoryStatus::Full if !has_several => return MemoryStatus::Full,
-            _ => {}
+    if let Some(shard) = shards.get_mut(range) {
+        shard.set_memory_status(status, was_full);
+        if let Some(began) = began {
+            global
+                .latency
+                .record("eviction-cycle", began.elapsed(), shard.host.site.now());
         }
     }
-    MemoryStatus::Reclaiming
+}
+
+/// Returns true while eviction must wait: memory is about to be freed, or clients are paused.
+pub(crate) fn is_eviction_blocked(server: &Server) -> bool {
+    server.shards.iter().any(Shard::is_freeing) || server.global.pause.is_active()
 }

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use quipu_site::{Site, TopicKind};
+use quipu_site::{Evictor, Site, TopicKind};
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, mpsc};
 
@@ -42,7 +42,6 @@ use crate::pubsub::tracking::TrackingMode;
 use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
-use eviction::EvictingRange;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use quotas::Quotas;
 use replicated::Merged;
@@ -71,7 +70,7 @@ pub(crate) struct Server {
     pub(crate) stop: Rc<Notify>,
     /// The reason for a stop that nobody has asked for.
     pub(crate) failure: Option<StartError>,
-    evicting: EvictingRange,
+    evictor: Evictor,
     /// The versions of the shards' reserved keys after the latest [`Server::merge_shared`].
     merged: Merged,
     /// The configured users of each range that has not applied them yet.
@@ -127,7 +126,7 @@ impl Server {
             own_connections,
             stop: Rc::default(),
             failure: None,
-            evicting: EvictingRange::default(),
+            evictor: Evictor::default(),
             merged: Vec::new(),
             pending_users: BTreeMap::new(),
             sentinel: Sentinel::default(),

@@ -1,19 +1,10 @@
-//! `maxmemory`: evicting keys if there is a policy for that, and refusing commands otherwise.
-//!
-//! Before commands run, keys are evicted for one time slice. If that does not suffice, a background task continues
-//! between the clients' turns. Meanwhile, commands that need memory wait, and all others run. Commands that need memory
-//! also wait while another thread frees removed values.
-//!
-//! `server/eviction.rs` chooses the range that evicts.
-//!
-//! The speculative store (draft) of an elected home holds copies of keys. They never cause an eviction or an error,
-//! because they are freed first. This is called *releasing* the draft.
+//! The measurement of a shard's memory, and its part in an eviction. `server/eviction.rs` runs the eviction.
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use quipu_site::{EvictionResult, Input, Rejection};
+use quipu_site::{MemoryStatus, Rejection};
 use quipu_store::SharedBytes;
 use tokio::sync::Notify;
 
@@ -21,33 +12,14 @@ use super::Shard;
 use super::global::Global;
 use crate::clock;
 use crate::config::Config;
-use crate::metrics::process::allocated;
+use crate::metrics::process::{allocated, available_memory};
 
 /// The minimum time between two warnings about full memory, in milliseconds.
 const WARNING_INTERVAL: u64 = 60_000;
 
-/// The number of keys that are evicted between two checks of the time slice.
-const KEYS_PER_CHECK: usize = 16;
-
-/// The minimum time between two releases of the draft that leave memory over the limit, in milliseconds. Meanwhile the
-/// size of new copies is subtracted from the used memory. A cache is always at its limit, and would otherwise release
-/// the draft after each decision.
-const RELEASE_INTERVAL: u64 = 50;
-
-/// The time for which a range's report that its draft has copies stays valid, in milliseconds.
-const TWO_TICKS: u64 = 200;
-
-/// The time for which all ranges release their drafts at each tick after memory was full, in milliseconds.
-const PRESSURE_DURATION: u64 = 10_000;
-
-/// Coordinates the release of drafts between a server's ranges, which share one limit. Times are monotonic.
-#[derive(Default)]
-pub(super) struct DraftReleases {
-    /// The time until which each leader releases its draft at each tick.
-    pressure_until: u64,
-    /// The time until which some draft may still have copies to release. Eviction waits until then.
-    pending_until: u64,
-}
+/// The memory up to which a server without `maxmemory` keeps its keys beside an arriving snapshot, or 0 if it is
+/// unknown. The other half is left to the allocator's overhead and to other processes.
+static DEFAULT_ROOM: LazyLock<u64> = LazyLock::new(|| available_memory() / 2);
 
 /// The memory that one range excludes from the limit. It is part of a sum for all ranges, until it is dropped.
 struct ExcludedShare {
@@ -82,24 +54,8 @@ pub(super) struct Eviction {
     last_warning: Option<u64>,
     /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
-    /// The monotonic time until which the draft is not released again.
-    next_release: u64,
     /// This range's share of the excluded memory, as last published to the server's other ranges.
     share: Option<ExcludedShare>,
-}
-
-/// The result of comparing the used memory with `maxmemory`, before or after an eviction.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MemoryStatus {
-    /// No eviction is needed. Also used if one is needed but the WAL is unwritable, which refuses writes by itself.
-    WithinLimit,
-    /// Memory is over the limit, and keys must be evicted now.
-    MustEvict,
-    /// Memory is over the limit, but more keys can be evicted, or memory is about to be freed. Commands that need
-    /// memory wait.
-    Reclaiming,
-    /// Memory is over the limit, and no key may be evicted. Commands that need memory fail.
-    Full,
 }
 
 impl Shard {
@@ -116,8 +72,7 @@ impl Shard {
 
     /// Returns this range's memory that does not count against `maxmemory`, in bytes.
     fn excluded_memory(&self) -> u64 {
-        let own = self.host.site.spare_memory() + self.host.site.uncommitted_bytes();
-        own as u64 + self.link_memory() + self.wal_memory()
+        self.host.excluded_memory() + self.link_memory() + self.wal_memory()
     }
 
     /// Publishes this range's excluded memory to the other ranges. They share one limit, and must not evict keys for it.
@@ -138,79 +93,38 @@ impl Shard {
         (self.host.site.pending_memory() + self.host.wal.memory()) as u64
     }
 
-    /// Compares the used memory with the limit, after freeing removed values and, if needed, the draft's copies. Also
-    /// updates the peak. Returns `None` while a script is paused or the site is loading.
-    pub(crate) fn check_memory(&mut self, global: &mut Global) -> Option<MemoryStatus> {
-        global.counters.peak = global.counters.peak.max(self.used_memory(global));
-        if global.script.is_paused() || self.host.site.is_loading() {
-            return None;
-        }
+    /// Returns the bytes that have arrived from the shared log, and that the site has not seen yet.
+    pub(crate) fn read_ahead_memory(&self) -> u64 {
+        self.nats().map_or(0, |session| session.engine.read_ahead())
+    }
 
-        self.free_lazily();
-        // Another thread can end between the two checks, so their order matters.
-        let is_freeing = self.is_freeing();
-        if !(self.exceeds_limit(global) && self.release_draft_and_recheck(global)) {
-            return Some(MemoryStatus::WithinLimit);
-        }
+    /// Returns the used memory beyond `maxmemory`, in bytes. Client buffers have their own limit: if they counted here,
+    /// one slow reader would cause evictions at all sites.
+    pub(crate) fn excess_memory(&self, global: &Global) -> u64 {
+        self.used_memory(global)
+            .saturating_sub(global.clients.budget().total())
+            .saturating_sub(global.config.max_memory)
+    }
 
-        // The range that evicts measures the memory again.
-        self.share_excluded_memory(global);
-        Some(if is_freeing || awaits_draft_release(global) {
-            MemoryStatus::Reclaiming
-        } else if !self.policy_allows_eviction() {
-            MemoryStatus::Full
-        } else if self.host.wal.disk().has_error() {
-            // The WAL could not take the removals. Writes are refused for that reason.
-            MemoryStatus::WithinLimit
-        } else {
-            MemoryStatus::MustEvict
-        })
+    /// Tells the site whether there is room for more of a second copy of its keys.
+    pub(super) fn report_memory(&mut self, global: &Global) {
+        let lacks_memory = match global.config.max_memory {
+            0 => *DEFAULT_ROOM > 0 && allocated(global.config.allocated) > *DEFAULT_ROOM,
+            _ => self.excess_memory(global) > 0,
+        };
+        self.host.set_lacks_memory(lacks_memory);
     }
 
     /// Applies a memory status: commands that need memory then run, wait or fail. Wakes the eviction task if it has
     /// work.
-    pub(crate) fn set_memory_status(&mut self, global: &mut Global, status: MemoryStatus) {
+    pub(crate) fn set_memory_status(&mut self, status: MemoryStatus, was_full: bool) {
         self.eviction.is_evicting = status == MemoryStatus::Reclaiming;
         if self.eviction.is_evicting {
             self.eviction.wake.notify_one();
         }
 
-        let is_full = status == MemoryStatus::Full;
-        if is_full != self.is_full() {
-            self.step(global, Input::Full(is_full));
-            self.warn_if_full(is_full);
-        }
-    }
-
-    /// Releases the draft, unless that was done within [`RELEASE_INTERVAL`], and asks the other ranges to release
-    /// theirs. Call this when memory is over the limit. Returns true if it still is.
-    fn release_draft_and_recheck(&mut self, global: &mut Global) -> bool {
-        let now = clock::monotonic();
-        global.draft_releases.pressure_until = now + PRESSURE_DURATION;
-        if self.host.site.copied_bytes().is_none() || now < self.eviction.next_release {
-            return true;
-        }
-
-        self.host.site.release_copies();
-        let exceeds_limit = self.exceeds_limit(global);
-        if exceeds_limit {
-            self.eviction.next_release = clock::monotonic() + RELEASE_INTERVAL;
-        }
-        exceeds_limit
-    }
-
-    /// Releases the draft if any range has recently exceeded the limit. Otherwise records that this draft has copies.
-    /// Call it at each tick.
-    pub(super) fn release_draft_for_other_ranges(&mut self, global: &mut Global) {
-        if global.config.ranges.is_none() || self.host.site.copied_bytes().is_none() {
-            return;
-        }
-
-        let now = clock::monotonic();
-        if now < global.draft_releases.pressure_until {
-            self.host.site.release_copies();
-        } else {
-            global.draft_releases.pending_until = now + TWO_TICKS;
+        if status == MemoryStatus::Full && !was_full {
+            self.warn_of_full_memory();
         }
     }
 
@@ -245,89 +159,26 @@ impl Shard {
         self.host.site.rejection(true) == Some(Rejection::Full)
     }
 
-    /// Logs that commands are refused if `is_full`, at most once a minute.
-    fn warn_if_full(&mut self, is_full: bool) {
+    /// Logs that commands are refused, at most once a minute.
+    fn warn_of_full_memory(&mut self) {
         let now = clock::monotonic();
         let is_due = self
             .eviction
             .last_warning
             .is_none_or(|last_warning| last_warning + WARNING_INTERVAL < now);
-        if is_full && is_due {
+        if is_due {
             self.eviction.last_warning = Some(now);
             self.logger
                 .warn("memory is full: commands that need more memory are refused");
         }
     }
 
-    /// Returns true if the limit is exceeded. A read replica never evicts. Client buffers have their own limit: if
-    /// they counted here, one slow reader would cause evictions at all sites.
-    fn exceeds_limit(&self, global: &Global) -> bool {
-        let max = if self.host.site.is_read_replica() {
-            0
-        } else {
-            global.config.max_memory
-        };
-        let excess = self
-            .used_memory(global)
-            .saturating_sub(global.clients.budget().total())
-            .saturating_sub(max);
-
-        if max == 0 || excess == 0 {
-            return false;
-        }
-
-        // Right after a release, the draft's new copies do not count.
-        match self.host.site.copied_bytes() {
-            Some(copies) if clock::monotonic() < self.eviction.next_release => excess > copies,
-            _ => true,
-        }
-    }
-
-    /// Returns true if the policy may evict keys now. It may not while a snapshot is being received, because that
-    /// memory is needed only briefly, and an evicted key is gone at all sites.
-    fn policy_allows_eviction(&self) -> bool {
-        self.host.site.has_eviction_policy() && !self.host.site.is_receiving_snapshot()
-    }
-
-    /// Returns the rank of the key that this range would remove next, or `None` if it can remove none. The range with
-    /// the lowest rank evicts first.
-    pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
-        let can_evict = self.policy_allows_eviction()
-            && !self.host.site.is_loading()
-            && !self.host.wal.disk().has_error();
-        if can_evict {
-            self.host.site.eviction_rank()
-        } else {
-            None
-        }
-    }
-
-    /// Evicts up to [`KEYS_PER_CHECK`] keys, and stops early once memory is within the limit.
-    pub(crate) fn evict(&mut self, global: &Global) -> MemoryStatus {
-        // The commit writes the removals.
+    /// Publishes the event of an evicted key, frees its value, and schedules the commit of its removal.
+    pub(crate) fn on_evicted(&mut self, global: &Global) {
         self.request_commit();
-        let status = (0..KEYS_PER_CHECK).find_map(|_| self.evict_one(global));
-        self.share_excluded_memory(global);
-        status.unwrap_or(MemoryStatus::Reclaiming)
-    }
-
-    /// Tries to evict one key. Returns `None` if it did, and memory is still over the limit.
-    fn evict_one(&mut self, global: &Global) -> Option<MemoryStatus> {
-        match self.host.site.evict() {
-            EvictionResult::Evicted(_) => {}
-            EvictionResult::Searching => return Some(MemoryStatus::Reclaiming),
-            EvictionResult::Exhausted => return Some(MemoryStatus::Full),
-        }
-
         self.publish_events(global);
         self.free_lazily();
-
-        (!self.exceeds_limit(global)).then_some(MemoryStatus::WithinLimit)
-    }
-
-    /// Returns true while eviction must wait: memory is about to be freed, or clients are paused.
-    pub(crate) fn is_eviction_blocked(&self, global: &Global) -> bool {
-        self.is_freeing() || awaits_draft_release(global) || global.pause.is_active()
+        self.share_excluded_memory(global);
     }
 
     /// Returns true while other threads free large removed values.
@@ -336,7 +187,7 @@ impl Shard {
     }
 
     /// Frees large removed values in a thread of its own: millions of keys take seconds.
-    pub(super) fn free_lazily(&mut self) {
+    pub(crate) fn free_lazily(&mut self) {
         let lazy_free = self.host.site.take_lazy_free();
         if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
@@ -346,10 +197,4 @@ impl Shard {
             });
         }
     }
-}
-
-/// Returns true while the draft of some range may have copies that it will release at its next tick.
-fn awaits_draft_release(global: &Global) -> bool {
-    global.draft_releases.pending_until > 0
-        && clock::monotonic() < global.draft_releases.pending_until
 }

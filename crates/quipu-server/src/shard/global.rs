@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use super::eviction::DraftReleases;
 use super::script::PausedScript;
 use crate::config::Config;
 use crate::link::keepalive::Keepalives;
@@ -30,7 +29,6 @@ pub(crate) struct Global {
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
     pub(crate) keepalives: Keepalives,
-    pub(super) draft_releases: DraftReleases,
     /// The memory that all ranges exclude from `maxmemory`, in bytes.
     pub(super) excluded_total: Rc<Cell<u64>>,
     /// True once the advice to make a fixed home an elected one has been logged, or an elected home was seen. One
@@ -52,7 +50,6 @@ impl Global {
             counters: Counters::default(),
             latency: Latency::default(),
             keepalives: Keepalives::default(),
-            draft_releases: DraftReleases::default(),
             excluded_total: Rc::default(),
             has_advised: false,
         }

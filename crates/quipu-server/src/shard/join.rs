@@ -30,8 +30,6 @@ impl Shard {
                 if self.host.site.is_receiving_snapshot() && Class::of(message) == Class::Data =>
             {
                 self.record_join_bytes(name.as_str(), message.len());
-                // The site may have unloaded its keys, and the next chunks need their memory.
-                self.free_lazily();
             }
             Input::SharedLog(EngineReply::Part(Some(part))) if self.awaits_snapshot() => {
                 self.record_join_bytes("the shared log", part.len());

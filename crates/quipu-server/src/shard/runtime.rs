@@ -19,6 +19,12 @@ impl Shard {
     }
 
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
+        if self.host.is_catching_up() {
+            // The site may have unloaded its keys, and the next chunks need their memory.
+            self.free_lazily();
+            self.report_memory(global);
+        }
+
         let end = self.host.wal.end();
         self.drive(global, |host, cx| host.step(input, cx));
         self.record_join_input(input);

@@ -63,7 +63,7 @@ impl Shard {
         self.expire_messages(global);
         self.track_unlinked_members();
         self.free_lazily();
-        self.release_draft_for_other_ranges(global);
+        self.report_memory(global);
 
         let max_memory = global.config.max_memory;
         let reply_limit = global.clients.ordinary_reply_limit(max_memory);

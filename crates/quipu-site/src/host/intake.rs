@@ -1,4 +1,4 @@
-//! The messages that a site accepts while its disk cannot take the changes of other sites.
+//! The messages that a site accepts while its disk or its memory cannot take the changes of other sites.
 //!
 //! Its links must keep working. Without heartbeats, it could neither send a peer what that lacks, nor learn which part
 //! of its WAL it may delete.
@@ -7,6 +7,7 @@ use quipu_store::Frame;
 
 use super::{Disk, Host};
 use crate::protocol::Message;
+use crate::replica::is_early;
 
 /// The size in bytes up to which entries need no room of their own. A new leader commits the earlier ones with such an
 /// entry.
@@ -42,9 +43,11 @@ impl<D: Disk, C> Host<D, C> {
         let unapplied = || self.site.uncommitted_bytes() as u64;
         let has_room = size <= SMALL_ENTRIES || self.space.has_room_for_entries(unapplied(), size);
         let accepts_frames = self.accepts_frames();
-        let may_buffer = self
-            .space
-            .may_buffer(self.site.replica.buffer().bytes() + size);
+        let replica = &self.site.replica;
+        // Between sites that are in sync, a dropped frame would delay all later ones.
+        let must_save_memory = self.is_catching_up() || replica.lacks_memory();
+        let may_buffer = self.space.may_buffer(replica.buffer().bytes() + size)
+            && !(must_save_memory && replica.is_buffer_full());
         if accepts_frames && has_room && may_buffer {
             return Intake::Deliver;
         }
@@ -70,14 +73,6 @@ impl<D: Disk, C> Host<D, C> {
     /// Returns true if a frame depends on changes that have not arrived. Such frames pile up in memory, and
     /// then reach the disk all at once.
     fn is_early(&self, bytes: &[u8]) -> bool {
-        let (Ok(frame), Ok(seen)) = (Frame::from_bytes(bytes), Frame::seen_by(&bytes.into()))
-        else {
-            return false;
-        };
-        let previous = (frame.first > 1).then(|| (frame.incarnation, frame.first - 1));
-        !seen
-            .into_iter()
-            .chain(previous)
-            .all(|change| self.site.store.knows_change(change))
+        Frame::from_bytes(bytes).is_ok_and(|frame| is_early(&frame, &self.site.store))
     }
 }

@@ -16,7 +16,7 @@
 //! - `barrier.rs`: `WAIT` and `WAITAOF`. `backpressure.rs`: the limits of unsynced changes.
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
-//! - `absences.rs`: the record of the members that are away.
+//! - `absences.rs`: the record of the members that are away. `memory.rs`: eviction, and the refusal of commands.
 
 mod absences;
 mod backpressure;
@@ -24,6 +24,7 @@ mod barrier;
 mod behind;
 mod disk;
 mod intake;
+mod memory;
 mod replies;
 mod space;
 #[cfg(test)]
@@ -42,6 +43,7 @@ pub use barrier::Barrier;
 use behind::BehindMark;
 pub use disk::{Disk, DiskSpace, Durability, SpacePlan};
 pub use intake::Intake;
+pub use memory::{Evictor, MemoryStatus, Process};
 pub use replies::Dependency;
 use replies::HeldReply;
 use space::Space;
@@ -64,6 +66,8 @@ pub struct Host<D, C> {
     absences: AbsenceRecord,
     due_sync: Option<DueSync>,
     space: Space,
+    /// The time until which the site counts as [catching up](Host::is_catching_up).
+    catching_up_until: Option<MonotonicTime>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     actions: VecDeque<Action<C>>,
@@ -118,6 +122,7 @@ impl<D: Disk, C> Host<D, C> {
             is_backlogged: false,
             behind_mark: BehindMark::Inherited,
             due_sync: None,
+            catching_up_until: None,
             expired_until: 0,
             actions: VecDeque::new(),
             effects: Vec::new(),
@@ -158,6 +163,7 @@ impl<D: Disk, C> Host<D, C> {
     /// Passes an event to the site. The next commit writes the frames that it appends.
     pub fn step(&mut self, input: Input<'_>, cx: HostContext) {
         self.run_step(input, cx);
+        self.update_catching_up(cx.now.monotonic);
         self.check_space_after_growth(cx);
         if self.site.syncs.is_due(&self.wal) {
             self.actions.push_back(Action::Commit);

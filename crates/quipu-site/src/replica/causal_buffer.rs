@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
 
+/// The approximate memory of a waiting frame besides its bytes. The nodes of a map are about half full.
+const FRAME_OVERHEAD: usize = 2 * size_of::<(u64, Frame)>();
+
 /// Frames that arrived before their causal dependencies.
 #[derive(Clone, Debug, Default)]
 pub struct CausalBuffer {
@@ -103,6 +106,11 @@ impl CausalBuffer {
         self.bytes as u64
     }
 
+    /// Returns the approximate memory of the waiting frames, in bytes.
+    pub(crate) fn memory(&self) -> u64 {
+        (self.bytes + self.len() * FRAME_OVERHEAD) as u64
+    }
+
     /// True if no frame waits.
     pub fn is_empty(&self) -> bool {
         self.early.is_empty()
@@ -147,6 +155,17 @@ impl CausalBuffer {
         }
         Ok(true)
     }
+}
+
+/// Returns true if a frame depends on changes that the store lacks, so that it would be buffered.
+pub(crate) fn is_early(frame: &Frame, store: &Store) -> bool {
+    let previous = (frame.first > 1).then(|| (frame.incarnation, frame.first - 1));
+    Frame::seen_by(&frame.bytes).is_ok_and(|seen| {
+        !seen
+            .into_iter()
+            .chain(previous)
+            .all(|change| store.knows_change(change))
+    })
 }
 
 #[cfg(test)]

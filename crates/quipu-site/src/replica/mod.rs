@@ -28,12 +28,16 @@ use crate::protocol::{Effect, Message, MonotonicTime, Now, Role, WalOffset};
 use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
 pub use causal_buffer::CausalBuffer;
+pub(crate) use causal_buffer::is_early;
 use confirmed::Confirmed;
 use crash_loop::CrashLoop;
 use holdback::Holdback;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;
+
+/// The limit of the causal buffer, in [chunks](Settings::chunk).
+const BUFFERED_CHUNKS: u64 = 16;
 
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
@@ -65,6 +69,7 @@ pub(crate) struct Replica {
     is_read_only: bool,
     rejection: Option<Rejection>,
     is_disk_full: bool,
+    lacks_memory: bool,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<Version>,
     /// True from [`Cx::unload_store`] until another store replaces that one.
@@ -93,6 +98,7 @@ impl Replica {
             is_read_only: settings.address == ON_SHARED_LOG,
             rejection: None,
             is_disk_full: false,
+            lacks_memory: false,
             target: None,
             is_unloaded: false,
             next_snapshot_request: MonotonicTime::ZERO,
@@ -144,6 +150,21 @@ impl Replica {
     /// Records whether the disk has no space outside its reserve.
     pub(crate) const fn set_disk_full(&mut self, is_full: bool) {
         self.is_disk_full = is_full;
+    }
+
+    pub(crate) const fn set_lacks_memory(&mut self, lacks_memory: bool) {
+        self.lacks_memory = lacks_memory;
+    }
+
+    /// Returns true while the process uses more memory than it may, including that of arriving snapshots.
+    pub(crate) const fn lacks_memory(&self) -> bool {
+        self.lacks_memory
+    }
+
+    /// Returns true if the frames that wait for their dependencies have reached their limit. Further ones are dropped
+    /// if they can be fetched again.
+    pub(crate) fn is_buffer_full(&self) -> bool {
+        self.buffer.memory() > BUFFERED_CHUNKS * self.settings.chunk as u64
     }
 
     /// Changes [`Settings::wal_limit`].

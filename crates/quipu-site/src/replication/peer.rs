@@ -192,6 +192,11 @@ impl Peer {
         self.was_in_sync && self.has_caught_up
     }
 
+    /// Returns true if the site offers a backlog of frames, and this site has not caught up with it on their link.
+    pub(crate) fn offers_backlog(&self) -> bool {
+        !self.has_caught_up && self.status.offer == Some(CatchUp::Frames)
+    }
+
     /// Returns the time at which the latest link ended.
     pub(crate) const fn unlinked_at(&self) -> Option<u64> {
         self.unlinked_at

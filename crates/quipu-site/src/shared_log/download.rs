@@ -11,7 +11,7 @@ use crate::snapshot::Snapshots;
 
 /// A snapshot that is being loaded.
 pub(super) struct Download {
-    store: Box<Store>,
+    pub(super) store: Box<Store>,
     /// The version at which the store is consistent, once the snapshot's end has arrived.
     target: Option<Version>,
     /// The frames behind the end.

@@ -298,6 +298,16 @@ impl SharedLog {
         }
     }
 
+    /// Returns true while the site loads the snapshot, or reads the messages that preceded its session.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.loading.is_some() || self.stage >= Stage::Loading && !self.has_caught_up()
+    }
+
+    /// Returns the store that the snapshot fills, while that is being loaded.
+    pub(crate) fn incoming_store(&self) -> Option<&Store> {
+        self.loading.as_ref().map(|download| &*download.store)
+    }
+
     /// Returns true while frames can be appended.
     pub(crate) fn is_open(&self) -> bool {
         self.stage == Stage::Open

@@ -1,8 +1,9 @@
 //! The site's part in the runtime's memory limit: eviction, and the memory that is about to be freed.
 
-use quipu_store::{LazyFree, Policy};
+use quipu_store::{LazyFree, Policy, Store};
 
 use super::Site;
+use crate::shared_log::SharedLog;
 
 /// The settings that choose the keys to evict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +70,7 @@ impl Site {
 
     /// Returns the rank of the next key to evict. A server with several ranges evicts from the one with the lowest
     /// rank. It is `u64::MAX` while the search for a key goes on, and `None` if nothing can be evicted.
-    pub fn eviction_rank(&mut self) -> Option<u64> {
+    pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
         self.store.eviction_rank()
     }
 
@@ -91,6 +92,29 @@ impl Site {
     /// Returns the bytes that are allocated for future keys.
     pub fn spare_memory(&self) -> usize {
         self.store.keys.spare_memory()
+    }
+
+    /// Returns the memory of the frames that wait for their causal dependencies, in bytes.
+    pub fn buffered_memory(&self) -> u64 {
+        self.replica.buffer().memory()
+    }
+
+    /// Returns the stores that arriving snapshots fill, for checkers that measure a site's memory.
+    pub fn incoming_stores(&self) -> impl Iterator<Item = &Store> {
+        let download = self.shared_log.as_ref().and_then(SharedLog::incoming_store);
+        self.snapshots.incoming_stores().chain(download)
+    }
+
+    /// Returns true while a snapshot or a backlog of frames arrives. A backlog ends at a fixed point, so a site that
+    /// keeps lagging does not count.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.snapshots.is_receiving()
+            || self.snapshots.rejoin.is_merging()
+            || self.peers.linked().any(|(_, peer)| peer.offers_backlog())
+            || self
+                .shared_log
+                .as_ref()
+                .is_some_and(SharedLog::is_catching_up)
     }
 
     /// Takes the large values that were removed. Dropping them can take seconds, so use another thread.

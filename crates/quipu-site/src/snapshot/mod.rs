@@ -358,6 +358,10 @@ impl Snapshots {
         !self.incoming.is_empty()
     }
 
+    pub(crate) fn incoming_stores(&self) -> impl Iterator<Item = &Store> {
+        self.incoming.values().map(|incoming| &*incoming.store)
+    }
+
     /// Estimates the size of an arriving snapshot from its keys so far, in bytes.
     pub(crate) fn estimated_size(&self) -> Option<u64> {
         let IncomingSnapshot { store, size, .. } = self.incoming.values().next()?;

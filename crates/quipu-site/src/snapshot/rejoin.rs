@@ -113,7 +113,7 @@ impl Rejoin {
         true
     }
 
-    pub(super) const fn is_merging(&self) -> bool {
+    pub(crate) const fn is_merging(&self) -> bool {
         self.is_merging
     }
 

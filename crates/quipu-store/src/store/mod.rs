@@ -290,6 +290,8 @@ impl Store {
         self.seal();
         self.now = old.now;
         self.lag = old.lag;
+        self.reset_lookups();
+        self.lookups = old.lookups();
         self.id_retention = old.id_retention;
         self.is_range = old.is_range;
         self.stream_node = old.stream_node;
@@ -880,7 +882,7 @@ impl Store {
     /// Returns the keyspace statistics.
     pub const fn lookups(&self) -> Lookups {
         Lookups {
-            expired: self.keys.expired_count(),
+            expired: self.lookups.expired + self.keys.expired_count(),
             ..self.lookups
         }
     }
