@@ -329,6 +329,29 @@ fn splits() {
 
 #[test]
 #[ignore = "slow: many seeds"]
+fn counts_and_merges() {
+    let profile = Profile {
+        name: "counters in halves that forget each other",
+        roles: &[Voter; 4],
+        snapshots: &[125],
+        latencies: &[2, 30],
+        scenario: |cluster| {
+            cluster.begin_work();
+            cluster.run(1000)?;
+            cluster.inject(Schism, 0);
+            cluster.run_random_faults()
+        },
+        downtimes: &[20, 300],
+        faults: &[Kill, Kill, PowerCut, Schism],
+        workload: Workload::Counts,
+        interval: 30,
+        ..FIXED
+    };
+    search(SEEDS, &[profile]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
 fn joins() {
     search(SEEDS, &[JOINS]);
 }

@@ -123,3 +123,6 @@ pub(crate) const REVISED_STATES: u8 = 8;
 
 /// The first format whose snapshots have packed keys.
 pub(crate) const PACKED_KEYS: u8 = 8;
+
+/// The first format whose snapshots have the tombstones of counters, so that two snapshots merge exactly.
+pub const TOMBSTONES: u8 = 9;

@@ -109,7 +109,9 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, reject_unknown, run};
-pub use format::{EDITS, ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS, SCRIPT_READS};
+pub use format::{
+    EDITS, ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS, SCRIPT_READS, TOMBSTONES,
+};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;

@@ -116,6 +116,7 @@ impl Cluster {
     pub(crate) fn record_eviction(&mut self, at: usize, key: &[u8], holder: Option<&str>) {
         self.trace(|| format!("s{at} evicts {}", key.escape_ascii()));
         self.count_event("evicted keys");
+        self.counts.record_eviction(key);
 
         // As in Redis, an evicted lock is free. Any other holder must keep it.
         if key == b"lock"

@@ -24,6 +24,8 @@ use quipu_site::{Durability, MonotonicTime, Now, Role, Site, WallTime};
 use crate::faults::sabotage::Sabotage;
 use crate::faults::{Fault, Nemesis};
 use crate::profile::Profile;
+use crate::workloads::Workload;
+use crate::workloads::counts::Counts;
 use crate::workloads::failover::Clients;
 use crate::workloads::homes::HomeClients;
 use crate::workloads::pipelines::Pipelines;
@@ -77,6 +79,7 @@ pub(crate) struct Cluster {
     pub(crate) is_work_scheduled: bool,
     pub(crate) clients: Clients,
     pub(crate) history: History,
+    pub(crate) counts: Counts,
     pub(crate) home_clients: HomeClients,
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
@@ -132,7 +135,7 @@ impl Cluster {
             events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
             timing,
             sabotage: None,
-            begins_elected: profile.elects && rng.bool(),
+            begins_elected: profile.elects && (profile.workload == Workload::Counts || rng.bool()),
             rng,
             now: 0,
             skipped: 0,
@@ -147,6 +150,7 @@ impl Cluster {
             is_work_scheduled: false,
             clients: Clients::default(),
             history: History::default(),
+            counts: Counts::default(),
             home_clients: HomeClients::default(),
             escrow: Escrow::default(),
             logs: Logs::default(),

@@ -136,6 +136,7 @@ impl Cluster {
     pub(crate) fn record_merge(&mut self, at: usize, peer: NodeName) {
         self.trace(|| format!("s{at} merges the snapshot of {peer}"));
         self.nemesis.has_merged = true;
+        self.count_event("merged snapshots");
         if !self.profile.loses_directories() && !self.profile.has_any(&[Fault::Schism]) {
             self.fail(format!("s{at} merges snapshots although no WAL was lost"));
         }

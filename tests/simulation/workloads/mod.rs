@@ -1,6 +1,7 @@
 //! The clients of a run, and the checks of what they have seen. A client learns nothing before the host has released
 //! its reply.
 //!
+//! - `counts.rs`: increments and resets, against the law that nothing is lost or counts twice.
 //! - `random/`: commands of all types, against a model of their merge rules.
 //! - `homes.rs`, `batches.rs`: pops, locks and transactions at a fixed home. `stock.rs`: bounded counters.
 //! - `strong.rs`, `pipelines.rs`: keys in strong mode. `order.rs` checks their histories.
@@ -9,6 +10,7 @@
 
 mod batches;
 mod connection;
+pub(crate) mod counts;
 pub(crate) mod failover;
 pub(crate) mod homes;
 mod order;
@@ -30,6 +32,8 @@ use failover::Work;
 pub(crate) enum Workload {
     /// Random commands of all types.
     Random,
+    /// Increments and resets of counters, hash fields and scores, at any site and at the home.
+    Counts,
     /// Mostly `APPEND`, `SETRANGE` and `BITFIELD` on long strings.
     Strings,
     /// Mostly keys and fields with a TTL.
@@ -59,7 +63,7 @@ impl Workload {
     pub(crate) const fn has_history(self) -> bool {
         matches!(
             self,
-            Self::Random | Self::Strings | Self::Expiry | Self::OldExpiry
+            Self::Random | Self::Counts | Self::Strings | Self::Expiry | Self::OldExpiry
         )
     }
 }
@@ -71,6 +75,11 @@ impl Cluster {
 
         self.converge()?;
         match self.profile.workload {
+            Workload::Counts if self.profile.elects => self.run_until_goal(|cluster| {
+                ensure(cluster.leader().is_some(), || {
+                    "no leader is elected".to_owned()
+                })
+            })?,
             Workload::Expiry => self.prepare_expiry()?,
             Workload::Homes => self.configure("XGROUP CREATE xs g 0 MKSTREAM")?,
             Workload::Strong | Workload::Pipelines | Workload::MixedPipelines => {
@@ -120,6 +129,7 @@ impl Cluster {
         self.set_time(at);
         self.enforce_memory_limit(at);
         match self.profile.workload {
+            Workload::Counts => self.use_counter(at),
             Workload::Homes => self.use_home(at),
             Workload::Stocks => self.use_stock(at),
             Workload::Strong => self.use_strong(at),
@@ -140,6 +150,7 @@ impl Cluster {
 
         self.converge()?;
         match self.profile.workload {
+            Workload::Counts => self.check_counts(),
             Workload::Homes => self.check_homes(),
             Workload::Stocks => self.check_stocks(),
             Workload::Strong => self.check_logs(),
@@ -156,6 +167,7 @@ impl Cluster {
         }
 
         let is_handled = self.serve_buyer(at, number, outcome)
+            || self.end_count(at, number, outcome)
             || self.end_access(at, number, outcome)
             || self.end_pipelined(at, number, outcome);
         if !is_handled {

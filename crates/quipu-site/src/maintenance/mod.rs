@@ -63,6 +63,11 @@ pub(crate) fn collect_garbage(
         cx.store
             .forget_ids(others, &peers.known_by_all(others, cx.store));
     }
+    if cx.store.tombstone_bytes() > 0 {
+        let known_by_all = peers.known_by_all(others, cx.store);
+        cx.store
+            .free_tombstones(others, &known_by_all, |author| peers.version_of(author));
+    }
     edits::fold(&writers, peers, shared_log, cx);
 }
 
@@ -74,6 +79,7 @@ pub(crate) fn collect_read_only(
 ) {
     drop(cx.store.keys.take_recent_reads());
     drop(cx.store.keys.take_lazy_free());
+    cx.store.clear_tombstones();
     cx.store.update_stable(members);
     if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &Version::default());

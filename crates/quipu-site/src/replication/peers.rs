@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{Lattice, NodeName};
+use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use quipu_store::{ELECTED, RaftGroupReport, Store, Version};
 use serde_bytes::Bytes;
 
@@ -307,11 +307,13 @@ impl Peers {
 
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
     /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
+    /// A forgotten site delays the fold too, because it could remove only some of the increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
         if !self.has_folded
             && !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
             && RaftGroupReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
+            && !store.former_members_may_return(others)
         {
             self.has_folded = true;
             store.fold_previous_incarnations(&self.at_start);
@@ -473,6 +475,12 @@ impl Peers {
             .values()
             .map(|peer| &peer.version)
             .chain(self.forgotten.values())
+    }
+
+    /// Returns the latest version that a running incarnation has reported, of which all changes are known here.
+    pub(crate) fn version_of(&self, incarnation: ReplicaId) -> Option<&Version> {
+        let peer = self.get(incarnation.node)?;
+        peer.writes_as(incarnation).then_some(&peer.version)
     }
 
     /// Returns the changes that this site, all `others` and any elected home have seen.

@@ -36,7 +36,7 @@ const MAX_LOST_CHANGES: u64 = 1 << 24;
 const STABLE_INTERVAL_MS: u64 = 1000;
 
 /// How long after its latest change a forgotten site can still return and remove what it had seen.
-const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+pub(crate) const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 /// The time without a change after which an incarnation counts as finished, even if its site has not started again.
 const FINISHED_AFTER_MS: u64 = 24 * 60 * 60 * 1000;
@@ -789,8 +789,7 @@ impl Known {
 pub(crate) struct Sides {
     pub(crate) ours: Known,
     pub(crate) theirs: Known,
-    /// Set when a merged counter keeps increments that one of the stores had removed. The caller reports that as a
-    /// race.
+    /// Set when a merged counter keeps increments that one of the stores had removed. A tombstone must remove them.
     pub(crate) has_revived: Cell<bool>,
 }
 

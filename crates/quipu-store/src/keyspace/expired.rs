@@ -12,8 +12,11 @@ use serde_bytes::Bytes;
 
 use super::object::{Env, Object};
 use crate::causal::{Author, Dot, Incarnation, NEVER};
+use crate::types::removed_sum::{Place, RemovedSum};
 use crate::types::string::expiry::open_increments;
-use crate::types::{AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, Target};
+use crate::types::{
+    AnyPart, Fields, FreedIncrements, Increments, Members, Parts, Scalar, SortedSet, Target,
+};
 
 /// Hidden values of a key.
 #[derive(Clone, Default)]
@@ -255,6 +258,27 @@ impl Object {
                 });
             }
         }
+    }
+
+    /// Removes a prefix of an incarnation's sum, also from the values that are set aside.
+    pub(crate) fn remove_sum(&mut self, of: Incarnation, sum: &RemovedSum<'_>, seed: u64) {
+        if let Some(expired) = &mut self.expired {
+            expired.content.remove_sum(of, sum, seed);
+        }
+
+        let remove = |scalar: &mut Scalar| scalar.remove_increments(of, sum.until, &sum.total);
+        match sum.place {
+            Place::String => remove(&mut self.scalar),
+            Place::Field(field) => self
+                .parts
+                .get_mut::<Fields>(seed)
+                .change(field, seed, remove),
+            Place::Score(member) => self
+                .parts
+                .get_mut::<SortedSet>(seed)
+                .change(member, seed, remove),
+        }
+        self.parts.tidy();
     }
 
     /// Drops empty parts.

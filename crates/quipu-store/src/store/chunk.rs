@@ -1,12 +1,12 @@
 //! The encoding of a chunk of a [snapshot](super::snapshot).
 //!
 //! ```text
-//! ids of incarnations | flags | packed keys | other keys | their extensions | their edits
+//! ids of incarnations | flags | packed keys | tombstones | other keys | their extensions | their edits
 //! ```
 //!
 //! Format 4 has only the ids, one flag and the other keys. The remaining sections are omitted if they are empty, so a
 //! chunk needs no format number. A release before format 8 reads the flags as a boolean, and so refuses a chunk with
-//! [packed keys](PackedKey) instead of overlooking them.
+//! [packed keys](PackedKey) instead of overlooking them. Format 8 likewise refuses the flag of tombstones.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -15,6 +15,7 @@ use quipu_crdt::ReplicaId;
 use serde::Deserialize;
 use serde_bytes::Bytes;
 
+use super::tombstones::Batch;
 use crate::buffer::Rope;
 use crate::causal::History;
 use crate::keyspace::{Content, ObjectSnapshot, PackedKey, PackedKeyReader, PartsSnapshot};
@@ -25,6 +26,9 @@ const CONTINUES: u8 = 1;
 
 /// The flag for a section of packed keys.
 const HAS_PACKED: u8 = 2;
+
+/// The flag for a section of tombstones.
+const HAS_TOMBSTONES: u8 = 4;
 
 /// The size of a small key, in bytes. It limits the memory that is reserved for a list of keys.
 const SMALL_KEY: usize = 32;
@@ -44,6 +48,7 @@ pub(super) struct ChunkBuilder<'a> {
     pub(super) packed: Vec<u8>,
     /// The other keys, each with the range of its cells to be copied.
     pub(super) keys: Vec<(&'a [u8], Content<'a>, Range<u32>)>,
+    pub(super) tombstones: Vec<&'a Batch>,
 }
 
 impl ChunkBuilder<'_> {
@@ -52,11 +57,16 @@ impl ChunkBuilder<'_> {
         debug_assert!(decode_packed(&self.packed, &[]).is_some());
 
         let mut bytes = Rope::default();
-        let flags = if self.continues { CONTINUES } else { 0 };
-        if self.packed.is_empty() {
-            bytes.encode(&(ids, flags));
-        } else {
-            bytes.encode(&(ids, flags | HAS_PACKED, Bytes::new(&self.packed)));
+        let flag = |flag, is_set| if is_set { flag } else { 0 };
+        let flags = flag(CONTINUES, self.continues)
+            | flag(HAS_PACKED, !self.packed.is_empty())
+            | flag(HAS_TOMBSTONES, !self.tombstones.is_empty());
+        bytes.encode(&(ids, flags));
+        if flags & HAS_PACKED != 0 {
+            bytes.encode(&Bytes::new(&self.packed));
+        }
+        if flags & HAS_TOMBSTONES != 0 {
+            bytes.encode(&self.tombstones);
         }
 
         bytes.encode(&self.keys.len());
@@ -93,6 +103,7 @@ pub(super) struct SnapshotChunk<'a> {
     pub(super) packed: Vec<PackedKey<'a>>,
     pub(super) keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
     pub(super) more: ChunkExtension<'a>,
+    pub(super) tombstones: Vec<Batch>,
 }
 
 impl<'a> SnapshotChunk<'a> {
@@ -100,13 +111,19 @@ impl<'a> SnapshotChunk<'a> {
     pub(super) fn decode(mut bytes: &'a [u8], local_ids: &[ReplicaId]) -> Option<Self> {
         let bytes = &mut bytes;
         let (ids, flags): (Vec<ReplicaId>, u8) = take(bytes)?;
-        let packed = match flags & !CONTINUES {
+        let packed = match flags & !(CONTINUES | HAS_TOMBSTONES) {
             0 => Vec::new(),
             HAS_PACKED => {
                 let same: Vec<_> = ids.iter().zip(local_ids).map(|(a, b)| a == b).collect();
                 decode_packed(take(bytes)?, &same)?
             }
             _ => return None,
+        };
+
+        let tombstones = if flags & HAS_TOMBSTONES == 0 {
+            Vec::new()
+        } else {
+            take::<Vec<Batch>>(bytes).filter(|batches| batches.iter().all(Batch::is_valid))?
         };
 
         // The chunks of an old cluster are large, and serde would grow their list step by step.
@@ -127,6 +144,7 @@ impl<'a> SnapshotChunk<'a> {
             packed,
             keys,
             more,
+            tombstones,
         })
     }
 }

@@ -17,6 +17,7 @@
 //!
 //! - `pending_frames.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
+//! - `tombstones.rs`: removed increments that a merge of snapshots must not bring back.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
@@ -56,6 +57,7 @@ mod site_names;
 mod snapshot;
 pub(crate) mod split;
 mod sums;
+mod tombstones;
 mod tracking;
 pub(crate) mod updates;
 mod watches;
@@ -97,6 +99,7 @@ pub use site_names::SiteNames;
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
+use tombstones::Tombstones;
 pub use tracking::{ReadTracker, Stale, StaleKey};
 use updates::Updates;
 pub use watches::Watches;
@@ -180,6 +183,7 @@ pub struct Store {
     sweep: ExpirySweep,
     field_sweeps: FieldSweeps,
     updates: Updates,
+    tombstones: Tombstones,
     save: Option<Box<Save>>,
     /// The state that the latest complete save has left out.
     omissions: Vec<quipu_rdb::Omission>,
@@ -263,6 +267,7 @@ impl Store {
             field_sweeps: FieldSweeps::default(),
             missing: MissingValues::default(),
             updates: Updates::default(),
+            tombstones: Tombstones::default(),
             save: None,
             omissions: Vec::new(),
             lookups: Lookups::default(),
@@ -612,14 +617,7 @@ impl Store {
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &Version) {
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
-        let ended = self.homes.ended_raft_group(self.now);
-        let members: Vec<_> = others
-            .iter()
-            .copied()
-            .chain(group.map(|group| group.node))
-            .chain(ended)
-            .collect();
-        let others_may_return = history.others_may_return(self.me, &members, self.now);
+        let others_may_return = self.former_members_may_return(others);
 
         let is_known = |dot: Dot| {
             dot.number() <= known_by_all.of(history.id(dot.incarnation()))
@@ -630,6 +628,18 @@ impl Store {
                 && (!others_may_return && is_known(dot) || history.stable().has(dot))
         };
         self.keys.forget_ids(self.id_retention, &is_over);
+    }
+
+    /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
+    pub fn former_members_may_return(&self, others: &[NodeName]) -> bool {
+        let group = self.homes.awaited_raft_group(self.now);
+        let members: Vec<_> = others
+            .iter()
+            .copied()
+            .chain(group.map(|group| group.node))
+            .chain(self.homes.ended_raft_group(self.now))
+            .collect();
+        self.history.others_may_return(self.me, &members, self.now)
     }
 
     /// Returns the number of starts of all sites that this store knows.

@@ -70,6 +70,10 @@ impl Store {
             dot,
             seen: self.history.all_known(),
         };
+        if !self.draft.is_on() {
+            self.tombstones
+                .record(change, &author, &self.history, self.now);
+        }
         self.keys.apply(change, &author, &self.history);
         if change.key() == RESERVED {
             self.read_reserved();
@@ -583,6 +587,7 @@ impl Store {
             return;
         }
         if change.is_flush() {
+            self.record_flushed_sums(author);
             return self.apply_remote_flush(
                 author.dot.incarnation(),
                 author.dot.number(),
@@ -592,6 +597,10 @@ impl Store {
 
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
+        if !is_reapplied && !self.draft.is_on() {
+            self.tombstones
+                .record(change, author, &self.history, self.now);
+        }
         // Count the deleted keys for `Lookups::removed`.
         let removes = !is_reapplied && matches!(change, Change::Clear { .. } | Change::Free { .. });
         let before = removes.then(|| self.keys.len());
@@ -634,7 +643,9 @@ impl Store {
 
         let passed = self.passed_expiries();
         // Pending increments disappear with their counters, and need no number.
-        self.append(&Change::Flush);
+        let dot = self.append(&Change::Flush);
+        let seen = &self.history.all_known().to_vec();
+        self.record_flushed_sums(&Author { dot, seen });
         self.remove_all();
         self.recent.remove(self.history.all_known(), &self.history);
 

@@ -10,10 +10,12 @@
 //! cannot stall the snapshot.
 //!
 //! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of
-//! its change. An entry stays if both stores have it, or if the other store does not know its change. The
-//! result is nearly always what the frames would have given, but a store keeps no trace of a removed counter,
-//! so it is not exact. A key that regains removed increments is reported as a race. Because it is not exact, a merge
-//! ends with a change that is in no frame: other sites can only reach the new version through a snapshot.
+//! its change. An entry stays if both stores have it, or if the other store does not know its change. The sum
+//! of a counter grows in place, so its removal also needs a [tombstone](super::tombstones). Those follow the keys.
+//!
+//! A release before format 9 keeps no tombstones, and a key that regains removed increments is then reported as a
+//! race. Sites must agree even in that case, so a merge ends with a change that is in no frame: other sites can only
+//! reach the new version through a snapshot.
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -29,7 +31,7 @@ use super::save::Save;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
-use crate::format::{BASELINES, PACKED_KEYS, SERIES, TIMED};
+use crate::format::{BASELINES, PACKED_KEYS, SERIES, TIMED, TOMBSTONES};
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, PREFETCHED};
 use crate::types::Change;
@@ -46,6 +48,8 @@ pub struct Cursor {
     /// The end of the key table at the first chunk. The keys beyond it are newer than the head, so the frames have all
     /// their content. Copying them too would make a snapshot chase the writers.
     end: Option<u32>,
+    /// The serial number of the next batch of tombstones, and the end of the batches at the first chunk.
+    tombstones: Option<(u64, u64)>,
 }
 
 /// The beginning of a head. The [`History`] follows.
@@ -173,14 +177,22 @@ impl Store {
             part = 0;
         }
 
+        let (first_batch, batches_end) = from.tombstones.unwrap_or((0, self.tombstones.end()));
+        let mut next_batch = None;
+        if cell >= end && self.format >= TOMBSTONES {
+            let room = limit.saturating_sub(size + chunk.packed.len());
+            (chunk.tombstones, next_batch) = self.tombstones.chunk(first_batch..batches_end, room);
+        }
+
         let bytes = chunk.encode(&self.ids_for_chunk(), &self.history);
         let next = Cursor {
             cell,
             part,
             moves: self.keys.moves().count(),
             end: Some(end),
+            tombstones: Some((next_batch.unwrap_or(first_batch), batches_end)),
         };
-        (bytes, (cell < end).then_some(next))
+        (bytes, (cell < end || next_batch.is_some()).then_some(next))
     }
 
     /// Returns the ids by index. If this incarnation has not written, another id takes its place. No key refers to that
@@ -309,6 +321,7 @@ impl Store {
             seed: self.keys.seed(),
         };
 
+        self.tombstones.extend(chunk.tombstones);
         let mut packed = chunk.packed.into_iter();
         while !packed.as_slice().is_empty() {
             let batch = packed.as_slice().iter().take(PREFETCHED);
@@ -373,6 +386,7 @@ impl Store {
         for chunk in snapshot.chunks {
             other.add_chunk(&chunk)?;
         }
+        self.tombstones.merge(other.tombstones, &self.history);
         self.history = other.history;
 
         // Race reports name another site whose changes differ between the two stores.
@@ -398,6 +412,7 @@ impl Store {
             .chain(new)
             .map(|(name, _)| name.to_vec())
             .collect();
+        let tombstones = self.tombstones.by_key();
         for name in names {
             let mut theirs = Object::default();
             other
@@ -407,10 +422,13 @@ impl Store {
                 history: &self.history,
                 seed,
             };
-            self.keys
-                .restore(&name, |ours| ours.merge(theirs, &sides, env));
+            let mut has_tombstones = false;
+            self.keys.restore(&name, |ours| {
+                ours.merge(theirs, &sides, env);
+                has_tombstones = tombstones.apply(&name, ours, env.history, seed);
+            });
             self.missing.record(&self.keys, &name);
-            if sides.has_revived.take() {
+            if sides.has_revived.take() && !has_tombstones {
                 record_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
             }
         }

@@ -23,6 +23,7 @@
 //!   and the flag that protects a source's position from eviction.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
+//! - `removed_sum.rs`: the increments that a change removes, for their tombstones.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
 //! - `raft_group.rs`: the replicated state of an elected home.
@@ -37,6 +38,7 @@ pub(crate) mod hll;
 pub(crate) mod list;
 mod parts;
 pub(crate) mod raft_group;
+pub(crate) mod removed_sum;
 mod scalar_map;
 pub(crate) mod set;
 pub(crate) mod state;

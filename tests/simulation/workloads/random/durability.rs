@@ -8,13 +8,18 @@
 //!
 //! With `--fsync always` or `log`, the reply to a read makes the same promise for all that it has shown.
 
+use std::collections::BTreeSet;
+
 use quipu_crdt::ReplicaId;
 use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
 use quipu_store::{FORMAT, Version};
 
 use super::Cause;
-use super::history::{History, Operation};
+use super::history::{Change, History, Operation};
 use crate::cluster::Cluster;
+
+/// The key of the operations whose content another workload checks.
+const EVENTS: &str = "xevents";
 
 const BARRIERS: [Barrier; 3] = [
     Barrier::Replicated { sites: 1 },
@@ -43,6 +48,16 @@ impl History {
         self.barriers.iter().any(|open| open.at == at)
     }
 
+    /// Returns the numbers of the [events](Cluster::record_event) that a site has.
+    pub(crate) fn known_events(
+        &self,
+        version: &Version,
+        incarnation: ReplicaId,
+    ) -> BTreeSet<usize> {
+        let known = self.known_operations(EVENTS, version, incarnation);
+        known.iter().filter_map(|(_, op)| op.value()).collect()
+    }
+
     fn operations_of(&mut self, incarnation: ReplicaId) -> impl Iterator<Item = &mut Operation> {
         let all = self.operations.iter_mut();
         all.filter(move |op| op.incarnation == incarnation)
@@ -50,8 +65,13 @@ impl History {
 }
 
 impl Cluster {
+    /// Records a command of another workload, so that its frame and its promise are tracked.
+    pub(crate) fn record_event(&mut self, at: usize, number: usize, seen: Version) {
+        self.record(at, EVENTS.to_owned(), Change::Value(number), seen);
+    }
+
     /// Ends a batch of commands at a site, and replies to its client. Some clients then wait for a barrier.
-    pub(super) fn acknowledge_operations(&mut self, at: usize) {
+    pub(crate) fn acknowledge_operations(&mut self, at: usize) {
         let incarnation = self.machines[at].incarnation();
         let batch = self.history.batches;
         self.history.batches += 1;
@@ -151,7 +171,7 @@ impl Cluster {
     }
 
     /// Checks that a site has all operations that must survive.
-    pub(super) fn check_durability(&mut self, at: usize) -> Result<(), String> {
+    pub(crate) fn check_durability(&mut self, at: usize) -> Result<(), String> {
         let version = self.site(at).inspect().version();
         let mut operations = self.history.operations.iter();
         match operations.find(|op| op.must_survive && !op.is_in(&version)) {

@@ -530,7 +530,7 @@ impl Cluster {
         let incarnation = self.machines[site].incarnation();
         for frame in frames {
             if frame.incarnation == incarnation {
-                if cause == Cause::Tick {
+                if cause == Cause::Tick && self.profile.workload != Workload::Counts {
                     self.record_purges(site, frame, &version);
                 } else {
                     self.record_orphaned_expiries(site, &version);
@@ -647,8 +647,7 @@ impl Cluster {
 
     /// Checks one key at a site against the operations that the site has received.
     ///
-    /// Skips a key whose value the site still awaits. For removed increments after a merge of snapshots, checks only
-    /// that the sites agree. For a `HyperLogLog`, checks only a lower bound of the count.
+    /// Skips a key whose value the site still awaits. For a `HyperLogLog`, checks only a lower bound of the count.
     fn check_key(
         &mut self,
         site: usize,
@@ -664,36 +663,6 @@ impl Cluster {
         if is_missing {
             // The site is still waiting for this key's value.
             return Ok(());
-        }
-
-        let all = || {
-            self.history
-                .operations
-                .iter()
-                .filter(|op| op.key == key)
-                .map(|op| &op.change)
-        };
-        let is_step = |change: &Change| matches!(change, Change::Step(..) | Change::Once(..));
-        if self.nemesis.has_merged
-            && all()
-                .filter(|step| is_step(step))
-                .any(|step| all().any(|other| other.covers(step)))
-        {
-            // A merge of snapshots can bring back the removed part of a sum. Sites with the same version still agree.
-            let mut same = self.loaded_sites();
-            same.retain(|other| {
-                self.site(*other).inspect().version() == *version
-                    && self.site(*other).now() == self.site(site).now()
-            });
-            let shown: BTreeSet<String> = same
-                .into_iter()
-                .map(|other| self.shown_content(other, key))
-                .collect();
-            return if shown.len() > 1 {
-                Err(format!("{key} differs after a merge: {shown:?}"))
-            } else {
-                Ok(())
-            };
         }
 
         let (content, expiry) = self.history.content(key, version, incarnation);

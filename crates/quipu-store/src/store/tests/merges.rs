@@ -1,35 +1,11 @@
 //! Merging two snapshots must give what the frames give.
 
 use super::*;
-
-/// Returns true if the trace can have removed increments under a key. A merge then may not know how much.
-fn may_remove_a_sum(trace: &[String], key: &str) -> bool {
-    let concerns = |line: &&String| {
-        [key, "FLUSHALL", "expired"]
-            .iter()
-            .any(|word| line.contains(word))
-    };
-    trace
-        .iter()
-        .filter(concerns)
-        .any(|line| !line.contains("INCR"))
-}
-
-/// Returns a dump without the sums of counters.
-fn without_sums(dump: Option<&String>) -> Option<String> {
-    Some(
-        dump?
-            .split("Number(")
-            .map(|part| part.split_once("))").map_or(part, |(_, rest)| rest))
-            .collect(),
-    )
-}
+use crate::causal::RETURN_WINDOW_MS;
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn a_merge_gives_the_same_content_as_the_frames() {
-    let mut keys = 0;
-    let mut inexact = 0;
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
         let mut trace: Vec<String> = (0..cluster.rng.usize(5..60))
@@ -37,6 +13,9 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             .collect();
         (0..30).for_each(|turn| trace.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.collect_frames(site));
+        for site in &mut cluster.sites {
+            site.store.upgrade_format(FORMAT);
+        }
 
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
@@ -58,21 +37,16 @@ fn a_merge_gives_the_same_content_as_the_frames() {
         for name in merged.keys().chain(replayed.keys()) {
             let key = String::from_utf8_lossy(name);
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
-            keys += 1;
-            inexact += u32::from(ours != theirs);
-            // A merge is also inexact for an HLL that a flush has removed.
-            let is_close = without_sums(ours) == without_sums(theirs)
-                || ours.is_some_and(|dump| dump.contains("Hll"))
-                    && trace.iter().any(|line| line.contains("FLUSHALL"));
-            let is_right = ours == theirs || is_close && may_remove_a_sum(&trace, &key);
+            // The registers of an HLL do not show which of them a flush has removed.
+            let is_flushed_sketch = ours.is_some_and(|dump| dump.contains("Hll"))
+                && trace.iter().any(|line| line.contains("FLUSHALL"));
             assert!(
-                is_right,
+                ours == theirs || is_flushed_sketch,
                 "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}",
                 trace.join("\n")
             );
         }
     }
-    assert!(inexact < keys / 50, "{inexact} of {keys}");
 }
 
 #[test]
@@ -92,7 +66,7 @@ fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
 }
 
 #[test]
-fn a_merge_reports_the_increments_that_it_brings_back() {
+fn a_merge_without_tombstones_reports_the_increments_that_it_brings_back() {
     for (increment, removal, reports) in [
         ("INCR k", "DEL k", 1),
         ("HINCRBY k f 1", "HDEL k f", 1),
@@ -106,6 +80,7 @@ fn a_merge_reports_the_increments_that_it_brings_back() {
         for (store, line) in [(&mut paris, increment), (&mut tokyo, removal)] {
             say(store, line);
             frames_of(store);
+            store.clear_tombstones();
         }
         for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
             let mut merged = restored(one, "copy", 1);
@@ -116,5 +91,105 @@ fn a_merge_reports_the_increments_that_it_brings_back() {
                 "{increment}, {removal}"
             );
         }
+    }
+}
+
+/// Each row has an increment by `?`, a read, and the removals that only this type has.
+const COUNTERS: [(&str, &str, &[&str]); 5] = [
+    (
+        "INCRBY k ?",
+        "GET k",
+        &["GETDEL k", "SET k 0", "GETSET k 0"],
+    ),
+    ("INCRBYFLOAT k ?", "GET k", &["GETDEL k", "MSET k 0"]),
+    ("QUIPU.INCRBY k ? ID ?", "GET k", &["GETDEL k", "SET k 0"]),
+    (
+        "HINCRBY k f ?",
+        "HGET k f",
+        &["HDEL k f", "HSET k f 0", "HPEXPIRE k 0 FIELDS 1 f"],
+    ),
+    (
+        "ZINCRBY k ? m",
+        "ZSCORE k m",
+        &["ZREM k m", "ZADD k 0 m", "ZPOPMIN k"],
+    ),
+];
+
+#[test]
+fn no_removed_increment_returns_in_a_merge() {
+    for (increment, read, removals) in COUNTERS {
+        for removal in ["DEL k", "RENAME k other", "PEXPIRE k 0", "FLUSHALL"]
+            .iter()
+            .chain(removals)
+        {
+            let [mut oslo, mut paris, mut tokyo] =
+                ["oslo", "paris", "tokyo"].map(|name| store(name, 1));
+            say(&mut oslo, &increment.replace('?', "1000"));
+            let counted = frames_of(&mut oslo);
+            apply(&mut paris, &counted);
+            apply(&mut tokyo, &counted);
+
+            say(&mut paris, removal);
+            pass(&mut paris, &mut tokyo);
+            say(&mut oslo, &increment.replace('?', "1"));
+            frames_of(&mut oslo);
+
+            for (one, other) in [(&oslo, &paris), (&paris, &oslo), (&tokyo, &oslo)] {
+                let mut merged = restored(one, "copy", 1);
+                merged.merge(other.snapshot()).unwrap();
+                assert_eq!(say(&mut merged, read), bulk("1"), "{increment}, {removal}");
+                assert_eq!(merged.races.found.total(crate::RaceKind::Merge), 0);
+            }
+        }
+    }
+}
+
+/// Returns Paris and Tokyo after Paris has deleted this many counters of Tokyo, which does not know that yet.
+fn with_deleted_counters(count: usize) -> [Store; 2] {
+    let [mut paris, mut tokyo] = pair();
+    for key in 0..count {
+        say(&mut tokyo, &format!("INCR {key:0100}"));
+        pass(&mut tokyo, &mut paris);
+        say(&mut paris, &format!("DEL {key:0100}"));
+    }
+    frames_of(&mut paris);
+    [paris, tokyo]
+}
+
+#[test]
+fn tombstones_are_small_and_span_the_chunks_of_a_snapshot() {
+    let [paris, _] = with_deleted_counters(1000);
+    assert!((16_000..24_000).contains(&paris.tombstone_bytes()));
+
+    let mut copy = Store::restore(id("copy", 1), 7, &paris.snapshot_head()).unwrap();
+    for chunk in paris.chunks(1000) {
+        assert!(chunk.len() < 6000);
+        copy.add_chunk(&chunk).unwrap();
+    }
+    assert_eq!(copy.tombstone_bytes(), paris.tombstone_bytes());
+}
+
+#[test]
+fn a_tombstone_waits_only_for_the_author_of_its_sum() {
+    let [mut paris, tokyo] = with_deleted_counters(1);
+    let others = ["tokyo".into(), "absent".into()];
+    let (before, after) = (tokyo.version(), paris.version());
+
+    paris.set_time(paris.now() + 10 * RETURN_WINDOW_MS);
+    paris.free_tombstones(&others, &before, |_| Some(&before));
+    assert!(paris.tombstone_bytes() > 0);
+    paris.free_tombstones(&others, &before, |_| Some(&after));
+    assert_eq!(paris.tombstone_bytes(), 0);
+}
+
+#[test]
+fn a_tombstone_stays_while_its_forgotten_author_may_return() {
+    let [mut paris, _] = with_deleted_counters(1);
+    let (version, deleted) = (paris.version(), paris.now());
+
+    for (age, is_kept) in [(RETURN_WINDOW_MS - 1, true), (RETURN_WINDOW_MS, false)] {
+        paris.set_time(deleted + age);
+        paris.free_tombstones(&[], &version, |_| None);
+        assert_eq!(paris.tombstone_bytes() > 0, is_kept);
     }
 }

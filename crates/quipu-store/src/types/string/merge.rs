@@ -181,13 +181,13 @@ impl Increments {
     /// Returns the rest of this sum after the removals of another store, or `None` if all of it is removed.
     /// `other` is that store's scalar, and `known` its changes, which must not include newer increments of the sum.
     ///
-    /// A store keeps no tombstone for a fully removed sum. If the sum has grown concurrently, all of it
-    /// therefore stays, and [`Sides::has_revived`] is set.
+    /// A scalar keeps no trace of a fully removed sum. If the sum has grown concurrently, all of it therefore stays
+    /// until the store applies its tombstone, and [`Sides::has_revived`] is set.
     fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {
             let removed = known.of(self.last.incarnation());
-            if self.first <= removed && self.removed.0 < removed && !known.has(self.last) {
+            if self.first <= removed && self.removed.0 == 0 && !known.has(self.last) {
                 sides.has_revived.set(true);
             }
             return (!known.has(self.last)).then(|| self.clone());
@@ -211,9 +211,6 @@ impl Folded {
     fn survives(&self, other: &Scalar, known: &Known) -> bool {
         !known.has(self.last)
             || other.folded().iter().any(|same| same.last == self.last)
-            || other
-                .increments()
-                .iter()
-                .any(|sum| sum.last == self.last && sum.is_alive())
+            || other.sum_with(self.last).is_some()
     }
 }

@@ -1,0 +1,294 @@
+//! The tombstones of removed counters, which make a merge of two snapshots exact.
+//!
+//! A counter stores one growing *sum* for each incarnation. Suppose that Oslo's sum is 1,000 when Paris deletes the
+//! counter, and that Oslo concurrently adds 1. Oslo's frame says "1,001, of which 1 is new", but its snapshot says only
+//! "1,001". Paris therefore keeps a *tombstone*: Oslo's sum was removed up to this change, where it was 1,000. A merge
+//! applies the tombstones of both sides, as it would have applied the frames of the removals.
+//!
+//! A tombstone is needed only while some site may have a longer version of the sum, and lack the removal. It usually
+//! lives until the next heartbeat of the sum's author. An absent author adds no sums here, so its tombstones are
+//! limited by the counters that existed when it left. Each takes about 24 bytes, and the name of its field.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::Store;
+use crate::causal::{Author, History, RETURN_WINDOW_MS, Version};
+use crate::keyspace::Object;
+use crate::types::Change;
+use crate::types::raft_group::ELECTED;
+use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
+
+/// The size from which a batch takes no more tombstones, in bytes. A batch is freed as a whole, so one that kept
+/// growing would never be freed.
+const BATCH_BYTES: usize = 4096;
+
+/// The hash of a stored name. With the name itself, evicting a counter would free almost no memory.
+type KeyHash = [u8; 16];
+
+/// A removed prefix of one sum.
+#[derive(Serialize, Deserialize)]
+struct Tombstone<'a> {
+    key: KeyHash,
+    #[serde(borrow)]
+    sum: RemovedSum<'a>,
+}
+
+/// Tombstones that one incarnation has made for the sums of another.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Batch {
+    /// The author of the sums.
+    of: ReplicaId,
+    /// The latest of the removals.
+    removal: (ReplicaId, u64),
+    /// The time at which that removal was applied, in milliseconds since 1970.
+    time: u64,
+    /// The encoded tombstones.
+    #[serde(with = "serde_bytes")]
+    bytes: Vec<u8>,
+}
+
+impl Batch {
+    /// Returns true if all of the bytes can be decoded.
+    pub(super) fn is_valid(&self) -> bool {
+        self.decode().all(|tombstone| tombstone.is_ok())
+    }
+
+    fn decode(&self) -> impl Iterator<Item = postcard::Result<Tombstone<'_>>> {
+        let mut rest = &self.bytes[..];
+        std::iter::from_fn(move || {
+            let bytes = Some(std::mem::take(&mut rest)).filter(|bytes| !bytes.is_empty())?;
+            Some(postcard::take_from_bytes(bytes).map(|(tombstone, after)| {
+                rest = after;
+                tombstone
+            }))
+        })
+    }
+}
+
+/// All tombstones of a store.
+#[derive(Default)]
+pub(super) struct Tombstones {
+    /// The batches by serial number, which lets a snapshot copy them while they change.
+    batches: BTreeMap<u64, Batch>,
+    next_serial: u64,
+}
+
+impl Tombstones {
+    /// Adds the tombstones for the sums that a change removes.
+    #[inline]
+    pub(super) fn record(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        history: &History,
+        now: u64,
+    ) {
+        removed_sums(change, author, history, &mut |of, sum| {
+            self.add(change.key(), of, sum, history.wire_id(author.dot), now);
+        });
+    }
+
+    /// Adds batches of a snapshot.
+    pub(super) fn extend(&mut self, batches: impl IntoIterator<Item = Batch>) {
+        for batch in batches {
+            self.batches.insert(self.next_serial, batch);
+            self.next_serial += 1;
+        }
+    }
+
+    /// Adds the tombstones of another store, except those of the removals that this store has applied itself.
+    pub(super) fn merge(&mut self, other: Self, history: &History) {
+        let batches = other.batches.into_values();
+        self.extend(batches.filter(|batch| !history.knows(batch.removal)));
+    }
+
+    /// Returns the serial number of the next batch.
+    pub(super) const fn end(&self) -> u64 {
+        self.next_serial
+    }
+
+    /// Returns about `room` bytes of batches for a snapshot, and the serial number of the first that does not fit.
+    pub(super) fn chunk(&self, serials: Range<u64>, mut room: usize) -> (Vec<&Batch>, Option<u64>) {
+        let mut taken = Vec::new();
+        for (serial, batch) in self.batches.range(serials) {
+            if room == 0 {
+                return (taken, Some(*serial));
+            }
+            room = room.saturating_sub(batch.bytes.len());
+            taken.push(batch);
+        }
+        (taken, None)
+    }
+
+    /// Decodes all tombstones, for a merge.
+    pub(super) fn by_key(&self) -> TombstonesByKey<'_> {
+        let mut all = Vec::new();
+        for batch in self.batches.values() {
+            all.extend(batch.decode().flatten().map(|one| (&batch.of, one)));
+        }
+        // The sort is stable, because a removal lists the latest sum of an incarnation first.
+        all.sort_by_key(|(_, tombstone)| tombstone.key);
+        TombstonesByKey(all)
+    }
+
+    fn add(
+        &mut self,
+        key: &[u8],
+        of: ReplicaId,
+        sum: RemovedSum<'_>,
+        removal: (ReplicaId, u64),
+        time: u64,
+    ) {
+        // A site with a later increment of the same incarnation has the removal too.
+        if of == removal.0 {
+            return;
+        }
+
+        let tombstone = Tombstone {
+            key: hash(key),
+            sum,
+        };
+        let append = |bytes| postcard::to_extend(&tombstone, bytes).expect("a vector has room");
+
+        let mut batches = self.batches.values_mut();
+        let latest = batches.rfind(|batch| batch.of == of && batch.removal.0 == removal.0);
+        let Some(batch) = latest.filter(|batch| batch.bytes.len() < BATCH_BYTES) else {
+            let bytes = append(Vec::new());
+            return self.extend([Batch {
+                of,
+                removal,
+                time,
+                bytes,
+            }]);
+        };
+
+        // After a snapshot, frames can repeat earlier removals.
+        batch.removal = batch.removal.max(removal);
+        batch.time = batch.time.max(time);
+        batch.bytes = append(std::mem::take(&mut batch.bytes));
+        if batch.bytes.len() >= BATCH_BYTES {
+            batch.bytes.shrink_to_fit();
+        }
+    }
+}
+
+/// Tombstones that are sorted by key, each with the author of its sum.
+pub(super) struct TombstonesByKey<'a>(Vec<(&'a ReplicaId, Tombstone<'a>)>);
+
+impl TombstonesByKey<'_> {
+    /// Repeats the removals of a key on its merged content. Returns false if the key has no tombstone.
+    pub(super) fn apply(
+        &self,
+        key: &[u8],
+        object: &mut Object,
+        history: &History,
+        seed: u64,
+    ) -> bool {
+        let key = hash(key);
+        let begin = self.0.partition_point(|(_, tombstone)| tombstone.key < key);
+        let end = self
+            .0
+            .partition_point(|(_, tombstone)| tombstone.key <= key);
+
+        for (of, tombstone) in &self.0[begin..end] {
+            if let Some(of) = history.find(**of) {
+                object.remove_sum(of, &tombstone.sum, seed);
+            }
+        }
+        begin < end
+    }
+}
+
+impl Store {
+    /// Returns the size of the tombstones, in bytes.
+    pub fn tombstone_bytes(&self) -> usize {
+        let batches = self.tombstones.batches.values();
+        batches.map(|batch| batch.bytes.len()).sum()
+    }
+
+    /// Frees the tombstones that no merge can need. `others` are the other members, and all of them have reported
+    /// `known_by_all`. `reported_by` returns the report of a running incarnation. This store must have every change that
+    /// the sites had at their reports.
+    pub fn free_tombstones<'a>(
+        &mut self,
+        others: &[NodeName],
+        known_by_all: &Version,
+        reported_by: impl Fn(ReplicaId) -> Option<&'a Version>,
+    ) {
+        let me = self.id();
+        let is_member = |site| site == me.node || site == ELECTED.into() || others.contains(&site);
+        let may_return = self.former_members_may_return(others);
+
+        let history = &self.history;
+        self.tombstones.batches.retain(|_, batch| {
+            let (remover, number) = batch.removal;
+            let has_removal = |version: &Version| version.of(remover) >= number;
+
+            // All further increments of the author then depend on the removal.
+            let removal = history.known_dot(batch.removal);
+            let is_seen_by_author = removal.is_some_and(|removal| {
+                batch.of == me
+                    || history.has_seen(batch.of, removal)
+                    || reported_by(batch.of).is_some_and(has_removal)
+            });
+
+            // An author that has ended reports nothing, and any site may be the only one with its last increments.
+            let awaits_former_member = (may_return || !is_member(batch.of.node))
+                && self.now < batch.time.saturating_add(RETURN_WINDOW_MS);
+            let is_seen_by_all = has_removal(known_by_all) && !awaits_former_member;
+            !is_seen_by_author && !is_seen_by_all
+        });
+    }
+
+    /// Frees all tombstones, at a site whose data is never merged.
+    pub fn clear_tombstones(&mut self) {
+        self.tombstones.batches.clear();
+    }
+
+    /// Adds the tombstones of a flush, before it removes the keys. A flush lists no sums, so this reads all keys,
+    /// unless no other site has ever written.
+    pub(super) fn record_flushed_sums(&mut self, author: &Author<'_>) {
+        let site = self.id().node;
+        if self.draft.is_on() || self.history.ids().iter().all(|id| id.node == site) {
+            return;
+        }
+
+        let removal = self.history.wire_id(author.dot);
+        let mut tombstones = std::mem::take(&mut self.tombstones);
+        let sums = self.sums();
+        // The frames that the author had not seen are applied again, and then record their own removed prefixes.
+        let is_removed = |last| author.has_seen(last);
+
+        for (key, content) in self.keys.iter() {
+            let mut add = |place: Place<'_>, (of, until), total| {
+                let sum = RemovedSum {
+                    place,
+                    until,
+                    total,
+                };
+                tombstones.add(key, of, sum, removal, self.now);
+            };
+            for (field, last, total) in sums.in_scalars(content, is_removed) {
+                add(Place::of(field.as_deref().map(Bytes::new)), last, total);
+            }
+            for (member, last, total) in sums.in_scores(content, is_removed) {
+                add(
+                    Place::Score(Bytes::new(&member.unwrap_or_default())),
+                    last,
+                    total,
+                );
+            }
+        }
+        self.tombstones = tombstones;
+    }
+}
+
+fn hash(key: &[u8]) -> KeyHash {
+    xxh3_128(key).to_le_bytes()
+}

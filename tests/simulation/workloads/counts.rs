@@ -1,0 +1,379 @@
+//! Clients that count, and the law that no fault may break:
+//!
+//! *Every acknowledged increment is in the counter, or was removed by a command or an expiry that had seen it. It never
+//! comes back.*
+//!
+//! The *n*-th increment of a counter adds 4ⁿ. In base 4, a value therefore shows how often each increment has counted,
+//! and a client that reads a counter before it deletes it knows what it has removed. Every read is checked.
+//!
+//! Only two losses are excused. `random/durability.rs` names the writes that had reached no surviving disk, and
+//! `cluster/memory.rs` allows an eviction while the data itself exceeds the limit.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::{Lattice as _, ReplicaId};
+use quipu_site::Outcome;
+use quipu_site::forwarding::ForwardError;
+use quipu_store::{Reply, Version};
+
+use super::connection::{Connection, Submitted};
+use super::{parts, text};
+use crate::cluster::Cluster;
+use crate::run::ensure;
+
+/// The number of counters that clients use at a time.
+const ACTIVE: usize = 6;
+
+/// The increments of one counter. Their sum must be exact as a score, which has 53 bits.
+const MAX_INCREMENTS: u32 = 24;
+
+/// The sum of all increments of a counter.
+const ALL: u64 = (1 << (2 * MAX_INCREMENTS)) / 3;
+
+/// The time around its expiry in which a counter gets no increment. The times of changes are rounded.
+const EXPIRY_MARGIN: u64 = 1000;
+
+#[derive(Clone, Copy)]
+enum Kind {
+    String,
+    Field,
+    Score,
+}
+
+#[derive(Clone, Copy)]
+struct Counter {
+    number: usize,
+    kind: Kind,
+    increments: u32,
+    /// The expiry that each client sets with its increment until that time, as for the window of a rate limit.
+    expiry: Option<u64>,
+    /// The increments that this expiry has seen.
+    expiring: u64,
+}
+
+impl Counter {
+    fn key(self) -> String {
+        format!("count{}", self.number)
+    }
+
+    fn read(self) -> String {
+        self.command(["GET KEY", "HGET KEY f", "ZSCORE KEY m"])
+    }
+
+    fn increment(self, by: u64) -> String {
+        let line = self.command(["INCRBY KEY ?", "HINCRBY KEY f ?", "ZINCRBY KEY ? m"]);
+        line.replace('?', &by.to_string())
+    }
+
+    /// Returns the commands that remove all increments.
+    fn resets(self) -> Vec<String> {
+        let mut resets = vec![
+            self.command(["DEL KEY"; 3]),
+            self.command(["GETDEL KEY", "HDEL KEY f", "ZREM KEY m"]),
+        ];
+        // A `SET` would also end the TTL of concurrent increments.
+        if self.expiry.is_none() {
+            resets.push(self.command(["SET KEY 0", "HSET KEY f 0", "ZADD KEY 0 m"]));
+        }
+        resets
+    }
+
+    /// Returns a script that reads the counter and then runs a command. Scripts run at the home.
+    fn script(self, line: &str) -> String {
+        let call = |line: &str| format!("redis.call('{}')", line.replace(' ', "','"));
+        let calls = [call(&self.read()), call(line)].join(",");
+        format!("EVAL return{{{calls}}} 1 {}", self.key())
+    }
+
+    fn command(self, by_kind: [&str; 3]) -> String {
+        by_kind[self.kind as usize].replace("KEY", &self.key())
+    }
+}
+
+/// The effect of a command. A set of increments is their sum.
+#[derive(Clone, Copy)]
+enum Effect {
+    Add(u64),
+    Remove(u64),
+}
+
+/// The way to tell whether a site has an effect.
+enum Evidence {
+    /// The command ran at its client's site, and the history has its frame.
+    Local,
+    /// The command ran at the home, and a site with this version has it.
+    Decided(Version),
+    /// Any site may have it.
+    Unknown,
+    /// The command has not run.
+    Refused,
+}
+
+struct Event {
+    counter: usize,
+    effect: Effect,
+    evidence: Evidence,
+}
+
+/// All counters, and the commands on them.
+#[derive(Default)]
+pub(crate) struct Counts {
+    counters: Vec<Counter>,
+    events: Vec<Event>,
+    /// The events that wait for a home, each with its connection, by request.
+    open: BTreeMap<(ReplicaId, u64), (usize, Connection)>,
+}
+
+impl Counts {
+    /// Excuses the loss of a key's increments so far.
+    pub(crate) fn record_eviction(&mut self, key: &[u8]) {
+        if let Some(counter) = self.counters.iter().find(|it| it.key().as_bytes() == key) {
+            let increments = ALL % 4_u64.pow(counter.increments);
+            self.record(
+                counter.number,
+                Effect::Remove(increments),
+                Evidence::Unknown,
+            );
+        }
+    }
+
+    fn record(&mut self, counter: usize, effect: Effect, evidence: Evidence) -> usize {
+        self.events.push(Event {
+            counter,
+            effect,
+            evidence,
+        });
+        self.events.len() - 1
+    }
+}
+
+/// Some increments, and those of them that are removed.
+#[derive(Clone, Copy, Default)]
+struct Balance {
+    added: u64,
+    removed: u64,
+}
+
+impl Balance {
+    const fn apply(&mut self, effect: Effect) {
+        match effect {
+            Effect::Add(increment) => self.added |= increment,
+            Effect::Remove(increments) => self.removed |= increments,
+        }
+    }
+}
+
+impl Cluster {
+    /// Lets a client of a site increment or reset a counter.
+    pub(crate) fn use_counter(&mut self, at: usize) {
+        if self.rng.u8(..150) == 0 {
+            return self.flush_counters(at);
+        }
+
+        let counter = self.choose_counter();
+        let shown = self.read_counter(at, counter, false);
+        let now = self.site(at).now();
+        if counter
+            .expiry
+            .is_some_and(|expiry| expiry.abs_diff(now) < EXPIRY_MARGIN)
+        {
+            return;
+        }
+
+        let (line, effect) = if self.rng.u8(..6) == 0 {
+            let reset = self.rng.choice(counter.resets()).expect("there are resets");
+            (reset, Effect::Remove(shown))
+        } else {
+            let by = 4_u64.pow(counter.increments);
+            self.counts.counters[counter.number].increments += 1;
+            (counter.increment(by), Effect::Add(by))
+        };
+
+        let is_decision = counter.expiry.is_none() && self.rng.u8(..5) == 0;
+        if is_decision && self.count_at_home(at, counter, &line, effect) {
+            return;
+        }
+        self.count_locally(at, &line, &[(counter.number, effect)]);
+
+        if let (Effect::Add(by), Some(expiry)) = (effect, counter.expiry)
+            && now < expiry
+        {
+            self.call(at, &format!("PEXPIREAT {} {expiry}", counter.key()));
+            self.counts.counters[counter.number].expiring |= by;
+        }
+        self.acknowledge_operations(at);
+    }
+
+    /// Records the outcome of a request. Returns false if it is not one of these clients.
+    pub(crate) fn end_count(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
+        let request = (self.machines[at].incarnation(), number);
+        let Some((index, mut connection)) = self.counts.open.remove(&request) else {
+            return false;
+        };
+
+        let result = connection.finish(number, outcome);
+        self.trace(|| format!("s{at}: ({number}) -> {result:?}"));
+        let version = self.site(at).inspect().version();
+        let event = &mut self.counts.events[index];
+        match result.map(|mut replies| replies.remove(0)) {
+            Err(ForwardError::Indeterminate) => {}
+            Err(_) | Ok(Reply::Error(_)) => event.evidence = Evidence::Refused,
+            Ok(reply) => {
+                if let Effect::Remove(seen) = &mut event.effect {
+                    *seen = value(parts(reply).remove(0));
+                }
+                event.evidence = Evidence::Decided(version);
+                self.count_event("counts at the home");
+            }
+        }
+        true
+    }
+
+    /// Checks the law for all counters at all sites, which have converged.
+    pub(crate) fn check_counts(&mut self) -> Result<(), String> {
+        for at in self.members() {
+            self.set_time(at);
+            self.check_durability(at)?;
+        }
+
+        for counter in self.counts.counters.clone() {
+            let sites = self.members().into_iter();
+            let shown: Vec<_> = sites
+                .map(|at| self.read_counter(at, counter, true) & !counter.expiring)
+                .collect();
+            ensure(shown.iter().all(|value| *value == shown[0]), || {
+                format!("the sites show {shown:?} for {}", counter.key())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns a counter that has room for another increment.
+    fn choose_counter(&mut self) -> Counter {
+        let counters = self.counts.counters.iter();
+        let mut active = counters.filter(|counter| counter.increments < MAX_INCREMENTS);
+        if let Some(counter) = active.nth(self.rng.usize(..ACTIVE)) {
+            return *counter;
+        }
+
+        let expiry = self.true_time() + self.rng.u64(2000..8000);
+        let counter = Counter {
+            number: self.counts.counters.len(),
+            kind: self.draw(&[Kind::String, Kind::Field, Kind::Score]),
+            increments: 0,
+            expiry: self.draw(&[None, None, Some(expiry)]),
+            expiring: 0,
+        };
+        self.counts.counters.push(counter);
+        counter
+    }
+
+    fn flush_counters(&mut self, at: usize) {
+        let mut effects = Vec::new();
+        for counter in self.counts.counters.clone() {
+            let shown = self.read_counter(at, counter, false);
+            effects.push((counter.number, Effect::Remove(shown)));
+        }
+        self.count_locally(at, "FLUSHALL", &effects);
+        self.acknowledge_operations(at);
+    }
+
+    /// Runs a command at a site. `effects` has its effect on each counter.
+    fn count_locally(&mut self, at: usize, line: &str, effects: &[(usize, Effect)]) {
+        let seen = self.site(at).inspect().version();
+        let reply = self.call(at, line);
+        self.trace(|| format!("s{at}: {line} -> {reply:?}"));
+        if matches!(reply, Reply::Error(_)) {
+            return self.fail(format!("s{at} answers {line} with {reply:?}"));
+        }
+
+        for &(counter, effect) in effects {
+            if !matches!(effect, Effect::Remove(0)) {
+                let index = self.counts.record(counter, effect, Evidence::Local);
+                self.record_event(at, index, seen.clone());
+            }
+        }
+    }
+
+    /// Sends a command to the home. Returns false if this site must run it itself.
+    fn count_at_home(&mut self, at: usize, counter: Counter, line: &str, effect: Effect) -> bool {
+        let now = self.clocks(at);
+        let mut connection = Connection::default();
+        let number = match connection.send(self.site(at), now, &[&counter.script(line)], &[]) {
+            Submitted::Local => return false,
+            Submitted::MustWait | Submitted::Rejected => return true,
+            Submitted::Forwarded(number) => number,
+        };
+        self.trace(|| format!("s{at} asks the home: {line} ({number})"));
+
+        // Only the reply tells what the home has seen.
+        let effect = match effect {
+            Effect::Remove(_) => Effect::Remove(ALL),
+            Effect::Add(_) => effect,
+        };
+        let index = self
+            .counts
+            .record(counter.number, effect, Evidence::Unknown);
+        let request = (self.machines[at].incarnation(), number);
+        self.counts.open.insert(request, (index, connection));
+        self.flush_request(at, number);
+        true
+    }
+
+    /// Returns the increments that a site shows, and checks them against the commands that have reached it.
+    fn read_counter(&mut self, at: usize, counter: Counter, has_converged: bool) -> u64 {
+        let shown = value(self.call(at, &counter.read()));
+        let (certain, possible) = self.balances(at, counter, has_converged);
+
+        for (increments, problem) in [
+            (shown & !possible.added, "count twice or were never made"),
+            (shown & certain.removed, "have come back"),
+            (certain.added & !possible.removed & !shown, "are lost"),
+        ] {
+            if increments != 0 {
+                let bits = (0..u64::BITS).map(|bit| 1 << bit);
+                let amounts: Vec<u64> = bits.filter(|by| increments & by != 0).collect();
+                let key = counter.key();
+                self.fail(format!(
+                    "s{at} shows {key} = {shown}: {amounts:?} {problem}"
+                ));
+            }
+        }
+        shown
+    }
+
+    /// Returns the effects on a counter that a site certainly has, and those that it may have.
+    fn balances(&mut self, at: usize, counter: Counter, has_converged: bool) -> (Balance, Balance) {
+        let store = self.site(at).inspect();
+        let (version, incarnation, now) = (store.version(), store.id(), store.now());
+        let local = self.history.known_events(&version, incarnation);
+        // A fixed home can lose its latest decisions with its disk.
+        let has_all_decisions = has_converged && self.profile.elects;
+
+        let mut certain = Balance::default();
+        if counter.expiry.is_some_and(|expiry| expiry <= now) {
+            certain.removed = counter.expiring;
+        }
+        let mut possible = certain;
+
+        let events = self.counts.events.iter().enumerate();
+        for (index, event) in events.filter(|(_, event)| event.counter == counter.number) {
+            let is_certain = match &event.evidence {
+                Evidence::Local if local.contains(&index) => true,
+                Evidence::Local | Evidence::Refused => continue,
+                Evidence::Decided(after) => has_all_decisions || version.includes(after),
+                Evidence::Unknown => false,
+            };
+            possible.apply(event.effect);
+            if is_certain {
+                certain.apply(event.effect);
+            }
+        }
+        (certain, possible)
+    }
+}
+
+/// Returns the value of a counter, or 0 if it is missing. Anything but a natural number has impossible digits.
+fn value(reply: Reply) -> u64 {
+    text(reply).map_or(0, |text| text.parse().unwrap_or(u64::MAX))
+}
