@@ -2,6 +2,7 @@
 
 mod assignment;
 mod export;
+mod refusals;
 mod split;
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -6,6 +6,8 @@ use std::time::Duration;
 use quipu_server::migration::ImportError;
 use quipu_server::{RemoteErrorKind, explain_certificate_error};
 
+use crate::units::format_size;
+
 /// The reason why an operation on running servers has failed.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each message describes its variant")]
@@ -65,13 +67,29 @@ pub enum AdminError {
     )]
     ProcessMissing(String),
     #[error(
-        "{0} has stopped, but is still a member: start it and repeat this command, or run `quipu forget` if it was drained"
+        "{0} is still a member: start it if it has stopped and repeat this command, or run `quipu forget` if it was drained"
     )]
     StillMember(String),
-    #[error("{address} cannot take range {range}: see its log")]
+    #[error(
+        "{address} cannot take range {range}: see its log, and run only one move or drain at a time"
+    )]
     RangeRefused { address: String, range: u16 },
-    #[error("{address} has not released range {range}")]
-    RangeNotReleased { address: String, range: u16 },
+    #[error("{address} has not released range {range}, so both servers hold it: {reason}")]
+    RangeNotReleased {
+        address: String,
+        range: u16,
+        reason: String,
+    },
+    #[error(
+        "{address} cannot take range {range} from a process of the same machine: restart with another --cores instead"
+    )]
+    SameMachine { address: String, range: u16 },
+    #[error("{}", describe_refusal(.0))]
+    MoveRefused(Vec<Shortfall>),
+    #[error("the drain is incomplete, and continues if you repeat it: {0}")]
+    DrainInterrupted(Box<Self>),
+    #[error("{0} has received other ranges meanwhile, and still runs: repeat the drain")]
+    NotDrained(String),
 
     #[error("keys keep the databases that they have in the file: remove the number from --server")]
     DatabaseInUrl,
@@ -88,11 +106,65 @@ impl AdminError {
             self,
             Self::ElectionTimedOut { .. }
                 | Self::RangeNotReleased { .. }
+                | Self::DrainInterrupted(_)
+                | Self::NotDrained(_)
                 | Self::StillMember(_)
                 | Self::ProcessMissing(_)
                 | Self::MissingSlots { .. }
         )
     }
+}
+
+/// Something that a move or a drain would need, and that the cluster lacks. Sizes are in bytes.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant")]
+pub enum Shortfall {
+    #[error(
+        "{address} needs {} of memory for the ranges {ranges}, and has {} to spare: raise {limit}, or choose another target",
+        format_size(*needed), format_size(*free)
+    )]
+    Memory {
+        address: String,
+        ranges: String,
+        needed: u64,
+        free: u64,
+        limit: &'static str,
+    },
+    #[error(
+        "{address} needs {} of disk space for the ranges {ranges}, and has {} to spare: add space, or choose another target",
+        format_size(*needed), format_size(*free)
+    )]
+    Disk {
+        address: String,
+        ranges: String,
+        needed: u64,
+        free: u64,
+    },
+    #[error("{address} cannot leave range {range}: {reason}")]
+    Departure {
+        address: String,
+        range: u16,
+        reason: String,
+    },
+    #[error("{address} would not serve the ranges, because {reason}: choose another target")]
+    Uncovered {
+        address: String,
+        reason: &'static str,
+    },
+    #[error("{address} cannot use NATS: {problem}")]
+    Nats { address: String, problem: String },
+    #[error("{0} has no shared log: the ranges can only move between servers with --shared-log")]
+    NoSharedLog(String),
+    #[error("{address} is still loading the ranges {ranges}")]
+    Loading { address: String, ranges: String },
+}
+
+fn describe_refusal(shortfalls: &[Shortfall]) -> String {
+    let lines: Vec<_> = shortfalls.iter().map(ToString::to_string).collect();
+    format!(
+        "the move is refused, and has changed nothing:\n  {}",
+        lines.join("\n  ")
+    )
 }
 
 /// Describes an error of the connection to a server, or one that the server has replied with.

@@ -33,5 +33,5 @@ pub mod sites;
 mod units;
 
 pub use connection::Access;
-pub use error::AdminError;
+pub use error::{AdminError, Shortfall};
 pub use units::format_size;

@@ -37,7 +37,7 @@
 //! | `registry` | connected clients, their buffers and their replies |
 //! | `nats`, `migration`, `offline` | the client of JetStream; import from Redis; backup, restore and repair |
 //! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
-//! | `config`, `layout`, and the other files beside `lib.rs` | the configuration, the assignment of ranges, clocks, logging, errors, tasks, hash slots |
+//! | `config`, and the other files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
 //!
@@ -52,7 +52,6 @@ mod config;
 pub mod decoders;
 mod error;
 mod http;
-mod layout;
 mod lifecycle;
 mod link;
 mod loading;
@@ -84,7 +83,7 @@ use tokio::task::LocalSet;
 use crate::acl::Renames;
 use crate::client::commands::catalog;
 use crate::client::listen;
-use crate::lifecycle::{background, range_moves, start, stop};
+use crate::lifecycle::{background, ownership, start, stop};
 use crate::net::limits;
 use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
@@ -104,8 +103,7 @@ pub use config::{
 };
 pub use error::StartError;
 pub use http::{Claims, serve_router};
-pub use layout::LayoutError;
-pub use lifecycle::assignment::{check_layout, plan_ranges};
+pub use lifecycle::ownership::start::{check_layout, plan_ranges};
 use logging::Logger;
 pub use logging::{Level, ParseLevelError};
 pub use net::error::{PemError, TlsError};
@@ -115,6 +113,7 @@ pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
+pub use quipu_site::ownership::LayoutError;
 pub use quipu_store::{
     ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, glob_matches, prefix_of, prefix_warning,
     presets,
@@ -310,6 +309,6 @@ fn run(
     local_tasks.block_on(&runtime, stop::wait(&server, signal))?;
 
     let mut server = server.borrow_mut();
-    range_moves::remove_last_range(&server);
+    ownership::shards::remove_last_range(&server);
     server.failure.take().map_or(Ok(()), Err)
 }

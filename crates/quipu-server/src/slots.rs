@@ -3,6 +3,8 @@
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
+pub use quipu_site::ownership::format_ranges;
+
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
 
@@ -66,15 +68,6 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
     (!numbers.is_empty()).then_some(numbers)
 }
 
-/// Formats range numbers as the comma-separated list that `--hold` takes.
-pub fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
-    ranges
-        .into_iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(",")
-}
-
 /// Returns the slot of a key. If the key has a part in braces, as in `{user:7}:cart`, only that part counts.
 pub fn slot(key: &[u8]) -> u16 {
     checksum(hash_tag(key).unwrap_or(key)) % SLOTS
@@ -134,6 +127,8 @@ const fn table() -> [u16; 256] {
 
 #[cfg(test)]
 mod tests {
+    use quipu_site::ownership::children;
+
     use super::*;
 
     #[test]
@@ -160,6 +155,17 @@ mod tests {
                 .all(|number| slot(format!("a:{{{}}}", tag_for(number)).as_bytes()) == number)
         );
         assert_eq!([0, 12182, SLOTS - 1].map(tag_for), [3560, 43681, 39296]);
+    }
+
+    #[test]
+    fn the_children_of_a_range_have_exactly_its_slots() {
+        for (from, to) in [(1, 3), (3, 6), (7, 21), (500, 1000)] {
+            for slot in 0..SLOTS {
+                let [parent, child] =
+                    [from, to].map(|count| Range { number: 0, count }.of_slot(slot).number);
+                assert!(children(parent, from, to).contains(&child));
+            }
+        }
     }
 
     #[test]

@@ -71,6 +71,7 @@
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
 //! | `host/` | [`Host`]: commits, held replies, barriers, the limits of memory and disk, and the order of the periodic work |
+//! | [`ownership`] | the state machine that decides which ranges a process holds |
 //! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
@@ -83,6 +84,7 @@ pub mod forwarding;
 mod home;
 mod host;
 mod maintenance;
+pub mod ownership;
 mod protocol;
 mod replica;
 mod replication;

@@ -44,8 +44,12 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
 
 fn unrecorded_assignment(site: &SiteStatus) -> Option<Finding> {
     let problem = site.info.get("assignment_problem")?;
-    let detail = "A replacement of this machine would not get the ranges that were moved to it. Check that NATS allows \
-        the stream NAME-layout.";
+    let detail = if site.text("assignment_denied") == "0" {
+        "No range can move to or from this server. Check that NATS works, and has room for the stream NAME-layout."
+    } else {
+        "A replacement of this machine would not get the ranges that were moved to it. Check that NATS allows the stream \
+         NAME-layout."
+    };
     Some(Finding::new(
         Warning,
         "assignment",

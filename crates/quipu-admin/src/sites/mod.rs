@@ -1,6 +1,6 @@
 //! The sites of a running cluster.
 //!
-//! - `members.rs` lists and removes sites. `ranges.rs` moves ranges to other servers.
+//! - `members.rs` lists and removes sites. `ranges/` moves ranges to other servers.
 //! - `home.rs` changes homes and consistency modes, and `prefixes.rs` lists them.
 //! - `election.rs` reads the state of an elected home.
 

@@ -5,22 +5,25 @@
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
 //! the connections to them for HTTP clients, which are not redirected. `slot_map.rs` has the roles that clients see.
-//! `assignment.rs` has this server's part of the stored layout.
 
-pub(crate) mod assignment;
 mod holders;
 pub(crate) mod proxies;
 pub(crate) mod route;
 pub(crate) mod slot_map;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use crate::clock::monotonic;
+use quipu_site::ownership::{
+    Ownership, OwnershipEffect, OwnershipEvent, OwnershipSettings, ProcessView, RangeAnnouncement,
+    RangeSet,
+};
+
+use crate::clock::{delay, monotonic};
 use crate::config::Config;
 use crate::config::holding::Holding;
 use crate::pubsub::broker::Broker;
 use crate::slots::Range;
-use assignment::{Assignment, DrainStage};
 use holders::{Holder, Holders};
 
 /// The time after which a silent server counts as gone, in milliseconds.
@@ -30,29 +33,8 @@ const FAILURE_TIMEOUT: u64 = 3000;
 /// missed announcements. A false suspicion does no harm, because every holder accepts every command.
 const SUSPICION_TIMEOUT: u64 = 1250;
 
-/// The reason why a server cannot change the ranges that it holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", self.as_str())]
-pub(crate) enum HoldError {
-    NoSuchRange,
-    NoSharedLog,
-    LastHolder,
-    Drained,
-}
-
-impl HoldError {
-    /// Returns the message.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::NoSuchRange => "there is no such range",
-            Self::NoSharedLog => "the ranges can only move between servers with --shared-log",
-            Self::Drained => "this server has given up all its ranges, and stops",
-            Self::LastHolder => {
-                "no other server holds one of these ranges: let another one take it first"
-            }
-        }
-    }
-}
+/// The time between two reads of an unchanged layout.
+pub(crate) const LAYOUT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// This server's view of a sharded cluster: the holders of each range, and the ranges that it should hold itself.
 pub(crate) struct Ranges {
@@ -62,14 +44,9 @@ pub(crate) struct Ranges {
     /// The time at which this server last received its own announcement. If that fails to arrive, the silence of
     /// other servers proves nothing.
     echo: u64,
-    /// The ranges that this server should hold.
-    wanted: BTreeSet<u16>,
-    pub(crate) assignment: Assignment,
-    /// The ranges whose clients are redirected to other servers.
+    pub(crate) ownership: Ownership,
+    /// The ranges whose clients are redirected to other servers, because this one stops.
     leaving: BTreeSet<u16>,
-    /// The range that this server is giving up. It accepts no writes even if its other holder fails, because its files
-    /// will be deleted.
-    releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,
 }
@@ -90,7 +67,7 @@ impl Ranges {
                 config.tls.port
             },
             ranges: own.clone(),
-            held: own.clone(),
+            held: own,
             count: holding.count,
             region: config.service.region.clone(),
         };
@@ -123,10 +100,17 @@ impl Ranges {
             me,
             map,
             echo: monotonic(),
-            wanted: own.into_iter().collect(),
-            assignment: Assignment::default(),
+            ownership: Ownership::new(OwnershipSettings {
+                count: holding.count,
+                start: holding.start.clone(),
+                plan: holding.processes.clone(),
+                index: holding.index,
+                has_shared_log: config.shared_log.is_some(),
+                is_witness: config.is_witness(),
+                read_interval: u64::try_from(delay(LAYOUT_INTERVAL).as_millis())
+                    .unwrap_or(u64::MAX),
+            }),
             leaving: BTreeSet::new(),
-            releasing: None,
             tls_port: config.tls.port,
         }
     }
@@ -145,17 +129,9 @@ impl Ranges {
     }
 
     /// Returns this server's encoded announcement, and forgets the silent servers.
-    ///
-    /// `held` has the ranges of all its shards, and `ranges` those that are current enough to serve. The ranges that
-    /// it is leaving are not announced as served.
-    pub(crate) fn announce(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
-        ranges.retain(|range| !self.leaving.contains(range));
-        self.me.ranges = ranges;
-        self.me.held = held;
-        if self.is_drained() {
-            self.me.ranges.clear();
-            self.me.held.clear();
-        }
+    pub(crate) fn announce(&mut self, view: &ProcessView) -> Vec<u8> {
+        (self.me.ranges, self.me.held) = self.ownership.announcement(view);
+        self.me.ranges.retain(|range| !self.leaving.contains(range));
 
         self.map.update(self.me.clone(), true, None);
         self.map
@@ -190,24 +166,29 @@ impl Ranges {
         None
     }
 
-    /// Returns true if the server at an address is alive and does not have a range any more.
-    pub(crate) fn has_left(&self, address: &str, range: u16) -> bool {
-        self.map
-            .all()
-            .any(|holder| holder.address() == address && !holder.held.contains(&range))
+    /// Passes an event to the ownership. The clients of a range that it releases are redirected at once.
+    pub(crate) fn step(
+        &mut self,
+        event: OwnershipEvent,
+        view: &ProcessView,
+    ) -> Vec<OwnershipEffect> {
+        let effects = self.ownership.step(event, view);
+        let releasing = self.releasing();
+        self.me.ranges.retain(|range| Some(*range) != releasing);
+        effects
     }
 
-    /// Begins to *release* a range, that is, to give it up. Its clients are sent to another server from now on.
-    pub(crate) fn begin_release(&mut self, range: u16) {
-        self.leaving.insert(range);
-        self.releasing = Some(range);
-        self.me.ranges.retain(|held| *held != range);
-    }
-
-    /// Ends the release of a range. If this server still has it, the next announcement includes it.
-    pub(crate) fn end_release(&mut self, range: u16) {
-        self.leaving.remove(&range);
-        self.releasing = None;
+    /// Returns the latest announcements of the other servers.
+    pub(crate) fn announcements(&self) -> Vec<RangeAnnouncement> {
+        let others = self.map.all().filter(|holder| !holder.is(&self.me));
+        others
+            .map(|holder| RangeAnnouncement {
+                address: holder.address(),
+                served: holder.ranges.clone(),
+                held: holder.held.clone(),
+                is_in_region: holder.region == self.me.region,
+            })
+            .collect()
     }
 
     /// Marks the ranges that this server serves as leaving, so that the next announcement redirects their clients.
@@ -221,52 +202,17 @@ impl Ranges {
 
     /// Returns the ranges that this server should hold.
     pub(crate) const fn wanted(&self) -> &BTreeSet<u16> {
-        &self.wanted
-    }
-
-    /// Sets the ranges that this server should hold. `held` has its current ones.
-    ///
-    /// Fails if a range does not exist, if the ranges would change although `can_move` is false, or if a current range
-    /// would be left without a holder.
-    pub(crate) fn set_wanted(
-        &mut self,
-        wanted: Vec<u16>,
-        held: &[u16],
-        can_move: bool,
-    ) -> Result<(), HoldError> {
-        if self.is_drained() {
-            return Err(HoldError::Drained);
-        }
-        if wanted.iter().any(|range| *range >= self.me.count) {
-            return Err(HoldError::NoSuchRange);
-        }
-        if !can_move && wanted != held {
-            return Err(HoldError::NoSharedLog);
-        }
-        if held
-            .iter()
-            .any(|range| !wanted.contains(range) && self.other_holder(*range).is_none())
-        {
-            return Err(HoldError::LastHolder);
-        }
-
-        self.assignment.drain = if wanted.is_empty() {
-            DrainStage::Requested
-        } else {
-            DrainStage::None
-        };
-        self.wanted = wanted.into_iter().collect();
-        Ok(())
-    }
-
-    /// Stops trying to take a range.
-    pub(crate) fn cancel(&mut self, range: u16) {
-        self.wanted.remove(&range);
+        self.ownership.wanted()
     }
 
     /// Returns the range that this server is releasing.
     pub(crate) const fn releasing(&self) -> Option<u16> {
-        self.releasing
+        self.ownership.releasing()
+    }
+
+    /// Returns the address that this server announces.
+    pub(crate) fn address(&self) -> String {
+        self.me.address()
     }
 
     pub(crate) fn knows_server(&self, address: &str) -> bool {
@@ -283,5 +229,32 @@ impl Ranges {
         self.map
             .holders(range)
             .filter(|holder| holder.address() != self.me.address())
+    }
+
+    /// Returns the ranges without a known server. This process has the data of the ranges `open`.
+    pub(crate) fn unserved(&self, open: &[u16]) -> RangeSet {
+        let is_unserved =
+            |range: &u16| !open.contains(range) && self.other_holder(*range).is_none();
+        (0..self.me.count).filter(is_unserved).collect()
+    }
+
+    /// Returns the addresses of the other processes that have ranges, but serve none yet. The slot map lacks them.
+    pub(crate) fn joining(&self) -> Vec<String> {
+        let joining = self
+            .map
+            .all()
+            .filter(|holder| holder.ranges.is_empty() && !holder.held.is_empty());
+        joining
+            .map(Holder::address)
+            .filter(|address| *address != self.me.address())
+            .collect()
+    }
+
+    /// Returns the number of slots in some ranges.
+    pub(crate) fn slots_in(&self, ranges: &RangeSet) -> usize {
+        ranges
+            .iter()
+            .map(|range| self.range(*range).slots().len())
+            .sum()
     }
 }

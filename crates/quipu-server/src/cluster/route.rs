@@ -73,7 +73,8 @@ impl Ranges {
     /// It also serves a range that it has not announced, if no other server does and it is not giving that range up.
     #[inline]
     pub(crate) fn serves(&self, range: u16, is_here: bool) -> bool {
-        let is_last_holder = || self.other_holder(range).is_none() && self.releasing != Some(range);
+        let is_last_holder =
+            || self.other_holder(range).is_none() && self.releasing() != Some(range);
         is_here && (self.me.ranges.contains(&range) || is_last_holder())
     }
 

@@ -1,8 +1,7 @@
 //! The ranges with which the processes of a machine start.
 
+use quipu_site::ownership::MachineStart;
 use serde::{Deserialize, Serialize};
-
-use crate::layout::MachineStart;
 
 /// The ranges that a server holds at its start. A supervisor passes them to its workers as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]

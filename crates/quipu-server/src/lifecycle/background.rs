@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local, yield_now};
 use tokio::time::{MissedTickBehavior, sleep};
 
+use super::ownership;
 use super::start::OpenedShard;
-use super::{assignment, range_moves};
 use crate::clock::{delay, instant};
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
@@ -46,7 +46,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
     spawn(essential(reload_secrets(Rc::clone(server))));
-    spawn(essential(assignment::record_all(Rc::clone(server))));
+    spawn(essential(ownership::watch_for_split(Rc::clone(server))));
 
     if server.borrow().ranges.is_none() {
         for opened in opened {
@@ -60,7 +60,7 @@ pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
         tasks.insert(opened.range, spawn_movable(server, opened));
     }
     spawn(essential(relay_all(Rc::clone(server))));
-    spawn(essential(range_moves::move_all(Rc::clone(server), tasks)));
+    spawn(essential(ownership::drive(Rc::clone(server), tasks)));
 }
 
 /// Spawns the tasks of a shard as one task, which can be aborted.

@@ -89,9 +89,10 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     Ok(undrained == 0)
 }
 
-/// Tells the site of a range its [successors](Ranges::is_successor). Returns true if one of them can take over now.
+/// Tells the site of a range its preferred successors. Returns true if one of them can take over now.
 pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
     let range = shard.range();
+    let view = shard.server().borrow().process_view();
     let Server { ranges, shards, .. } = &mut *shard.server().borrow_mut();
     let (Some(ranges), Some(shard)) = (ranges, shards.get_mut(range)) else {
         return false;
@@ -99,7 +100,11 @@ pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
 
     let members = shard.host.site.members().into_iter();
     let names = members
-        .filter(|(_, address)| ranges.is_successor(SharedLog::direct(address), range))
+        .filter(|(_, address)| {
+            ranges
+                .ownership
+                .is_successor(SharedLog::direct(address), range, &view)
+        })
         .map(|(name, _)| name.as_str().into());
     shard.host.site.prefer_successors(names.collect())
 }

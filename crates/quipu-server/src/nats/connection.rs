@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_nats::{Client, ConnectOptions, Event, Request, ServerAddr, ToServerAddrs};
+use async_nats::{Client, ConnectOptions, Event, Request, ServerAddr, ServerError, ToServerAddrs};
 use quipu_crdt::NodeName;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -46,10 +46,12 @@ struct ClientEvents {
     is_draining: bool,
     /// True if the client has given up, or has dropped messages of a slow subscription.
     has_failed: bool,
+    /// The number of requests for the layout that NATS has dropped for lack of a permission.
+    layout_denials: u64,
 }
 
 impl ClientEvents {
-    const fn record(&mut self, event: &Event) {
+    fn record(&mut self, event: &Event) {
         match event {
             Event::Disconnected => {
                 self.disconnections += 1;
@@ -57,9 +59,18 @@ impl ClientEvents {
             }
             Event::LameDuckMode => self.is_draining = true,
             Event::Closed | Event::SlowConsumer(_) => self.has_failed = true,
+            Event::ServerError(ServerError::Other(text)) if denies_layout(text) => {
+                self.layout_denials += 1;
+            }
             _ => {}
         }
     }
+}
+
+/// Returns true for a permission error that names the stream or the subject of the layout.
+fn denies_layout(error: &str) -> bool {
+    error.starts_with("Permissions Violation for Publish")
+        && (error.contains("-layout\"") || error.contains(".layout\""))
 }
 
 /// A connection to one of the servers of NATS.
@@ -139,6 +150,15 @@ impl NatsConnection {
     pub(crate) async fn interrupted(&self) {
         let before = self.events.borrow().disconnections;
         self.wait_for(|events| events.disconnections > before).await;
+    }
+
+    /// Completes when NATS next denies a request for the layout, which then gets no reply. Returns false if the client
+    /// has ended instead.
+    pub(super) async fn layout_denied(&self) -> bool {
+        let denials = || self.events.borrow().layout_denials;
+        let before = denials();
+        self.wait_for(|events| events.layout_denials > before).await;
+        denials() > before
     }
 
     /// Completes when everything that was sent before has reached the node, or is lost.

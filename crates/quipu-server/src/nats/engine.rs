@@ -13,6 +13,7 @@ use async_nats::{Client, ServerInfo};
 use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
+use quipu_site::ownership::LayoutError;
 use quipu_site::{EngineReply, EngineRequest, StoredMessage};
 use serde::Deserialize;
 use serde_json::json;
@@ -205,11 +206,20 @@ impl Engine {
         // Each range has a stream and a bucket.
         let streams = 2 * i64::from(range.map_or(1, |range| range.count));
         // The creation explains an error better.
-        let found = if let Ok(Some(info)) = api.find_stream(&stream, "NATS").await {
-            checked_config(&info)?
+        let lookup = api.find_stream(&stream, "NATS").await;
+        let found = if let Ok(Some(info)) = &lookup {
+            checked_config(info)?
         } else {
             let context = api.context();
-            if !Box::pin(LayoutStore::new(&api, settings).admits(range)).await? {
+            let admitted = Box::pin(LayoutStore::new(&api, settings).admits(range)).await;
+            let explain = |error| match error {
+                LayoutError::Unreadable(_) if lookup.is_err() => NatsError::new(format!(
+                    "NATS has no stream for the shared log: {error}; check that JetStream is enabled, and behind a \
+                     leaf node, see --shared-log-domain"
+                )),
+                _ => NatsError::new(error.to_string()),
+            };
+            if !admitted.map_err(explain)? {
                 check_ranges(&context, &base_name, &stream, range).await?;
             }
             let config = new_stream(&name, settings, &server_info);

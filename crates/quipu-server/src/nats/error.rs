@@ -17,6 +17,8 @@ pub(crate) enum FailureKind {
     DuplicateSite,
     /// NATS has refused to store something, and will probably do so again.
     Refused,
+    /// The user lacks the permission for the layout.
+    Denied,
     Other,
 }
 

@@ -5,23 +5,32 @@ use std::rc::Rc;
 use async_nats::Client;
 use async_nats::jetstream::stream::Config;
 use quipu_crdt::NodeName;
+use quipu_site::ownership::{self, Layout, LayoutError, LayoutFailure};
 use serde_json::json;
-use tokio::time::timeout;
 
 use super::api::{ConditionalWrite, JetStream, WriteOutcome};
-use super::connection::{NatsConnection, TIMEOUT};
+use super::connection::NatsConnection;
 use super::engine::{new_stream, parse_address};
-use super::error::{NatsError, failed};
+use super::error::{FailureKind, NatsError, failed};
 use super::provision;
 use crate::config::network::{SharedLog, Tls};
-use crate::layout::Layout;
 use crate::slots::Range;
+use crate::tasks::Boxed;
 
 /// The size limit of the stream, in bytes. It has room for the layout and its successor.
 const MAX_BYTES: i64 = 1 << 20;
 
 const CANNOT_READ: &str = "cannot read the layout in NATS";
 const CANNOT_WRITE: &str = "cannot store the layout in NATS";
+
+impl From<NatsError> for LayoutFailure {
+    fn from(error: NatsError) -> Self {
+        match error.kind {
+            FailureKind::Denied => Self::Denied(error.to_string()),
+            _ => Self::Unavailable(error.to_string()),
+        }
+    }
+}
 
 /// The access to the layout of one shared log.
 pub(crate) struct LayoutStore {
@@ -67,6 +76,68 @@ impl LayoutStore {
 
     /// Returns the layout and its revision, or `None` and 0.
     pub(crate) async fn read(&self) -> Result<(Option<Layout>, u64), NatsError> {
+        self.unless_denied(Box::pin(self.fetch())).await
+    }
+
+    /// Replaces the layout with this revision. Returns false if another server has replaced it first.
+    pub(crate) async fn replace(&self, revision: u64, layout: &Layout) -> Result<bool, NatsError> {
+        self.unless_denied(Box::pin(self.store(revision, layout)))
+            .await
+    }
+
+    /// Reads the layout for [`ownership::admits`].
+    pub(super) async fn admits(&self, range: Option<Range>) -> Result<bool, LayoutError> {
+        let (number, count) = range.map_or((0, 0), |range| (range.number, range.count));
+        ownership::admits(self.read().await.map_err(Into::into), number, count)
+    }
+
+    /// Reads the layout for [`ownership::check_can_found`].
+    pub(crate) async fn check_can_found(&self) -> Result<(), NatsError> {
+        ownership::check_can_found(self.read().await.map_err(Into::into))
+            .map_err(|error| NatsError::new(error.to_string()))
+    }
+
+    /// Returns true if a range, or the unsharded cluster, has a log.
+    pub(crate) async fn has_log(&self, range: Option<Range>) -> Result<bool, NatsError> {
+        let [log, _] = self.streams_of(range);
+        self.exists(&log).await
+    }
+
+    /// Deletes the log and the snapshot of a range. Other machines may do so at the same time.
+    pub(crate) async fn delete_log(&self, range: Option<Range>) -> Result<(), NatsError> {
+        const FAILED: &str = "cannot delete the streams of a range that was split";
+
+        for stream in self.streams_of(range) {
+            let deleted = self
+                .api
+                .call(&format!("STREAM.DELETE.{stream}"), json!({}), FAILED)
+                .await;
+            if let Err(error) = deleted
+                && self.exists(&stream).await?
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a request, and fails with [`FailureKind::Denied`] as soon as NATS reports a missing permission.
+    async fn unless_denied<T>(
+        &self,
+        request: Boxed<'_, Result<T, NatsError>>,
+    ) -> Result<T, NatsError> {
+        tokio::select! {
+            biased;
+            true = self.api.connection.layout_denied() => {
+                let (stream, subject) = (self.stream(), self.subject());
+                let text = format!("NATS denies access to the layout: allow the stream {stream} and the subject {subject}");
+                Err(NatsError::new(text).with_kind(FailureKind::Denied))
+            }
+            result = request => result,
+        }
+    }
+
+    async fn fetch(&self) -> Result<(Option<Layout>, u64), NatsError> {
         let stream = self.stream();
         if self.exists(&stream).await?
             && let Some(message) = self
@@ -80,26 +151,7 @@ impl LayoutStore {
         Ok((None, 0))
     }
 
-    /// Returns the layout, if NATS answers. It ignores the request of a user who may use only the streams of 0.1.4, and
-    /// such a cluster must keep working.
-    pub(crate) async fn read_if_allowed(&self) -> Option<Layout> {
-        timeout(TIMEOUT, self.read()).await.ok()?.ok()?.0
-    }
-
-    /// Returns true if the layout has a range whose log is about to be created. Fails if a split rules that log out.
-    pub(super) async fn admits(&self, range: Option<Range>) -> Result<bool, NatsError> {
-        let Some(layout) = self.read_if_allowed().await else {
-            return Ok(false);
-        };
-        let (number, count) = range.map_or((0, 0), |range| (range.number, range.count));
-        layout
-            .check(count, &[number].into(), false)
-            .map_err(|error| NatsError::new(error.to_string()))?;
-        Ok(layout.count == count)
-    }
-
-    /// Replaces the layout with this revision. Returns false if another server has replaced it first.
-    pub(crate) async fn replace(&self, revision: u64, layout: &Layout) -> Result<bool, NatsError> {
+    async fn store(&self, revision: u64, layout: &Layout) -> Result<bool, NatsError> {
         if revision == 0 {
             let config = Config {
                 name: self.stream(),
@@ -127,30 +179,6 @@ impl LayoutStore {
                 "{CANNOT_WRITE}: the storage is full"
             ))),
         }
-    }
-
-    /// Returns true if a range, or the unsharded cluster, has a log.
-    pub(crate) async fn has_log(&self, range: Option<Range>) -> Result<bool, NatsError> {
-        let [log, _] = self.streams_of(range);
-        self.exists(&log).await
-    }
-
-    /// Deletes the log and the snapshot of a range. Other machines may do so at the same time.
-    pub(crate) async fn delete_log(&self, range: Option<Range>) -> Result<(), NatsError> {
-        const FAILED: &str = "cannot delete the streams of a range that was split";
-
-        for stream in self.streams_of(range) {
-            let deleted = self
-                .api
-                .call(&format!("STREAM.DELETE.{stream}"), json!({}), FAILED)
-                .await;
-            if let Err(error) = deleted
-                && self.exists(&stream).await?
-            {
-                return Err(error);
-            }
-        }
-        Ok(())
     }
 
     async fn exists(&self, stream: &str) -> Result<bool, NatsError> {

@@ -10,7 +10,6 @@ use crate::cluster::Ranges;
 use crate::nats::error::{NatsError, failed};
 use crate::nats::{NatsSession, SHORT_TIMEOUT};
 use crate::server::{Server, ServerHandle, ShardHandle};
-use crate::shard::Shard;
 
 /// The interval between two announcements of a server.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -72,17 +71,8 @@ fn receive(server: &mut Server, announcement: &[u8]) {
 async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), NatsError> {
     let announcement = {
         let mut server = server.borrow_mut();
-        let current = server
-            .shards
-            .iter()
-            .filter(|shard| shard.has_caught_up())
-            .map(Shard::range)
-            .collect();
-        let held = server.shards.ranges();
-        server
-            .ranges
-            .as_mut()
-            .map(|ranges| ranges.announce(current, held))
+        let view = server.process_view();
+        server.ranges.as_mut().map(|ranges| ranges.announce(&view))
     };
 
     if let (Some(announcement), Some(subject)) = (announcement, session.engine.discovery_subject())

@@ -118,7 +118,7 @@ async fn begin_session(
         let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
         let state = engine.positions().await?;
         if is_new && range.is_some() && state.1 == 0 {
-            check_can_found(&engine, shared_log).await?;
+            engine.layout_store(shared_log).check_can_found().await?;
         }
         let (_, news) = engine.check_log().await?;
         Ok::<_, NatsError>((engine, state, news))
@@ -162,18 +162,6 @@ async fn begin_session(
         notify_site(shard, reply).await?;
     }
     Ok(Some(session))
-}
-
-/// Fails if a shard without data must not write the first message of its log. That would create an empty range in place
-/// of the one that a split has made.
-async fn check_can_found(engine: &Engine, shared_log: &SharedLog) -> Result<(), NatsError> {
-    let layout = engine.layout_store(shared_log).read_if_allowed().await;
-    if layout.is_some_and(|layout| layout.was_split()) {
-        return Err(NatsError::new(
-            "waiting for the data of this range: start the server whose directory was split",
-        ));
-    }
-    Ok(())
 }
 
 /// Checks the streams periodically, logs new warnings, and informs the site. Fails when the connection is lost or
@@ -265,7 +253,7 @@ async fn supervise(
         let is_logged = match error.kind {
             FailureKind::Transient => !has_worked,
             FailureKind::DuplicateSite => is_duplicate,
-            FailureKind::Refused | FailureKind::Other => true,
+            FailureKind::Refused | FailureKind::Denied | FailureKind::Other => true,
         };
         if is_logged {
             shard.logger.log_link_state(SHARED_LOG, &error.to_string());

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use quipu_site::ownership::{ProcessView, ShardView};
 use quipu_site::{Evictor, Site, TopicKind};
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, mpsc};
@@ -358,5 +359,20 @@ impl Server {
         self.global
             .logger
             .warn(format!("client {} is disconnected: {bug}", client.id));
+    }
+
+    /// Returns the facts from which the ownership of ranges is decided.
+    pub(crate) fn process_view(&self) -> ProcessView {
+        let describe = |shard: &Shard| {
+            (
+                shard.range(),
+                ShardView::of(&shard.host.site, shard.has_caught_up()),
+            )
+        };
+        ProcessView {
+            now: clock::now().monotonic,
+            shards: self.shards.iter().map(describe).collect(),
+            others: self.ranges.iter().flat_map(Ranges::announcements).collect(),
+        }
     }
 }

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use quipu_store::UnknownPolicy;
 
-use crate::cluster::HoldError;
+use quipu_site::ownership::HoldError;
+
 use crate::config::ParseFsyncError;
 use crate::config::network::ParseTlsRuleError;
 use crate::config::service::MAX_RANGES;

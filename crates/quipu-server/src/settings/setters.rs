@@ -62,9 +62,11 @@ pub(super) fn hold(server: &mut Server, text: &str) -> Result<(), SettingError> 
         "none" => Vec::new(),
         _ => numbers(text).ok_or(SettingError::InvalidRanges)?,
     };
+    let view = server.process_view();
     let ranges = server.ranges.as_mut().ok_or(SettingError::NotSharded)?;
-    let can_move = server.global.config.shared_log.is_some();
-    Ok(ranges.set_wanted(wanted, &server.shards.ranges(), can_move)?)
+    Ok(ranges
+        .ownership
+        .set_wanted(wanted.into_iter().collect(), &view)?)
 }
 
 /// Reads a number without a unit as bytes, as Redis does, and unlike the flag.

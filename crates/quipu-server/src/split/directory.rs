@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use quipu_crdt::Lattice;
 use quipu_site::Site;
 use quipu_site::data_dir::{Files, SplitChild, SplitParent, is_original};
+use quipu_site::ownership::children;
 use quipu_store::{OUTBOX_PREFIX, SOLD_SUFFIX, Ttl, Version};
 use rustix::fs::{FlockOperation, flock};
 
@@ -24,7 +25,6 @@ use super::parallel::map_in_parallel;
 use crate::config::holding::{directory_name, parse_directory_name};
 use crate::config::service::MAX_RANGES;
 use crate::error::StartError;
-use crate::layout::children;
 use crate::offline::{MOVED_FILES, OfflineError, check_finished, copy_if_present, is_written};
 use crate::slots::{Range, slot};
 use crate::storage::files::Directory;

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quipu_site::ownership::LayoutError;
+
 use crate::config::service::MAX_RANGES;
 use crate::error::StartError;
-use crate::layout::LayoutError;
 use crate::nats::error::NatsError;
 use crate::offline::OfflineError;
 

@@ -4,6 +4,7 @@ use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
 use quipu_crdt::NodeName;
+use quipu_site::ownership::LayoutFailure;
 use quipu_site::{DatabaseStats, SpaceLevel, TopicKind, Wal};
 use quipu_store::{DATABASES, Output, RaceKind};
 
@@ -12,7 +13,7 @@ use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::monotonic;
 use crate::link::state::Link;
-use crate::metrics::process::{cpu_times, system_memory};
+use crate::metrics::process::{available_memory, cpu_times, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
@@ -821,9 +822,16 @@ fn cluster(server: &Server, info: &mut Info) {
     info.add("ranges_unserved", format_ranges(&unserved));
     info.add("slots_unserved", slots);
     info.add("servers_joining", ranges.joining().join(","));
+    let known = ranges
+        .announcements()
+        .into_iter()
+        .map(|other| other.address);
+    info.add("servers_known", known.collect::<Vec<_>>().join(","));
+    info.add("server_address", ranges.address());
+    info.add("machine_memory", available_memory());
     info.add("machine_id", format!("{:016x}", holding.start.id));
 
-    if let Some(layout) = ranges.layout() {
+    if let Some(layout) = ranges.ownership.layout() {
         info.add(
             "machine_ranges",
             format_ranges(&layout.held_by(holding.start.id)),
@@ -833,8 +841,16 @@ fn cluster(server: &Server, info: &mut Info) {
             Vec::from_iter(layout.machines_of(&unserved)).join(","),
         );
     }
-    if let Some(problem) = &ranges.assignment.problem {
+    if let Some(problem) = ranges.ownership.layout_failure() {
         info.add("assignment_problem", problem);
+        info.add_flag(
+            "assignment_denied",
+            matches!(problem, LayoutFailure::Denied(_)),
+        );
+    }
+    info.add_flag("draining", ranges.ownership.is_draining());
+    if let Some(problem) = ranges.ownership.release_problem(&server.process_view()) {
+        info.add("release_problem", problem);
     }
 }
 

@@ -14,10 +14,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
+use quipu_site::ownership::RangeSet;
 use quipu_site::{IN_SYNC, SpaceStatus, WalRetention};
 use quipu_store::Lookups;
 
-use crate::layout::RangeSet;
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
 

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::{fs, io};
 
 use quipu_site::data_dir::Files;
+use quipu_site::ownership::RangeSet;
 
 use super::files::Directory;
 use crate::config::holding::parse_directory_name;
-use crate::layout::RangeSet;
 use crate::slots::numbers;
 
 /// The empty file which says that the directories of the ranges follow an assignment in NATS. Without that assignment,

@@ -69,6 +69,11 @@ impl Site {
         }
     }
 
+    /// Returns the memory of the keys in a part of the key table, in bytes.
+    pub fn memory_of_cells(&self, cells: std::ops::Range<u32>) -> usize {
+        self.store.keys.memory_of_cells(cells)
+    }
+
     /// Returns the statistics of scripts and functions.
     pub fn script_stats(&self) -> ScriptStats {
         let (cached_scripts, cached_bytes) = self.store.scripts.cache_size();

@@ -323,6 +323,15 @@ impl Keyspace {
         self.content_at(self.find(key)?)
     }
 
+    /// Returns the memory of the keys in some cells, as `MEMORY USAGE` estimates it.
+    pub fn memory_of_cells(&self, cells: std::ops::Range<u32>) -> usize {
+        let keys = cells.filter_map(|cell| self.at(cell));
+        keys.map(|(name, content)| {
+            Self::memory_of(name, content, crate::collections::MAX_PACKED_ENTRIES)
+        })
+        .sum()
+    }
+
     /// Returns the content of a key that has not expired at the time `now`. It may be metadata without a value.
     #[inline]
     pub(crate) fn get(&self, key: &[u8], now: u64) -> Option<Content<'_>> {

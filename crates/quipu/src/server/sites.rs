@@ -49,6 +49,8 @@ pub struct ForgetCommand {
 ///
 /// A range is a shard of hash slots. The cluster must run with --ranges and --shared-log. Clients are served during the
 /// move. A process stops when it has given up its last range.
+///
+/// The command first checks the majority of voters, and the memory and disk of the target. A refusal changes nothing.
 #[derive(Args, Debug)]
 pub struct MoveCommand {
     /// Number of the range
@@ -56,6 +58,9 @@ pub struct MoveCommand {
     /// Server that receives the range; --server is the one that holds it now
     #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
     to: ServerUrl,
+    /// Skip the checks of the target's memory and disk; it may then evict keys or refuse writes
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     server: AccessFlags,
 }
@@ -65,6 +70,8 @@ pub struct MoveCommand {
 /// Each range (a shard of hash slots) goes to the process with the fewest ranges, on a machine that lacks it. Clients
 /// are served meanwhile. The machine then leaves the cluster, and stops with exit code 0. After an interruption, run the
 /// command again.
+///
+/// The command first checks the majority of voters, and the memory and disk of the targets. A refusal changes nothing.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   quipu drain --server 10.0.0.3:6379                       Remove a machine
@@ -74,6 +81,10 @@ pub struct DrainCommand {
     /// Machine that receives the ranges; can be repeated [default: all others in its region]
     #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
     to: Vec<ServerUrl>,
+
+    /// Skip the checks of the target's memory and disk; it may then evict keys or refuse writes
+    #[arg(long)]
+    force: bool,
 
     /// Print the moves as JSON
     #[arg(long)]
@@ -173,7 +184,9 @@ impl MoveCommand {
         let from = self.server.access();
         let to = from.with_url(&self.to);
         let mut line = ProgressLine::new();
-        let moved = move_range(self.range, &from, &to, &mut |text| line.update(|| text))?;
+        let moved = move_range(self.range, &from, &to, self.force, &mut |text| {
+            line.update(|| text);
+        })?;
         line.finish();
 
         print_move(&moved);
@@ -197,6 +210,7 @@ impl DrainCommand {
         let result = drain(
             &machine,
             &targets,
+            self.force,
             &mut |text| line.update(|| text),
             &mut |moved| moves.push(moved),
         );

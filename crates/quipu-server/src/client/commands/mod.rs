@@ -14,6 +14,7 @@ mod connection;
 mod memory;
 mod migration;
 mod observe;
+mod preflight;
 mod pubsub;
 mod races;
 mod replay;

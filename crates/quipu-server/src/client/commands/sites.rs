@@ -85,10 +85,9 @@ pub(super) fn forget(
     let left: Vec<u16> = removals.into_iter().flatten().collect();
     if let Some(ranges) = &mut server.ranges {
         let site = String::from_utf8_lossy(args[0]);
-        ranges
-            .assignment
-            .forgotten
-            .extend(left.iter().map(|range| (site.to_string(), *range)));
+        for range in &left {
+            ranges.ownership.forget(&site, *range);
+        }
     }
     Ok(left.len().into())
 }
@@ -104,7 +103,7 @@ pub(super) fn successor(server: &mut Server, _: &mut Session, args: &[&[u8]]) ->
     };
 
     let address = String::from_utf8_lossy(args[1]).into_owned();
-    ranges.assignment.successors.insert(range, address);
+    ranges.ownership.name_successor(range, address);
     Ok(1_usize.into())
 }
 

@@ -18,7 +18,8 @@ use quipu_store::{
 
 use super::{
     Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory,
-    migration, observe, pubsub, races, replay, script, sentinel, sites, tracking, transaction,
+    migration, observe, preflight, pubsub, races, replay, script, sentinel, sites, tracking,
+    transaction,
 };
 use crate::acl::Catalog;
 use crate::client::fan_out::Routed;
@@ -355,6 +356,8 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.races", -1, OPERATOR | ANY_STATE).doc("[RESET]", "Lists races between sites"), OnServer(races::races)),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
     (Spec::new("quipu.successor", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range address", "Names the server that takes over a range"), OnServer(sites::successor)),
+    (Spec::new("quipu.rangesize", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range cursor", "Measures a range before a move"), OnServer(preflight::range_size)),
+    (Spec::new("quipu.obstacles", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range joining", "Lists what prevents the release of a range"), OnServer(preflight::obstacles)),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), InRange(replay::replay)),
     (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(ChannelArgs::First).also_in(&["fast"])
         .doc("", "Passes a message between ranges"), OnServer(pubsub::relay)),

@@ -1,5 +1,5 @@
 //! The *layout* of a sharded cluster: its number of ranges, the ranges that are assigned to each machine, and the state
-//! of its latest split. NATS stores it as one JSON document. This module has its rules, without I/O.
+//! of its latest split. NATS stores it as one JSON document.
 //!
 //! The layout says who should hold a range. Clients are routed by announcements, which say who serves it now.
 
@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::slots::format_ranges;
+use super::LayoutError;
 
 /// The numbers of some ranges.
-pub(crate) type RangeSet = BTreeSet<u16>;
+pub type RangeSet = BTreeSet<u16>;
 
 /// The stored document.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Layout {
+pub struct Layout {
     /// The number of ranges, or 0 without sharding. It changes once all ranges are split.
-    pub(crate) count: u16,
+    pub count: u16,
     machines: Vec<MachineEntry>,
     split: Option<SplitRecord>,
 }
@@ -38,11 +38,11 @@ struct MachineEntry {
 
 /// The ranges of a process or a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RangeShare {
+pub(super) struct RangeShare {
     /// The ranges that are assigned to it.
-    pub(crate) wanted: RangeSet,
+    pub(super) wanted: RangeSet,
     /// Those, and the ranges that it keeps until another server has taken them.
-    pub(crate) held: RangeSet,
+    pub(super) held: RangeSet,
 }
 
 /// The latest split.
@@ -56,48 +56,25 @@ struct SplitRecord {
 
 /// The settings and the data directory of a machine at its start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct MachineStart {
+pub struct MachineStart {
     /// A random number, which the processes of the machine share.
-    pub(crate) id: u64,
-    pub(crate) site: Option<String>,
+    pub id: u64,
+    /// Its `--site`.
+    pub site: Option<String>,
     /// The address of its first process.
-    pub(crate) address: String,
-    pub(crate) hold: Option<RangeSet>,
+    pub address: String,
+    /// Its `--hold`.
+    pub hold: Option<RangeSet>,
     /// The ranges that have a directory.
-    pub(crate) found: RangeSet,
+    pub found: RangeSet,
     /// The assignment according to the data directory. It applies if the layout is unavailable, or lacks the machine.
-    pub(crate) fallback: Option<RangeSet>,
-}
-
-/// The reason why a server or a data directory does not fit the layout of its cluster.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "each message describes its variant")]
-pub enum LayoutError {
-    #[error(
-        "the cluster was split into {0} ranges, and this server has the old layout: run `quipu split --ranges {0}` on \
-         its data directory or use an empty one, and start with --ranges {0}"
-    )]
-    WasSplit(u16),
-    #[error(
-        "the split into {to} ranges is not finished: run `quipu split --ranges {to}` at the servers of the old ranges \
-         {remaining}"
-    )]
-    Unfinished { to: u16, remaining: String },
-    #[error(
-        "the shared log has {0} ranges: start with --ranges {0} and a data directory that fits, or give the log \
-         another name (nats://HOST:PORT/NAME)"
-    )]
-    OtherCount(u16),
-    #[error(
-        "range {0} was already split, with other writes than this directory has: start this server with an empty \
-         directory; `quipu restore --new-cluster` opens a copy of this one"
-    )]
-    OtherVersion(u16),
+    pub fallback: Option<RangeSet>,
 }
 
 /// The assignment.
 impl Layout {
-    pub(crate) fn new(count: u16) -> Self {
+    /// Creates a layout without machines.
+    pub fn new(count: u16) -> Self {
         Self {
             count,
             ..Self::default()
@@ -106,7 +83,7 @@ impl Layout {
 
     /// Enters a machine whose processes have opened the ranges in `plan`, unless one of them has done so. Returns the
     /// ranges that the process `index` should hold.
-    pub(crate) fn register(
+    pub(super) fn register(
         &mut self,
         start: &MachineStart,
         plan: &[Vec<u16>],
@@ -139,13 +116,17 @@ impl Layout {
     }
 
     /// Sets the ranges of a process. A machine without any leaves the layout.
-    pub(crate) fn set_share(&mut self, start: &MachineStart, index: usize, share: RangeShare) {
+    pub(super) fn set_share(&mut self, start: &MachineStart, index: usize, share: RangeShare) {
+        debug_assert!(
+            share.wanted.is_subset(&share.held),
+            "a wanted range is held"
+        );
         *self.entry_mut(start).process_mut(index) = share;
         self.remove_empty();
     }
 
     /// Takes a range from a site that is no longer a member of it.
-    pub(crate) fn forget(&mut self, site: &str, range: u16) {
+    pub(super) fn forget(&mut self, site: &str, range: u16) {
         let machines = self
             .machines
             .iter_mut()
@@ -159,7 +140,7 @@ impl Layout {
 
     /// Returns the ranges of a starting machine. It keeps every range that it had, at least until another server has
     /// taken it.
-    pub(crate) fn resolve(&self, start: &MachineStart) -> RangeShare {
+    pub(super) fn resolve(&self, start: &MachineStart) -> RangeShare {
         let mut share = RangeShare::default();
         if let Some(at) = self.recognize(start) {
             let machine = &self.machines[at];
@@ -182,20 +163,20 @@ impl Layout {
     }
 
     /// Returns the ranges that each process of a starting machine has held before.
-    pub(crate) fn previous_plan(&self, start: &MachineStart) -> Option<Vec<RangeSet>> {
+    pub(super) fn previous_plan(&self, start: &MachineStart) -> Option<Vec<RangeSet>> {
         let processes = &self.machines[self.recognize(start)?].processes;
         Some(processes.iter().map(|share| share.held.clone()).collect())
     }
 
     /// Returns the ranges of all processes of a running machine.
-    pub(crate) fn held_by(&self, start: u64) -> RangeSet {
+    pub fn held_by(&self, start: u64) -> RangeSet {
         self.position_of(start)
             .map(|at| self.machines[at].share().held)
             .unwrap_or_default()
     }
 
     /// Returns the names of the machines that should serve one of these ranges.
-    pub(crate) fn machines_of(&self, ranges: &RangeSet) -> BTreeSet<&str> {
+    pub fn machines_of(&self, ranges: &RangeSet) -> BTreeSet<&str> {
         let machines = self
             .machines
             .iter()
@@ -205,16 +186,48 @@ impl Layout {
             .collect()
     }
 
-    /// Returns false if all other holders of a range are giving it up too. A holder that the layout lacks runs an
-    /// earlier release.
-    pub(crate) fn allows_release(&self, start: u64, range: u16) -> bool {
-        let others = self
-            .machines
+    /// Returns the ranges that are assigned to a process of a running machine.
+    pub(super) fn wanted_by(&self, start: u64, index: usize) -> RangeSet {
+        self.position_of(start)
+            .and_then(|at| self.machines[at].processes.get(index))
+            .map(|share| share.wanted.clone())
+            .unwrap_or_default()
+    }
+
+    /// Returns true if a range has holders on other machines than `start`, and all of them are giving it up.
+    pub(super) fn is_abandoned_by_others(&self, start: u64, range: u16) -> bool {
+        let mut shares = self.others(start).flat_map(|machine| &machine.processes);
+        shares.clone().any(|share| share.held.contains(&range))
+            && shares.all(|share| !share.wanted.contains(&range))
+    }
+
+    /// Returns whether the process at an address wants a range, or `None` if no machine other than `start` has such a
+    /// process. The processes of a machine have consecutive ports.
+    pub(super) fn is_wanted_at(&self, address: &str, range: u16, start: u64) -> Option<bool> {
+        let (host, port) = endpoint(address);
+        let mut is_wanted = None;
+
+        // A machine can have taken the address of an earlier one.
+        for machine in self.others(start).rev() {
+            match endpoint(&machine.address) {
+                (other, _) if other != host => {}
+                // The system has chosen its port, so it can be any process on that host.
+                (_, 0) => is_wanted = is_wanted.max(Some(machine.share().wanted.contains(&range))),
+                (_, first) => {
+                    let index = port.checked_sub(first).map(usize::from);
+                    if let Some(share) = index.and_then(|index| machine.processes.get(index)) {
+                        return Some(share.wanted.contains(&range));
+                    }
+                }
+            }
+        }
+        is_wanted
+    }
+
+    fn others(&self, start: u64) -> impl DoubleEndedIterator<Item = &MachineEntry> + Clone {
+        self.machines
             .iter()
-            .filter(|machine| machine.start != start);
-        let mut shares = others.flat_map(|machine| &machine.processes);
-        shares.clone().any(|share| share.wanted.contains(&range))
-            || shares.all(|share| !share.held.contains(&range))
+            .filter(move |machine| machine.start != start)
     }
 
     /// Returns the ranges of an unknown machine. An empty one may replace a machine with the same `--hold`, so it also
@@ -281,7 +294,10 @@ impl Layout {
 impl Layout {
     /// Records that some of `from` ranges end at the versions with these digests. With the last range, the cluster has
     /// `to` ranges, and each machine is assigned the children of its ranges.
-    pub(crate) fn retire(
+    ///
+    /// # Errors
+    /// [`LayoutError`] if the cluster cannot make that split, or a range has ended at another version.
+    pub fn retire(
         &mut self,
         from: u16,
         to: u16,
@@ -309,8 +325,11 @@ impl Layout {
         Ok(())
     }
 
-    /// Returns the ranges that a split has [retired](Self::retire) so far. Fails if the cluster cannot make that split.
-    pub(crate) fn retired(&self, from: u16, to: u16) -> Result<BTreeMap<u16, u64>, LayoutError> {
+    /// Returns the ranges that a split has [retired](Self::retire) so far.
+    ///
+    /// # Errors
+    /// [`LayoutError`] if the cluster cannot make that split.
+    pub fn retired(&self, from: u16, to: u16) -> Result<BTreeMap<u16, u64>, LayoutError> {
         match &self.split {
             Some(split) if (split.from, split.to) == (from, to) => Ok(split.retired.clone()),
             Some(split) if split.from == self.count => Err(split.unfinished()),
@@ -320,18 +339,16 @@ impl Layout {
     }
 
     /// Returns true if the ranges come from a split. None of them may then begin empty.
-    pub(crate) const fn was_split(&self) -> bool {
+    pub(super) const fn was_split(&self) -> bool {
         self.split.is_some()
     }
 
-    /// Fails if a server with `count` ranges must not run the ranges `held`. One without data may wait for a log that
+    /// Checks that a server with `count` ranges may run the ranges `held`. One without data may wait for a log that
     /// fits, unless the cluster was split.
-    pub(crate) fn check(
-        &self,
-        count: u16,
-        held: &RangeSet,
-        has_data: bool,
-    ) -> Result<(), LayoutError> {
+    ///
+    /// # Errors
+    /// [`LayoutError`] if it must not.
+    pub fn check(&self, count: u16, held: &RangeSet, has_data: bool) -> Result<(), LayoutError> {
         match &self.split {
             Some(split) if split.from == count && (count != self.count || split.has_any(held)) => {
                 Err(LayoutError::WasSplit(split.to))
@@ -402,7 +419,7 @@ impl SplitRecord {
 }
 
 /// Returns the ranges, out of `to`, into which one out of `from` is split.
-pub(crate) fn children(range: u16, from: u16, to: u16) -> std::ops::Range<u16> {
+pub fn children(range: u16, from: u16, to: u16) -> std::ops::Range<u16> {
     let factor = to / from.max(1);
     let first = range.saturating_mul(factor);
     first..first.saturating_add(factor)
@@ -416,14 +433,14 @@ fn scale(ranges: &RangeSet, from: u16, to: u16) -> RangeSet {
 }
 
 /// Returns `ranges` with the additions and removals that lead from `before` to `after`.
-pub(crate) fn apply_change(ranges: &RangeSet, before: &RangeSet, after: &RangeSet) -> RangeSet {
+pub(super) fn apply_change(ranges: &RangeSet, before: &RangeSet, after: &RangeSet) -> RangeSet {
     &(ranges | &(after - before)) - &(before - after)
 }
 
 /// Divides a machine's ranges among its processes: as in the `previous` plan if that still fits, or else evenly.
 ///
 /// A process cannot run without a range. If there are too few, the others borrow the next ones out of `count`.
-pub(crate) fn distribute(
+pub(super) fn distribute(
     held: &RangeSet,
     previous: &[RangeSet],
     cores: usize,
@@ -450,4 +467,22 @@ pub(crate) fn distribute(
     (0..cores)
         .map(|process| ranges[first_of(process)..first_of(process + 1)].to_vec())
         .collect()
+}
+
+/// Formats range numbers as the comma-separated list that `--hold` takes.
+pub fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
+    ranges
+        .into_iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
+/// Returns the host and the port of an address. An IPv6 host may have brackets or not.
+pub(super) fn endpoint(address: &str) -> (&str, u16) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    (
+        host.trim_matches(['[', ']']),
+        port.parse().unwrap_or_default(),
+    )
 }

@@ -1,8 +1,11 @@
 use super::*;
-use crate::slots::{Range, SLOTS, numbers};
 
 fn set(text: &str) -> RangeSet {
-    numbers(text).into_iter().flatten().collect()
+    let span = |part: &str| {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        first.parse::<u16>().unwrap()..=last.parse().unwrap()
+    };
+    text.split_terminator(',').flat_map(span).collect()
 }
 
 fn share(wanted: &str, held: &str) -> RangeShare {
@@ -72,10 +75,33 @@ fn a_start_without_nats_is_corrected_later() {
 fn two_holders_cannot_both_give_a_range_up() {
     let mut layout = after_move();
     layout.set_share(&start(1, "ann", ""), 0, share("0", "0-1"));
-    assert!(layout.allows_release(1, 1));
+    assert!(!layout.is_abandoned_by_others(1, 1));
 
     layout.set_share(&start(2, "bob", ""), 0, share("2-3", "1-3"));
-    assert!(!layout.allows_release(2, 1));
+    assert!(layout.is_abandoned_by_others(2, 1));
+}
+
+#[test]
+fn a_process_is_found_by_its_address() {
+    let mut layout = Layout::new(4);
+    for (id, address) in [(1, "::1:7000"), (2, "any:0")] {
+        let machine = MachineStart {
+            address: address.to_owned(),
+            ..start(id, "ann", "")
+        };
+        layout.set_share(&machine, 0, share("0", "0"));
+        layout.set_share(&machine, 1, share("1", "1"));
+    }
+
+    let found = [
+        "[::1]:7000",
+        "[::1]:7001",
+        "[::1]:7002",
+        "other:7001",
+        "any:4711",
+    ]
+    .map(|address| layout.is_wanted_at(address, 1, 9));
+    assert_eq!(found, [Some(false), Some(true), None, None, Some(true)]);
 }
 
 #[test]
@@ -110,17 +136,6 @@ fn the_new_layout_begins_when_all_ranges_are_retired() {
     assert!(layout.check(4, &set(""), false).is_err());
     for hold in ["", "2-3", "4-7"] {
         assert_eq!(layout.resolve(&start(3, "bob", hold)), share("2-7", "2-7"));
-    }
-}
-
-#[test]
-fn the_children_of_a_range_have_exactly_its_slots() {
-    for (from, to) in [(1, 3), (3, 6), (7, 21), (500, 1000)] {
-        for slot in 0..SLOTS {
-            let [parent, child] =
-                [from, to].map(|count| Range { number: 0, count }.of_slot(slot).number);
-            assert!(children(parent, from, to).contains(&child));
-        }
     }
 }
 

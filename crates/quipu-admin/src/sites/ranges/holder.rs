@@ -1,0 +1,352 @@
+//! The requests of a move to one running process.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::Duration;
+
+use quipu_server::format_ranges;
+
+use super::plan::RangeSize;
+use super::state::ProcessState;
+use crate::connection::Access;
+use crate::error::{AdminError, Shortfall};
+use crate::sites::POLL_INTERVAL;
+use crate::units::now;
+
+/// The time within which a server must receive a range.
+pub(super) const MOVE_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The time within which the servers learn that a process has started or left.
+pub(super) const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time for which a release may keep failing before it is called off.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The time between two requests to a process that is about to stop. It waits until commands cease.
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+
+/// A running process, with its state at the time of the latest fetch.
+#[derive(Clone)]
+pub(super) struct RangeHolder {
+    pub(super) access: Access,
+    pub(super) state: ProcessState,
+}
+
+/// Questions, which change nothing.
+impl RangeHolder {
+    pub(super) fn fetch(access: &Access) -> Result<Self, AdminError> {
+        let id = access.execute(&["CLUSTER", "MYID"])?.concat();
+        let hold = access.execute(&["CONFIG", "GET", "hold"])?.pop();
+        let info = access.execute(&["INFO", "cluster", "memory", "persistence", "replication"])?;
+        Ok(Self {
+            access: access.clone(),
+            state: ProcessState::parse(
+                access.address(),
+                id,
+                &hold.unwrap_or_default(),
+                &info.concat(),
+            ),
+        })
+    }
+
+    /// Returns true if both are processes of one machine.
+    pub(super) fn is_beside(&self, other: &Self) -> bool {
+        self.state.is_beside(&other.state)
+    }
+
+    /// Returns this process, followed by the others of its machine that answer.
+    pub(super) fn with_siblings(self) -> Result<Vec<Self>, AdminError> {
+        let mut all = Vec::new();
+        if !self.state.machine_ranges().is_subset(&self.state.held) {
+            all = all_holders(&self.access)?;
+            all.retain(|other| other.is_beside(&self) && other.state.id != self.state.id);
+        }
+        all.insert(0, self);
+        Ok(all)
+    }
+
+    /// Returns the size of each range. The memory that no key accounts for is divided evenly. That is all of it for
+    /// releases up to 0.1.5, which cannot measure a range.
+    pub(super) fn measure(&self) -> Result<BTreeMap<u16, RangeSize>, AdminError> {
+        let mut sizes = BTreeMap::new();
+        for range in &self.state.held {
+            sizes.insert(*range, self.measure_keys(*range)?);
+        }
+
+        let of_keys = sizes.values().map(|size| size.memory).sum();
+        let rest = self
+            .state
+            .number("used_memory_dataset")
+            .saturating_sub(of_keys);
+        for size in sizes.values_mut() {
+            size.memory += rest / self.state.held.len() as u64;
+            size.snapshot = size.snapshot.min(size.memory);
+        }
+        Ok(sizes)
+    }
+
+    /// Returns the reason why the process could not leave a range once `target` has joined it.
+    pub(super) fn obstacle(
+        &self,
+        range: u16,
+        target: &ProcessState,
+    ) -> Result<Option<Shortfall>, AdminError> {
+        let reason = if self.has_preflight() {
+            let adds_voter =
+                !target.held.contains(&range) && target.field("site_role") == Some("voter");
+            let joining = if adds_voter { "1" } else { "0" };
+            self.access
+                .execute(&["QUIPU.OBSTACLES", &range.to_string(), joining])?
+                .pop()
+        } else {
+            let reason = "the other voters have no majority, and this release cannot pass its vote on: start all voters";
+            self.state.is_needed_voter(range).then(|| reason.to_owned())
+        };
+        Ok(reason.map(|reason| Shortfall::Departure {
+            address: self.access.address(),
+            range,
+            reason,
+        }))
+    }
+
+    /// Returns the address under which the other members know the process.
+    pub(super) fn member_address(&self) -> Result<String, AdminError> {
+        let members = self.access.execute(&["QUIPU.MEMBERS"])?;
+        let own = members
+            .as_chunks()
+            .0
+            .iter()
+            .find(|[_, _, state]| state == "this site");
+        Ok(own.map_or_else(|| self.access.address(), |[_, address, _]| address.clone()))
+    }
+
+    /// Returns true if the process has the commands for the checks before a move. They came with this field.
+    fn has_preflight(&self) -> bool {
+        self.state.field("draining").is_some()
+    }
+
+    fn measure_keys(&self, range: u16) -> Result<RangeSize, AdminError> {
+        let mut size = RangeSize {
+            memory: 0,
+            snapshot: u64::MAX,
+        };
+        let mut cursor = self.has_preflight().then_some(0_u64);
+        while let Some(position) = cursor {
+            let reply = self.access.execute(&[
+                "QUIPU.RANGESIZE",
+                &range.to_string(),
+                &position.to_string(),
+            ])?;
+            let number = |at: usize| reply.get(at).and_then(|text| text.parse::<u64>().ok());
+
+            cursor = number(0).filter(|next| *next > position);
+            size.memory += number(1).unwrap_or(0);
+            size.snapshot = number(2).unwrap_or(u64::MAX);
+        }
+        Ok(size)
+    }
+
+    fn refetch(&self) -> Result<ProcessState, AdminError> {
+        Ok(Self::fetch(&self.access)?.state)
+    }
+}
+
+/// The steps of a move.
+impl RangeHolder {
+    /// Adds a range to the wanted ones, and waits until the process has its data.
+    ///
+    /// The new set is based on the state that was checked. Of two commands that have counted on the same free memory,
+    /// the later one therefore replaces the range of the earlier one, which fails.
+    pub(super) fn acquire(
+        &self,
+        range: u16,
+        progress: &mut dyn FnMut(String),
+    ) -> Result<(), AdminError> {
+        if !self.state.wanted.contains(&range) {
+            self.set_hold(&(&self.state.wanted | &[range].into()))?;
+        }
+
+        poll(MOVE_TIMEOUT, || {
+            let (address, state) = (self.access.address(), self.refetch()?);
+            let remark = state
+                .nats_problem()
+                .map(|problem| format!(", and waits for NATS: {problem}"));
+            progress(format!(
+                "{address} is receiving range {range}{}",
+                remark.unwrap_or_default()
+            ));
+
+            let refused = AdminError::RangeRefused { address, range };
+            if !state.wanted.contains(&range) {
+                return Err(refused);
+            }
+            Ok((!state.loading().contains(&range))
+                .then_some(())
+                .ok_or(refused))
+        })
+    }
+
+    /// Asks the process to pass the home and the stocks of a range to `target`, rather than to any other holder.
+    pub(super) fn name_successor(&self, range: u16, target: &Self) -> Result<(), AdminError> {
+        // Releases up to 0.1.4 lack the command.
+        if self.state.machine().is_none() {
+            return Ok(());
+        }
+
+        // The target refuses to list members while it loads any range.
+        let address = poll(MOVE_TIMEOUT, || {
+            Self::fetch(&target.access)?;
+            Ok(target.member_address())
+        })?;
+        self.access
+            .execute(&["QUIPU.SUCCESSOR", &range.to_string(), &address])
+            .map(drop)
+    }
+
+    /// Removes a range from the wanted ones, and waits until the process has given it up. Returns true if that was its
+    /// last range, so that it has stopped. After a failure, the process wants the range again.
+    pub(super) fn release(
+        &self,
+        range: u16,
+        progress: &mut dyn FnMut(String),
+    ) -> Result<bool, AdminError> {
+        // It refuses until it has received the announcement of another holder.
+        let is_last = poll(ANNOUNCEMENT_TIMEOUT, || {
+            let state = self.refetch()?;
+            let mut rest = &state.wanted - &[range].into();
+            // The process stops only with its last shard, so any others have to stay for now.
+            if rest.is_empty() {
+                rest = &state.held - &[range].into();
+            }
+            Ok(self.set_hold(&rest).map(|()| rest.is_empty()))
+        })?;
+
+        let result = self.await_release(range, is_last, progress);
+        if result.is_err()
+            && let Ok(mut state) = self.refetch()
+            && state.held.contains(&range)
+            && state.wanted.insert(range)
+        {
+            // Otherwise it would leave at some later time, when nobody expects that.
+            self.set_hold(&state.wanted)?;
+        }
+        result.map(|()| is_last)
+    }
+
+    /// Waits until this process has `member` only in the ranges that both still hold. That tells a drain from a crash,
+    /// and a split that follows at once does not wait for it. `source` is that member, unless it has stopped.
+    pub(super) fn await_departure(
+        &self,
+        member: &str,
+        source: Option<&Self>,
+    ) -> Result<(), AdminError> {
+        poll(2 * ANNOUNCEMENT_TIMEOUT, || {
+            let common = match source {
+                Some(source) => (&source.refetch()?.held & &self.refetch()?.held).len(),
+                None => 0,
+            };
+            let is_gone = self
+                .access
+                .execute(&["QUIPU.MEMBERS"])
+                .is_ok_and(|members| {
+                    let members = members.as_chunks().0.iter();
+                    members.filter(|[_, address, _]| address == member).count() <= common
+                });
+            Ok(is_gone
+                .then_some(())
+                .ok_or_else(|| AdminError::StillMember(member.to_owned())))
+        })
+    }
+
+    fn await_release(
+        &self,
+        range: u16,
+        is_last: bool,
+        progress: &mut dyn FnMut(String),
+    ) -> Result<(), AdminError> {
+        let address = self.access.address();
+        let failed = |reason: &str| AdminError::RangeNotReleased {
+            address: address.clone(),
+            range,
+            reason: reason.to_owned(),
+        };
+        let pending = || Ok(Err(failed("see its log")));
+        let (mut last_request, mut last_healthy) = (now(), now());
+
+        poll(MOVE_TIMEOUT, || {
+            progress(format!("{address} is handing over range {range}"));
+            if is_last && self.access.is_closed() {
+                return Ok(Ok(()));
+            }
+            if is_last && last_request.elapsed() < QUIET_PERIOD {
+                return pending();
+            }
+
+            let state = self.refetch();
+            last_request = now();
+            let state = match state {
+                Err(_) if is_last => return pending(),
+                state => state?,
+            };
+            if state.wanted.contains(&range) || is_last && !state.wanted.is_empty() {
+                return Err(failed(
+                    "another move or drain has interfered: run them one at a time",
+                ));
+            }
+            if !state.held.contains(&range) {
+                return Ok(Ok(()));
+            }
+
+            match state
+                .nats_problem()
+                .or_else(|| state.field("release_problem"))
+            {
+                Some(problem) if last_healthy.elapsed() > RETRY_TIMEOUT => {
+                    return Err(failed(problem));
+                }
+                Some(_) => {}
+                None => last_healthy = now(),
+            }
+            pending()
+        })
+    }
+
+    fn set_hold(&self, ranges: &BTreeSet<u16>) -> Result<(), AdminError> {
+        let list = format_ranges(ranges);
+        let value = if list.is_empty() { "none" } else { &list };
+        self.access
+            .execute(&["CONFIG", "SET", "hold", value])
+            .map(drop)
+    }
+}
+
+/// Returns the processes that a server knows, and that answer.
+pub(super) fn all_holders(server: &Access) -> Result<Vec<RangeHolder>, AdminError> {
+    let nodes = server.execute(&["CLUSTER", "NODES"])?.concat();
+    let addresses: BTreeSet<_> = nodes
+        .lines()
+        .filter_map(|node| node.split([' ', '@']).nth(1))
+        .collect();
+    Ok(addresses
+        .into_iter()
+        .filter_map(|address| RangeHolder::fetch(&server.with_address(address)).ok())
+        .collect())
+}
+
+/// The result of one attempt. The outer error is final, and the inner one counts only after a timeout.
+pub(super) type Attempt<T> = Result<Result<T, AdminError>, AdminError>;
+
+#[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+pub(super) fn poll<T>(
+    timeout: Duration,
+    mut attempt: impl FnMut() -> Attempt<T>,
+) -> Result<T, AdminError> {
+    let begin = now();
+    loop {
+        let result = attempt()?;
+        if result.is_ok() || begin.elapsed() > timeout {
+            return result;
+        }
+        sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,191 @@
+//! Opening, handing over and closing the shards of a running server.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quipu_site::Wal;
+use quipu_site::ownership::RECORDS_RANGES;
+use tokio::task::JoinHandle;
+
+use crate::config::Config;
+use crate::config::network::SharedLog;
+use crate::error::StartError;
+use crate::lifecycle::start::{self, OpenedShard};
+use crate::lifecycle::stop;
+use crate::replication::{discovery, shared_log};
+use crate::server::Server;
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
+use crate::shard::{Global, Shard};
+use crate::storage::ranges::{ASSIGNED, DataRoot, remove_range};
+
+/// The time in which another site must confirm all changes of a released range.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Removes the members that have given up a range, so that its WAL is no longer kept for them.
+pub(super) fn remove_departed_members(server: &mut Server) {
+    let view = server.process_view();
+    for shard in server
+        .shards
+        .iter_mut()
+        .filter(|shard| shard.has_caught_up())
+    {
+        for (name, address) in shard.host.site.members() {
+            let is_gone = name != shard.host.site.name().as_str()
+                && view.has_left(SharedLog::direct(&address), shard.range());
+            // It fails while the site is still linked, and is tried again.
+            if is_gone && shard.host.site.forget(&name) == Ok(true) {
+                shard.request_commit();
+            }
+        }
+    }
+}
+
+/// Passes the ranges of this process to its supervisor, which restarts it with them after a crash.
+fn report_held(config: &Config, held: &[u16]) {
+    if let Some(on_change) = config.ranges.as_ref().and_then(|holding| holding.on_change) {
+        on_change(held);
+    }
+}
+
+/// Opens the shard of a range, and adds it to the server.
+pub(super) fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
+    let server = &mut *server.borrow_mut();
+    let Global { config, logger, .. } = &server.global;
+    let (mut shard, opened) = start::open(
+        config,
+        server.startup.port,
+        range,
+        logger,
+        &mut Vec::new(),
+        &|_| {},
+    )?;
+    shard
+        .host
+        .site
+        .set_eviction_settings(server.shards.first().host.site.eviction_settings());
+    report_held(config, &[server.shards.ranges(), vec![range]].concat());
+
+    for (kind, name, _) in server.global.broker.subscribers() {
+        shard.host.site.audience_mut().record(kind, name, true);
+    }
+    server.global.tracking.configure(&mut shard.host.site);
+    server.shards.add(shard);
+    mark_assigned(server);
+
+    // The new shard needs the rules for scripts.
+    server.reload_users();
+    // An ACL file that has become invalid since the start must not prevent a move.
+    if let Err(error) = server.load_configured_users(range) {
+        server.global.logger.warn(error.to_string());
+    }
+    server.apply_event_filter();
+    Ok(opened)
+}
+
+/// Copies the server's users and functions to a new shard that has caught up.
+pub(super) fn finish_acquisition(shard: &ShardHandle) {
+    shard.server().borrow_mut().share_with(shard.range());
+    if let Ok(shard) = shard.get() {
+        shard.logger.notice("this server has it now");
+    }
+}
+
+/// Returns true if a preferred successor can take over a shard. The error says why the shard cannot leave at all.
+pub(super) fn find_successor(shard: &ShardHandle) -> Result<bool, String> {
+    shard.get().map_err(|_| "it is closed")?;
+    Ok(stop::prefer_successors(shard))
+}
+
+/// Passes everything that only this shard has to other sites. The inner error says what is missing.
+pub(super) async fn hand_over(shard: &ShardHandle) -> Result<Result<(), String>, ShardMoved> {
+    discovery::announce_now(shard.server()).await;
+    let is_drained = stop::drain(shard, true).await?;
+    wait_for_script(shard.server()).await;
+    stop::transfer_leadership(shard).await?;
+    if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_over(shard).await?) {
+        return Ok(Err("no site has taken over".to_owned()));
+    }
+
+    // Wait for a site to confirm the changes. The shared log is not enough, because it can lose its latest messages.
+    let end = shard.get()?.host.wal.end();
+    let mut is_taken_over = |shard: &Shard, _: &Global| {
+        shard
+            .host
+            .site
+            .peers()
+            .any(|(_, peer)| peer.is_linked() && peer.confirmed_offset() >= end)
+    };
+    if !shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
+        return Ok(Err("no site has confirmed its changes".to_owned()));
+    }
+    Ok(Ok(()))
+}
+
+/// Deletes the data of a stopped process, if it was drained.
+pub(crate) fn remove_last_range(server: &Server) {
+    if server
+        .ranges
+        .as_ref()
+        .is_some_and(|ranges| ranges.ownership.is_drained())
+    {
+        remove_directory(server, server.shards.first().directory(), &[]);
+    }
+}
+
+/// Deletes the directory of a released range. `held` has the remaining ranges.
+fn remove_directory(server: &Server, directory: &Path, held: &[u16]) {
+    let Global { config, logger, .. } = &server.global;
+    mark_assigned(server);
+    report_held(config, held);
+
+    if let Err(error) = remove_range(directory) {
+        // The next start opens the range, and releases it again.
+        logger.warn(format!("cannot remove `{}`: {error}", directory.display()));
+    }
+}
+
+/// Closes a shard whose changes have all reached another site, and deletes its directory.
+pub(super) async fn close(
+    shard: ShardHandle,
+    tasks: Option<JoinHandle<()>>,
+) -> Result<(), ShardMoved> {
+    shared_log::leave(&shard).await?;
+    shard.get()?.logger.notice("this server has released it");
+    let disk = shard.get()?.host.wal.disk().clone();
+    let directory = shard.get()?.directory().to_owned();
+    disk.finish().await;
+
+    let range = shard.range();
+    if let Some(tasks) = tasks {
+        tasks.abort();
+        let _ = tasks.await;
+    }
+    let mut server = shard.server().borrow_mut();
+    server.remove_shard(range);
+    remove_directory(&server, &directory, &server.shards.ranges());
+    Ok(())
+}
+
+/// Records in the data directory that `--hold` no longer describes it. The files of 0.1.4 stay as long as the server
+/// can be downgraded.
+pub(super) fn mark_assigned(server: &Server) {
+    let data = &server.global.config.data;
+    let can_downgrade = server
+        .shards
+        .iter()
+        .all(|shard| shard.host.site.format() < RECORDS_RANGES);
+    let marked = DataRoot::read(data).and_then(|root| {
+        if can_downgrade && root.has_legacy_files() {
+            Ok(())
+        } else {
+            root.mark_assigned()
+        }
+    });
+
+    if let Err(error) = marked {
+        server.global.logger.warn(format!(
+            "cannot write `{}`: {error}",
+            data.join(ASSIGNED).display()
+        ));
+    }
+}

@@ -1,0 +1,102 @@
+//! The checks before a move or a drain, and the guards that depend on the layout.
+
+use quipu_testkit::temp_dir;
+
+use super::{drain, expect_exit, until_field, until_reply};
+use crate::nats::Nats;
+use crate::nats_setups::start_nats;
+use crate::ranges::{Machine, cluster_call, move_range};
+
+/// Checks that a drain is refused with a part of a message, and that the machine still wants its ranges.
+#[track_caller]
+fn expect_refusal(machine: &Machine, part: &str) {
+    let hold = machine.client(0).call("CONFIG GET hold");
+    let line = format!("drain --server 127.0.0.1:{}", machine.port);
+    expect_exit(machine, &line, 254, part);
+    assert_eq!(machine.client(0).call("CONFIG GET hold"), hold);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_drain_that_would_overfill_its_target_changes_nothing() {
+    let nats = Nats::start();
+    let [ann, bob] =
+        [("ann", "0"), ("bob", "1-2")].map(|(name, hold)| Machine::holding(&nats, name, hold));
+    until_field(&ann, "ranges_caught_up", "0");
+    until_field(&bob, "ranges_caught_up", "1,2");
+
+    // Range 2 gets 12 MB, and range 1 stays empty.
+    let value = "x".repeat(30_000);
+    for number in 0..400 {
+        assert_eq!(
+            cluster_call(bob.port, &format!("SET {{foo}}{number} {value}")),
+            "+OK"
+        );
+    }
+    let used: u64 = ann
+        .client(0)
+        .info("memory", "used_memory")
+        .unwrap()
+        .parse()
+        .unwrap();
+    let limit = format!("CONFIG SET maxmemory {}", used + 5_000_000);
+    ann.client(0).expect(&[(&limit, "+OK")]);
+
+    expect_refusal(&bob, "of memory for the ranges 1,2");
+    until_field(&ann, "ranges_held", "0");
+    move_range(1, bob.port, ann.port).unwrap();
+    drain(&bob, "--force");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn no_range_moves_and_no_log_is_created_while_the_layout_fails() {
+    let nats = Nats::start();
+    let [ann, bob] = ["ann", "bob"].map(|name| Machine::holding(&nats, name, "0-1"));
+    for machine in [&ann, &bob] {
+        until_field(machine, "ranges_caught_up", "0,1");
+        until_field(machine, "machine_ranges", "0,1");
+    }
+
+    nats.request("shop.layout", "damaged");
+    for machine in [&ann, &bob] {
+        machine.process.until_logged("no range moves to or from");
+    }
+    until_reply(bob.port, "CONFIG SET hold 0", |reply| reply == "+OK");
+    expect_refusal(&ann, "cannot read the layout");
+    until_field(&bob, "ranges_held", "0,1");
+
+    let cem = Machine::holding(&nats, "cem", "2");
+    cem.process.until_logged("cannot read the layout");
+    until_field(&cem, "ranges_caught_up", "");
+
+    nats.request("$JS.API.STREAM.DELETE.shop-layout", "");
+    until_field(&bob, "ranges_held", "0");
+    until_field(&cem, "ranges_caught_up", "2");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn an_account_that_is_denied_the_layout_still_moves_ranges() {
+    for subject in ["$JS.API.STREAM.*.shop-layout", "shop.layout"] {
+        let dir = temp_dir();
+        let user = format!(
+            r#"user: ann, password: s3cret, permissions: {{ publish: {{ deny: "{subject}" }} }}"#
+        );
+        let conf =
+            format!("jetstream {{ store_dir: nats }}\nauthorization {{ users: [{{ {user} }}] }}");
+        let (_nats, port) = start_nats(&dir, &conf);
+
+        let [ann, bob] = ["ann --hold 0", "bob --hold 1"].map(|site| {
+            Machine::start(&format!(
+                "--ranges 2 --site {site} {}",
+                Nats::option_at(port)
+            ))
+        });
+        until_field(&bob, "assignment_denied", "1");
+        assert_eq!(cluster_call(bob.port, "INCR foo"), ":1");
+
+        drain(&bob, "");
+        assert_eq!(cluster_call(ann.port, "INCR foo"), ":2");
+    }
+}
