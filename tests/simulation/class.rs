@@ -4,6 +4,7 @@ use quipu_site::Durability;
 use quipu_site::Role::Voter;
 use quipu_store::{FORMAT, OLDEST};
 
+use crate::catch_up::LAST_UNRESUMABLE_FORMAT;
 use crate::cluster::Cluster;
 use crate::faults::Fault::{self, *};
 use crate::faults::directories;
@@ -252,7 +253,12 @@ fn disk_errors() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn corruption() {
-    search(SEEDS, &[CORRUPTION]);
+    let old = Profile {
+        name: "corrupt records, and snapshots that arrive before their frames",
+        format: LAST_UNRESUMABLE_FORMAT,
+        ..CORRUPTION
+    };
+    search(SEEDS, &[CORRUPTION, old]);
 }
 
 #[test]

@@ -4,10 +4,12 @@
 
 use quipu_site::Role::Voter;
 use quipu_site::{Barrier, Durability, Wal as _};
-use quipu_store::Reply;
+use quipu_store::{Policy, Reply};
 
+use crate::catch_up::LAST_UNRESUMABLE_FORMAT;
 use crate::class::FIXED;
 use crate::cluster::Cluster;
+use crate::cluster::memory::MemoryLimit;
 use crate::faults::Fault;
 use crate::profile::{NEVER, Profile, Scenario};
 use crate::run::ensure;
@@ -164,7 +166,7 @@ fn a_returning_site_gets_its_backlog_once() {
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
-    play(&SCRIPTED, |cluster| {
+    let scenario: Scenario = |cluster| {
         fill(cluster, &[0])?;
         cluster.converge()?;
 
@@ -196,7 +198,10 @@ fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
                 "the site keeps loading".to_owned()
             })
         })
-    });
+    };
+    for format in [SCRIPTED.format, LAST_UNRESUMABLE_FORMAT] {
+        play(&Profile { format, ..SCRIPTED }, scenario);
+    }
 }
 
 #[test]
@@ -243,6 +248,10 @@ fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
 #[ignore = "slow: long simulation"]
 fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_source() {
     let profile = Profile {
+        memory: Some(MemoryLimit {
+            bytes: 3 * FILLED as u64 / 2,
+            policy: Policy::None,
+        }),
         min_wal_limit: 0,
         ..SCRIPTED
     };

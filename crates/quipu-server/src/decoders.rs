@@ -257,6 +257,8 @@ impl FuzzSite {
             | Message::Problem(_)
             | Message::Absent { .. }
             | Message::Script { .. }
+            | Message::SnapshotPart(_)
+            | Message::Transfer(..)
             | Message::Stuck
             | Message::Clock(_)
             | Message::Diverged(_)

@@ -112,7 +112,8 @@ pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, DeltaHeartbeat, Divergence, Effect, EngineReply, EngineRequest, Envelope,
     Hello, IN_SYNC, Input, MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading,
-    Reason, Role, SnapshotStep, StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
+    Reason, Role, SnapshotPart, SnapshotStep, StoredMessage, Task, TopicKind, TransferStatus,
+    WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, DISK_FULL, Rejection};
 pub use replication::{Absences, Audience, Backlog, Peer};

@@ -237,7 +237,17 @@ impl TestSite {
     pub(crate) fn tick_towards(&mut self, other: &mut Self) -> Vec<Vec<u8>> {
         self.step(Input::Tick);
         let messages = self.send(other.name().as_str(), 1 << 20);
-        other.receive(self.name().as_str(), &messages);
+        for message in &messages {
+            // The sender of a snapshot waits for the receiver's reports.
+            for effect in other.step(Input::Received(self.name(), message)) {
+                if let Effect::Send(to, answer) = effect
+                    && to == self.name()
+                    && matches!(Message::decode(&answer), Some(Message::Transfer(..)))
+                {
+                    self.step(Input::Received(other.name(), &answer));
+                }
+            }
+        }
         messages
     }
 

@@ -4,6 +4,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{Evictor, Role, Site, WalOffset};
 
 use super::SimulatedHost;
+use super::availability::Availability;
 use super::disk::Disk;
 
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -39,6 +40,7 @@ pub(crate) struct Machine {
     pub(super) incarnation: Option<ReplicaId>,
     /// The position up to which the checks have seen the WAL.
     pub(super) checked: WalOffset,
+    pub(super) availability: Availability,
     /// True while the queue has the task that commits, the one that works on the disk, or the one that appends to the
     /// shared log.
     pub(super) will_commit: bool,
@@ -66,6 +68,7 @@ impl Machine {
             paused_until: 0,
             incarnation: None,
             checked: WalOffset::ZERO,
+            availability: Availability::default(),
             will_commit: false,
             will_write: false,
             will_append: false,

@@ -5,7 +5,9 @@
 //! - `network.rs`: the connections between sites.
 //! - `shared_log.rs`: a model of NATS. `engine.rs`: the connections to it.
 //! - `consensus.rs`: the invariants of elections, which are checked after each step.
+//! - `availability.rs`: the invariant that a site with data serves.
 
+mod availability;
 mod consensus;
 pub(crate) mod disk;
 mod engine;

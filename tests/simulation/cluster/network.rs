@@ -5,12 +5,13 @@
 //!
 //! The sites do not rely on this for their data, so some profiles also lose, repeat and reorder single messages.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quipu_crdt::NodeName;
 use quipu_site::{Backlog, Class, Input, Intake, Message, Peer, RaftMessage};
 
 use super::{Cluster, Event, Task};
+use crate::faults::flaky_links::FlakyLinks;
 
 /// The silence after which a link ends, in milliseconds.
 const SILENCE: u64 = 5000;
@@ -26,6 +27,8 @@ pub(crate) struct Network {
     /// The directions, by sender and receiver.
     routes: Vec<Vec<Route>>,
     connections: u64,
+    /// The machines whose links keep breaking.
+    pub(crate) flaky: BTreeMap<usize, FlakyLinks>,
     /// The size of all messages that were sent over links, in bytes.
     pub(crate) traffic: usize,
 }
@@ -88,7 +91,7 @@ impl Network {
     }
 
     pub(crate) fn has_cuts(&self) -> bool {
-        self.routes.iter().flatten().any(|route| route.is_cut)
+        self.routes.iter().flatten().any(|route| route.is_cut) || !self.flaky.is_empty()
     }
 
     pub(super) fn has_connection(&self, at: usize) -> bool {
@@ -128,8 +131,9 @@ impl Cluster {
         self.partition(group);
     }
 
-    /// Ends all cuts and delays.
+    /// Ends all cuts, delays and flaky links.
     pub(crate) fn heal(&mut self) {
+        self.network.flaky.clear();
         for route in self.network.routes.iter_mut().flatten() {
             route.delayed_until = route.delayed_until.min(self.now);
         }
@@ -239,7 +243,7 @@ impl Cluster {
         self.check_sent(from, to, &message);
         // A snapshot needs a connection that keeps order and loses nothing.
         if !self.is_lossy() || is_part_of_snapshot(&message) {
-            let delay = self.draw_ordered_latency(from, to, Class::of(&message));
+            let delay = self.draw_ordered_latency(from, to, &message);
             return self.transmit(from, to, delay, message);
         }
 
@@ -294,8 +298,14 @@ impl Cluster {
         socket.next_offer = now + self.profile.tick;
         self.schedule_task(at, self.profile.tick, Task::FillLink(to));
         let room = CHUNKS_PER_BATCH * self.profile.chunk;
+        let next_offer = now + self.profile.tick;
+        let flaky = self.network.flaky.get(&to);
+        let backlog = Backlog {
+            has_data: flaky.is_some_and(|links| links.is_busy(next_offer)),
+            has_requests: false,
+        };
         self.drive(at, |host, cx| {
-            host.fill_link(name, room, Backlog::default(), cx);
+            host.fill_link(name, room, backlog, cx);
         });
         if !self.site(at).peer(name).is_none_or(Peer::is_idle) {
             self.wake_link(at, to, MIN_INTERVAL);
@@ -313,11 +323,15 @@ impl Cluster {
     }
 
     /// Draws the latency of a message that must not overtake earlier ones of its class.
-    fn draw_ordered_latency(&mut self, from: usize, to: usize, class: Class) -> u64 {
+    fn draw_ordered_latency(&mut self, from: usize, to: usize, message: &[u8]) -> u64 {
+        let class = Class::of(message);
         let mut arrival = self.now + self.draw_latency();
         let route = &mut self.network.routes[from][to];
         if class == Class::Data {
             arrival = arrival.max(route.congested_until);
+            if let Some(links) = self.network.flaky.get_mut(&to) {
+                arrival = arrival.max(links.enqueue(message.len(), self.now));
+            }
         }
 
         let socket = route.socket.as_mut().expect("the sites are linked");
@@ -394,7 +408,14 @@ impl Cluster {
             .as_ref()
             .zip(next)
             .is_some_and(|(host, next)| host.intake(next) == Intake::Wait);
-        route.is_cut || route.delayed_until.max(receiver.paused_until) > self.now || awaits_disk
+        let is_down = [from, to]
+            .iter()
+            .filter_map(|at| self.network.flaky.get(at))
+            .any(|links| links.is_down(self.now));
+        route.is_cut
+            || is_down
+            || route.delayed_until.max(receiver.paused_until) > self.now
+            || awaits_disk
     }
 
     fn receive(&mut self, packet: Packet) {
@@ -411,6 +432,10 @@ impl Cluster {
         ) {
             (Some(socket), Some(message)) => {
                 socket.last_received = self.now;
+                if Class::of(&message) == Class::Data && self.breaks_flaky_links(to, message.len())
+                {
+                    return;
+                }
                 if self.host(to).intake(&message) == Intake::Deliver {
                     self.step(to, Input::Received(self.machines[from].name, &message));
                 }
@@ -454,6 +479,12 @@ impl Cluster {
 fn is_part_of_snapshot(message: &[u8]) -> bool {
     matches!(
         Message::decode(message),
-        Some(Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_))
+        Some(
+            Message::SnapshotHead(_)
+                | Message::SnapshotChunk(_)
+                | Message::SnapshotEnd(_)
+                | Message::SnapshotPart(_)
+                | Message::Transfer(..)
+        )
     )
 }

@@ -9,6 +9,7 @@ use quipu_site::{
 };
 use quipu_store::{CommandSpec, Frame, Replies, Reply};
 
+use super::availability::Availability;
 use super::network::MIN_INTERVAL;
 use super::storage::Storage;
 use super::{Cluster, Continuation, Event};
@@ -82,6 +83,7 @@ impl Cluster {
         machine.has_power = true;
         machine.incarnation = Some(id);
         machine.checked = storage.end();
+        machine.availability = Availability::default();
         machine.host = Some(Host::new(site, storage));
 
         let offset = machine.clock_offset;
@@ -335,6 +337,7 @@ impl Cluster {
             host.commit(cx);
         });
         self.enforce_memory_limit(at);
+        self.check_availability(at);
 
         // The server's disk syncs by itself: within a tick with `--fsync always`, and otherwise about once a second.
         if self.timing.durability == Durability::Synced || self.rng.u64(..1000) < self.profile.tick
@@ -400,6 +403,7 @@ impl Cluster {
         };
         self.measure_memory(at);
         let was_loading = self.site(at).is_loading();
+        let incarnation = self.site(at).id();
         let has_history = self.profile.workload.has_history();
         let version = has_history.then(|| self.site(at).inspect().version());
 
@@ -416,7 +420,13 @@ impl Cluster {
 
         self.check_leadership(at);
         self.check_incarnation(at);
-        if was_loading && !self.site(at).is_loading() {
+        let is_replaced = self.site(at).id() != incarnation;
+        if is_replaced && has_history {
+            // The new store can write in the tick that opens it.
+            let version = self.site(at).inspect().version();
+            self.record_frames(at, &frames, version, cause);
+        }
+        if (was_loading || is_replaced) && !self.site(at).is_loading() {
             self.trace(|| format!("s{at} has loaded"));
             let result = self.check_content(at);
             self.record_check(result);

@@ -2,12 +2,14 @@
 //!
 //! - `directories.rs`: backups, copies and lost directories. `members.rs`: forgotten sites. `stop.rs`: clean stops.
 //! - `releases.rs`: upgrades. `clocks.rs`: wrong clocks. `memory.rs`: full memory.
+//! - `flaky_links.rs`: slow links that keep breaking.
 //! - `traps.rs`: sequences of faults that a random search rarely finds.
 //! - `outages.rs`: single faults, and how long clients wait after them.
 //! - `sabotage.rs`: faults that the host cannot survive, as a test of the search.
 
 pub(crate) mod clocks;
 pub(crate) mod directories;
+pub(crate) mod flaky_links;
 mod members;
 pub(crate) mod memory;
 pub(crate) mod outages;
@@ -65,6 +67,8 @@ pub(crate) enum Fault {
     Heal,
     /// One connection ends.
     Reset,
+    /// The site's links are slow and keep breaking, until the next `Heal`.
+    FlakyLinks,
     /// The site's frames are late, while its heartbeats and requests are not.
     Congest,
     /// The site's directory is copied, for a later `Restore`.
@@ -299,6 +303,7 @@ impl Cluster {
             }
             Fault::Heal => self.heal(),
             Fault::Reset => self.unlink(at, other),
+            Fault::FlakyLinks => self.make_links_flaky(at, downtime),
             Fault::Congest => self.network.congest(at, self.now + self.rng.u64(..1500)),
             Fault::Backup => self.back_up(at),
             Fault::Restore => self.restore(at, downtime),

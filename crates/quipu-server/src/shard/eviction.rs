@@ -85,7 +85,9 @@ impl Shard {
 
     /// Returns the memory of this range's messages to and from other sites, in bytes.
     pub(crate) fn link_memory(&self) -> u64 {
-        (self.links.memory() + self.held_messages.memory() + self.read_replicas.memory()) as u64
+        let queued =
+            self.links.memory() + self.held_messages.memory() + self.read_replicas.memory();
+        (queued + self.host.site.transfer_memory()) as u64
     }
 
     /// Returns the memory of the changes on their way to the WAL, without large values in transit, in bytes.

@@ -1,6 +1,7 @@
 //! The progress of a snapshot that arrives from another site or from the shared log, for the log and `INFO`.
 
-use quipu_site::{Class, EngineReply, Input};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_site::{EngineReply, Input};
 
 use super::Shard;
 use crate::logging::megabytes;
@@ -13,8 +14,8 @@ pub(super) struct Join {
     source: Option<String>,
     /// The elapsed time and the loaded bytes at the latest message.
     reported: (u64, u64),
-    /// True if the site has had to refuse clients. A snapshot that it drops does not interrupt them.
-    was_loading: bool,
+    /// The site's incarnation at the beginning. It stays if the site drops the snapshot.
+    incarnation: ReplicaId,
 }
 
 impl Shard {
@@ -26,33 +27,52 @@ impl Shard {
     #[inline]
     pub(super) fn record_join_input(&mut self, input: Input<'_>) {
         match input {
-            Input::Received(name, message)
-                if self.host.site.is_receiving_snapshot() && Class::of(message) == Class::Data =>
-            {
-                self.record_join_bytes(name.as_str(), message.len());
-            }
+            Input::Received(name, _) => self.record_transfer(name),
             Input::SharedLog(EngineReply::Part(Some(part))) if self.awaits_snapshot() => {
                 self.record_join_bytes("the shared log", part.len());
             }
-            Input::Received(..) if !self.host.site.is_receiving_snapshot() => {
-                if let Some(join) = &mut self.join {
-                    join.source = None;
-                }
-            }
-            Input::Unlinked(name) => self.abort_join(name.as_str()),
+            Input::Unlinked(name) => self.abort_join(name),
             _ => {}
         }
     }
 
+    /// Follows the transfer from a peer, which may have begun, resumed or ended with its latest message.
+    fn record_transfer(&mut self, name: NodeName) {
+        let received = self.host.site.snapshot_bytes_from(name);
+        let join = self
+            .join
+            .as_mut()
+            .filter(|join| join.source.as_deref() == Some(name.as_str()));
+        match (received, join) {
+            (Some(bytes), join) => {
+                if let Some(join) = join {
+                    join.status.loaded = 0;
+                } else if self.join.as_ref().is_some_and(|join| join.source.is_some()) {
+                    // Older releases send several snapshots at once.
+                    return;
+                } else {
+                    self.join = None;
+                }
+                self.record_join_bytes(name.as_str(), bytes);
+            }
+            (None, Some(join)) => join.source = None,
+            (None, None) => {}
+        }
+    }
+
     /// Reports a failed transfer, if the snapshot was arriving from this site.
-    fn abort_join(&mut self, site: &str) {
+    fn abort_join(&mut self, site: NodeName) {
         if let Some(join) = self
             .join
-            .take_if(|join| join.source.as_deref() == Some(site))
+            .take_if(|join| join.source.as_deref() == Some(site.as_str()))
         {
             let received = megabytes(join.status.loaded);
+            let outlook = match self.host.site.snapshot_bytes_from(site) {
+                Some(_) => ", and resumes if the link returns",
+                None => "",
+            };
             self.logger.warn(format!(
-                "the transfer of the snapshot from {site} has failed after {received}"
+                "the transfer of the snapshot from {site} has failed after {received}{outlook}"
             ));
         }
     }
@@ -65,7 +85,7 @@ impl Shard {
                 status: LoadStatus::begin(0),
                 source: Some(source.to_owned()),
                 reported: (0, 0),
-                was_loading: self.host.site.is_loading(),
+                incarnation: self.host.site.id(),
             }
         });
         join.status.loaded += bytes as u64;
@@ -81,10 +101,9 @@ impl Shard {
         };
         let site = &self.host.site;
         let (elapsed, loaded) = (join.status.elapsed(), join.status.loaded);
-        join.was_loading |= site.is_loading();
 
         if !site.is_loading() && !site.is_receiving_snapshot() {
-            if join.was_loading {
+            if join.incarnation != site.id() {
                 let keys = site.keyspace_stats().keys;
                 let seconds = elapsed as f64 / 1000.0;
                 self.logger.notice(format!(

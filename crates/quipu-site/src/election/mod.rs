@@ -468,7 +468,7 @@ impl Election {
 
     /// Joins the Raft group that the store names, or becomes inactive if there is none.
     fn join_current_group(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
-        if cx.replica.is_witness() {
+        if cx.replica.is_witness() || cx.replica.is_incomplete(cx.store) {
             return;
         }
         match cx.store.homes.raft_group().map(|group| group.id) {
@@ -576,6 +576,10 @@ impl Joined {
     /// Tells Raft which entries the store has. Returns false if there is no new one.
     fn on_applied(&mut self, host: &mut Environment<'_, '_>) -> bool {
         let store = &*host.cx.store;
+        // Raft drops applied entries, and would lack them if the site returned to its own data.
+        if host.cx.replica.is_incomplete(store) {
+            return false;
+        }
         let Some((group, position)) =
             RaftGroupReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)
         else {

@@ -6,7 +6,7 @@
 use quipu_store::Frame;
 
 use super::{Disk, Host};
-use crate::protocol::Message;
+use crate::protocol::{Message, SnapshotPart};
 use crate::replica::is_early;
 
 /// The size in bytes up to which entries need no room of their own. A new leader commits the earlier ones with such an
@@ -63,6 +63,7 @@ impl<D: Disk, C> Host<D, C> {
             Some(
                 Message::Requests { .. }
                 | Message::EscrowRequest { .. }
+                | Message::SnapshotPart(SnapshotPart { offset: 0, .. })
                 | Message::SnapshotHead(_)
                 | Message::SnapshotEnd(_),
             ) if self.wal.has_error() => Intake::Wait,

@@ -22,8 +22,8 @@ pub(crate) use membership::Membership;
 pub use retention::WalRetention;
 pub(crate) use values::ValueRequests;
 
-/// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values. Also
-/// determines whether a `FLUSHALL` can be one change, and collects the recently read keys for the peers.
+/// Drops the store's metadata that is causally stable, such as tombstones. Also determines whether a `FLUSHALL` can be
+/// one change, and collects the recently read keys for the peers.
 ///
 /// It can make changes: it folds increments and edits, and replicates the whole of a state in which sites may differ
 /// because several clients have written to it under the same replica id.
@@ -51,7 +51,6 @@ pub(crate) fn collect_garbage(
             .forget(has_change, peers.versions().next().is_none());
     }
 
-    drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
     quipu_store::settle_disputes(cx.store);
 
@@ -78,7 +77,6 @@ pub(crate) fn collect_read_only(
     cx: &mut Cx<'_>,
 ) {
     drop(cx.store.keys.take_recent_reads());
-    drop(cx.store.keys.take_lazy_free());
     cx.store.clear_tombstones();
     cx.store.update_stable(members);
     if cx.store.keys.has_ids() {

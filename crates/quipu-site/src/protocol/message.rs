@@ -13,6 +13,7 @@ use super::raft::RaftMessage;
 use super::task::Task;
 use super::time::Reading;
 use super::topic::TopicKind;
+use super::transfer::{SnapshotPart, TransferStatus};
 use crate::protocol::MonotonicTime;
 
 /// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
@@ -170,6 +171,10 @@ pub enum Message<'a> {
     EditConflict(&'a Bytes),
     /// Replaces [`Message::Heartbeat`] since format 8.
     DeltaHeartbeat(DeltaHeartbeat),
+    /// Carries the three messages of a snapshot, and the frames that complete it. Since format 9.
+    SnapshotPart(#[serde(borrow)] SnapshotPart<'a>),
+    /// A report about the snapshot transfer with this number. Since format 9.
+    Transfer(u64, TransferStatus),
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
@@ -226,8 +231,8 @@ impl Class {
         match message {
             // `Heartbeat`, `Clock`, `Diverged`, `Raft` and `DeltaHeartbeat`.
             [0 | 15 | 16 | 22 | 27, ..] => Self::Heartbeat,
-            // `Frame`, the three parts of a snapshot, and `Entries`.
-            [1..=4 | 23, ..] => Self::Data,
+            // `Frame`, the three messages of a snapshot, `Entries` and `SnapshotPart`.
+            [1..=4 | 23 | 28, ..] => Self::Data,
             // `Published` and `ShardPublished`.
             [5 | 21, ..] => Self::PubSub,
             _ => Self::Request,
@@ -276,6 +281,7 @@ impl<'a> Message<'a> {
             Self::Published { channel, payload } | Self::ShardPublished { channel, payload } => {
                 channel.len() + payload.len()
             }
+            Self::SnapshotPart(part) => part.bytes.len() + 16,
             Self::ForLeader(envelope) => envelope.content.len() + 48,
             _ => 48,
         };
@@ -434,6 +440,14 @@ mod tests {
             (Message::SnapshotHead(bytes), Class::Data),
             (Message::SnapshotChunk(bytes), Class::Data),
             (Message::SnapshotEnd(bytes), Class::Data),
+            (
+                Message::SnapshotPart(postcard::from_bytes(&[0; 4]).unwrap()),
+                Class::Data,
+            ),
+            (
+                Message::Transfer(1, TransferStatus::Dropped),
+                Class::Request,
+            ),
             (
                 Message::Published {
                     channel: bytes,

@@ -3,6 +3,7 @@
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`, `heartbeat.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
 //! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL.
+//! - `transfer.rs`: the messages that carry a snapshot.
 
 mod event;
 mod heartbeat;
@@ -12,6 +13,7 @@ mod raft;
 mod task;
 mod time;
 mod topic;
+mod transfer;
 
 pub use event::{
     CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, MERGING, Outcome, Reason,
@@ -29,3 +31,5 @@ pub(crate) use task::{arg_slices, is_list_reads};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
 pub use time::{MonotonicTime, Now, Reading, WallTime};
 pub use topic::{Publication, TopicKind};
+pub(crate) use transfer::{RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, TransferId};
+pub use transfer::{SnapshotPart, TransferStatus};

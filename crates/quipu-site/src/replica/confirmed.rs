@@ -40,6 +40,11 @@ impl Confirmed {
         self.version.clone().joined(&own)
     }
 
+    /// Takes back the changes that a new store lacks. They belong to a snapshot that was given up.
+    pub(super) fn restrict_to(&mut self, store: &Store) {
+        *self = Self::new(store.version().intersection(&self.version));
+    }
+
     /// Returns true if the WAL had unwritten changes at the latest heartbeat, even if only this incarnation's own.
     pub(crate) const fn has_pending(&self) -> bool {
         self.next.is_some()

@@ -242,6 +242,12 @@ impl Replica {
         self.is_unloaded
     }
 
+    /// Returns true while the store is unloaded, or lacks frames of its snapshot. The site may still go back to an
+    /// earlier version, so nothing that lasts may follow from the store.
+    pub(crate) fn is_incomplete(&self, store: &Store) -> bool {
+        self.has_reached_target(store) == Some(false)
+    }
+
     /// Returns the target version of a received snapshot, until the loading state ends.
     pub(crate) const fn target(&self) -> Option<&Version> {
         self.target.as_ref()
@@ -377,18 +383,6 @@ impl Cx<'_> {
         (incarnation, seed)
     }
 
-    /// Commits, and then applies the whole WAL to another store. Returns the frames whose dependencies that store
-    /// lacks.
-    pub(crate) fn replay_wal(&mut self, store: &mut Store) -> CausalBuffer {
-        self.commit();
-        let mut buffer = CausalBuffer::default();
-        // The WAL holds only valid frames.
-        wal::scan(self.wal, WalOffset::ZERO, |frame| {
-            _ = buffer.replay(store, frame.bytes.clone());
-        });
-        buffer
-    }
-
     /// Frees the keys, which the data directory still has. Clients are refused until the store is replaced.
     pub(crate) fn unload_store(&mut self) {
         debug!("the keys make room for a snapshot");
@@ -409,6 +403,7 @@ impl Cx<'_> {
         debug!(incarnation = %store.id(), "a snapshot replaces the content");
         store.take_over_from(self.store);
         *self.store = store;
+        self.replica.confirmed.restrict_to(self.store);
         self.replica.buffer = buffer;
         self.replica.is_unloaded = false;
         self.replica.target = Some(target);

@@ -3,7 +3,7 @@
 //! `peers.rs` has the handshake and all sites, and `peer.rs` the link to one. `progress.rs` chooses the next frames.
 //! `heartbeats.rs` encodes and schedules heartbeats. `sync_source.rs` chooses the peer to catch up from.
 //! `syncs.rs` asks peers for an fsync. `audience.rs` has the numbers of subscribers.
-//! `vote_links.rs` has the links of witnesses.
+//! `vote_links.rs` has the links of witnesses. `transfer.rs` sends a snapshot.
 
 mod audience;
 mod heartbeats;
@@ -12,6 +12,7 @@ mod peers;
 mod progress;
 mod sync_source;
 mod syncs;
+mod transfer;
 mod vote_links;
 
 pub use audience::Audience;

@@ -5,14 +5,16 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
-use quipu_store::{Cursor, Frame, Store, Version};
+use quipu_store::{Frame, Store, Version};
 use serde_bytes::Bytes;
 
 use super::heartbeats::{Heartbeat, Heartbeats};
 use super::progress::{FrameProgress, Sender};
+use super::transfer::Transfer;
 use crate::protocol::{
     CLOCKS_DIFFER, CatchUp, DELTA_HEARTBEATS, Effect, Hello, IN_SYNC, LinkStatus, MAX_CLOCK_SKEW,
-    Message, MonotonicTime, Reason, Role, WalOffset,
+    Message, MonotonicTime, RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, Reason, Role, TransferId,
+    TransferStatus, WalOffset,
 };
 use crate::replica::Cx;
 
@@ -82,7 +84,12 @@ pub struct Peer {
     pub(super) unlinked_at: Option<u64>,
     /// The peer's latest [`Message::Absent`]: its time, and the time since which each member is absent.
     absent: (u64, BTreeMap<NodeName, u64>),
-    transfer: Transfer,
+    /// True if the releases of both sites can resume a transfer.
+    pub(crate) resumes_transfers: bool,
+    transfer: Option<Transfer>,
+    /// The time until which the transfer and the WAL are kept without a link. It is set from the beginning of a
+    /// transfer until the site has caught up.
+    awaited_until: Option<MonotonicTime>,
     /// The version at which the latest snapshot for the site began. No gap is detected until the site reports it.
     snapshot_version: Version,
     /// The end of the WAL when that snapshot began.
@@ -101,16 +108,6 @@ pub struct Backlog {
     pub has_data: bool,
     /// True if requests wait.
     pub has_requests: bool,
-}
-
-/// The state of the snapshot that a site is sent.
-#[derive(Clone, Copy, Debug, Default)]
-enum Transfer {
-    #[default]
-    None,
-    Wanted,
-    /// The cursor of the next chunk, and the store's incarnation and flush count when the snapshot began.
-    Chunk(Cursor, ReplicaId, u64),
 }
 
 impl Peer {
@@ -213,8 +210,8 @@ impl Peer {
     }
 
     /// Returns true while the site is sent a snapshot instead of frames.
-    pub(crate) const fn is_sending_snapshot(&self) -> bool {
-        !matches!(self.transfer, Transfer::None)
+    pub(crate) fn is_sending_snapshot(&self) -> bool {
+        self.transfer.as_ref().is_some_and(Transfer::is_sending)
     }
 
     /// Returns true if the two sites send each other snapshots and backlogs only on request.
@@ -236,6 +233,12 @@ impl Peer {
 
     /// Marks the site as linked. `format` is the newest one of this site's release.
     pub(super) fn link(&mut self, hello: &Hello, is_on_shared_log: bool, format: u8) {
+        // The wait for a third site goes on over a new link, because each link may be too short for it.
+        if !self.writes_as(hello.incarnation) {
+            self.gap = None;
+            self.transfer = None;
+        }
+
         self.is_linked = true;
         self.is_on_shared_log = is_on_shared_log;
         self.incarnation = Some(hello.incarnation);
@@ -250,14 +253,14 @@ impl Peer {
         self.is_catching_up = true;
         let has_deltas = self.newest_format.min(format) >= DELTA_HEARTBEATS;
         self.heartbeats = has_deltas.then(|| Heartbeats::new(self.is_empty));
+        self.resumes_transfers = self.newest_format.min(format) >= RESUMABLE_SNAPSHOTS;
     }
 
     pub(super) fn unlink(&mut self, time: u64) {
         self.is_linked = false;
         self.unlinked_at = Some(time);
         self.absent = Default::default();
-        self.transfer = Transfer::None;
-        self.gap = None;
+        self.transfer = self.transfer.take().and_then(Transfer::pause);
         self.forget_snapshot();
 
         self.next_version = None;
@@ -424,7 +427,11 @@ impl Peer {
     /// makes no requests, and is sent its snapshot at once.
     pub(crate) fn update_offer(&mut self, name: NodeName, cx: &mut Cx<'_>) {
         self.offer = None;
-        if self.is_sending_snapshot() {
+        if self.has_open_transfer() {
+            // This transfer also answers a repeated request.
+            if let Some((CatchUp::Snapshot, number)) = self.status.request {
+                self.served = self.served.max(number);
+            }
             return;
         }
 
@@ -451,8 +458,8 @@ impl Peer {
             self.offer = Some(CatchUp::Snapshot);
         } else {
             self.served = request.unwrap_or(self.served);
-            if std::mem::take(&mut self.is_empty) {
-                self.transfer = Transfer::Wanted;
+            if self.is_empty {
+                self.begin_transfer(cx);
             } else {
                 let me = cx.name();
                 let reason = format!("{name} lacks changes that the log of {me} no longer has");
@@ -485,6 +492,7 @@ impl Peer {
         }
 
         let can_apply = self.has_heartbeat
+            && !self.has_open_transfer()
             && !self.is_empty
             && self.gap.is_none_or(|since| since == MonotonicTime::ZERO);
         can_apply
@@ -560,63 +568,105 @@ impl Peer {
         let problem = format!("{reason}: it receives a full snapshot");
         cx.send(name, &Message::Problem(&problem));
         cx.show_link_state(name, problem);
-        self.transfer = Transfer::Wanted;
         self.gap = None;
-        self.is_idle = false;
+        self.begin_transfer(cx);
     }
 
-    /// Sends the next part of the snapshot. The frames since its beginning are sent afterwards, as usual.
+    /// Sends about `room` bytes of the snapshot.
     ///
     /// # Errors
-    /// This site got a snapshot itself meanwhile. The link ends, and the transfer begins again later.
+    /// The transfer to an older release has failed. The link ends, and the transfer begins again later.
     pub(crate) fn send_snapshot(
         &mut self,
         to: NodeName,
         room: usize,
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
-        if matches!(self.transfer, Transfer::Wanted) {
-            self.snapshot_until = Some(cx.wal.end());
-        }
-
         self.is_idle = self.backlog.has_data;
-        match self.transfer {
-            _ if self.is_idle => {}
-            Transfer::None => {}
-            Transfer::Wanted => {
-                // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames.
-                self.snapshot_version = cx.store.version();
-                cx.send(
-                    to,
-                    &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())),
-                );
-                self.transfer =
-                    Transfer::Chunk(Cursor::default(), cx.store.id(), cx.store.flushes());
-            }
-            Transfer::Chunk(_, source, _) if source != cx.store.id() => {
-                return Err(Reason::local(
-                    "snapshot transfer aborted: this site is itself loading one",
-                ));
-            }
-            // After a flush, the remaining chunks would belong to a different data set.
-            Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => {
-                self.transfer = Transfer::Wanted;
-            }
-            Transfer::Chunk(from, source, flushes) => {
-                let (chunk, next) = cx.store.snapshot_chunk(from, room);
-                cx.out.push(Effect::Send(to, Message::encode_chunk(&chunk)));
-                self.transfer = next.map_or(Transfer::None, |next| {
-                    Transfer::Chunk(next, source, flushes)
-                });
-                if next.is_none() {
-                    cx.send(
-                        to,
-                        &Message::SnapshotEnd(Bytes::new(&cx.store.version().encode())),
-                    );
-                }
+        let Some(transfer) = self.transfer.as_mut().filter(|_| !self.is_idle) else {
+            return Ok(());
+        };
+
+        match (transfer.send(to, room, cx), transfer.id()) {
+            (Ok(has_sent), Some(_)) => self.is_idle = !has_sent,
+            (Ok(_), None) if transfer.is_open() => {}
+            (Ok(_), None) => self.complete_transfer(),
+            (Err(reason), None) => return Err(reason),
+            (Err(reason), Some(id)) => {
+                self.transfer = None;
+                cx.show_link_state(to, reason.text);
+                cx.send(to, &Message::Transfer(id, TransferStatus::Cancelled));
             }
         }
         Ok(())
+    }
+
+    /// Handles the site's report about a snapshot that it is sent.
+    pub(super) fn receive_transfer_status(
+        &mut self,
+        name: NodeName,
+        id: TransferId,
+        status: TransferStatus,
+        cx: &mut Cx<'_>,
+    ) {
+        let transfer = self.transfer.as_mut().filter(|it| it.id() == Some(id));
+        match status {
+            TransferStatus::Received(offset) => {
+                let can_continue = transfer.is_some_and(|it| it.acknowledge(offset));
+                if !can_continue {
+                    cx.send(name, &Message::Transfer(id, TransferStatus::Cancelled));
+                }
+            }
+            _ if transfer.is_none() => {}
+            TransferStatus::Completed => self.complete_transfer(),
+            TransferStatus::Dropped | TransferStatus::Cancelled => self.transfer = None,
+        }
+    }
+
+    /// Stops keeping a transfer and the WAL for a site that has been away for too long.
+    pub(super) fn expire_transfer(&mut self, now: MonotonicTime) {
+        let has_caught_up = self.is_linked && !self.is_catching_up && self.has_snapshot();
+        let needs_backlog = self.is_linked && self.transfer.is_none() && !has_caught_up;
+        if self.has_open_transfer() || needs_backlog {
+            self.awaited_until = self.awaited_until.and(Some(now + RESUME_TIMEOUT));
+        } else if has_caught_up || self.awaited_until.is_none_or(|until| until <= now) {
+            self.awaited_until = None;
+            self.transfer = None;
+        }
+    }
+
+    /// Returns true if the site is linked, or has recently lost its link while it caught up from a snapshot.
+    pub(super) const fn is_expected(&self) -> bool {
+        self.is_linked || self.awaited_until.is_some()
+    }
+
+    pub(super) fn transfer_memory(&self) -> usize {
+        self.transfer.as_ref().map_or(0, Transfer::memory)
+    }
+
+    /// Returns true from the beginning of a snapshot until the site has installed or dropped it, or the link ends.
+    pub(crate) fn has_open_transfer(&self) -> bool {
+        self.transfer.as_ref().is_some_and(Transfer::is_open)
+    }
+
+    fn begin_transfer(&mut self, cx: &mut Cx<'_>) {
+        self.transfer = Some(Transfer::new(self.resumes_transfers, cx));
+        self.awaited_until = self
+            .resumes_transfers
+            .then_some(cx.now.monotonic + RESUME_TIMEOUT);
+        self.is_idle = false;
+        self.forget_snapshot();
+    }
+
+    /// Begins to wait until the site reports the changes of its snapshot. The WAL is kept as before: the site may
+    /// refuse the snapshot, and then needs other frames.
+    fn complete_transfer(&mut self) {
+        if let Some((version, position)) = self.transfer.take().map(|it| it.head) {
+            self.snapshot_version = version;
+            self.snapshot_until = Some(position);
+            self.is_empty = false;
+            self.restart_gap();
+        }
     }
 
     /// Stops waiting for the site to confirm a snapshot, so that it gets another if it lacks changes.
@@ -648,7 +698,9 @@ impl Peer {
 
     /// Returns that position as of the latest update.
     pub(super) fn needed_offset(&self) -> WalOffset {
-        self.needed.min(self.confirmed)
+        let transfer = self.transfer.as_ref();
+        let for_transfer = transfer.map_or(WalOffset::MAX, Transfer::needed_offset);
+        self.needed.min(self.confirmed).min(for_transfer)
     }
 
     /// Returns true if the site has reported all changes of its latest snapshot, or was sent none.

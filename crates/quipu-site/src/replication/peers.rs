@@ -14,7 +14,7 @@ use super::peer::Peer;
 use super::sync_source::SyncSource;
 use crate::protocol::{
     CatchUp, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello, Message, MonotonicTime, Reason,
-    WalOffset,
+    TransferId, TransferStatus, WalOffset,
 };
 use crate::replica::{Cx, Replica, members};
 use crate::settings::ON_SHARED_LOG;
@@ -222,21 +222,75 @@ impl Peers {
     }
 
     /// Requests the next offer, unless a request is open. With `needs_snapshot`, it asks for a snapshot even if no
-    /// peer offers one.
-    pub(crate) fn choose_source(&mut self, needs_snapshot: bool, now: MonotonicTime) {
+    /// peer offers one. The snapshots that the `diverged` peers offer would be refused.
+    pub(crate) fn choose_source(
+        &mut self,
+        needs_snapshot: bool,
+        diverged: &[NodeName],
+        now: MonotonicTime,
+    ) {
         let offer_of = |(name, peer): (NodeName, &Peer)| {
             let fallback = (needs_snapshot && peer.makes_offers()).then_some(CatchUp::Snapshot);
-            Some((name, peer.offer_since(self.last_snapshot).or(fallback)?))
+            let is_useful =
+                |offer: &CatchUp| *offer == CatchUp::Frames || !diverged.contains(&name);
+            let offer = peer.offer_since(self.last_snapshot).filter(is_useful);
+            Some((name, offer.or(fallback)?))
         };
         let offers: Vec<_> = self.linked().filter_map(offer_of).collect();
         self.links_to_wake.extend(self.source.choose(&offers, now));
     }
 
-    /// Records that the whole snapshot of a peer has arrived.
+    /// Records that the transfer of a peer's snapshot is over.
     pub(crate) fn record_snapshot(&mut self, name: NodeName, now: MonotonicTime) {
         self.source.end(name);
         self.last_snapshot = Some(now);
         self.links_to_wake.insert(name);
+    }
+
+    /// Reports to the sender of a snapshot at once. Returns false if no link can take the report.
+    pub(crate) fn send_transfer_status(
+        &mut self,
+        name: NodeName,
+        id: TransferId,
+        status: TransferStatus,
+        cx: &mut Cx<'_>,
+    ) -> bool {
+        let can_send = self
+            .get_linked(name)
+            .is_some_and(|peer| peer.resumes_transfers);
+        if can_send {
+            cx.send(name, &Message::Transfer(id, status));
+            self.links_to_wake.insert(name);
+        }
+        can_send
+    }
+
+    /// Handles a report from the receiver of a snapshot.
+    pub(crate) fn receive_transfer_status(
+        &mut self,
+        name: NodeName,
+        id: TransferId,
+        status: TransferStatus,
+        cx: &mut Cx<'_>,
+    ) {
+        if let Some(peer) = self.all.get_mut(&name).filter(|peer| peer.is_linked()) {
+            peer.receive_transfer_status(name, id, status, cx);
+            if peer.is_idle() {
+                self.links_to_wake.insert(name);
+            }
+        }
+    }
+
+    /// Drops the interrupted transfers that can no longer resume. Call it at each tick.
+    pub(crate) fn expire_transfers(&mut self, now: MonotonicTime) {
+        for peer in self.all.values_mut() {
+            peer.expire_transfer(now);
+        }
+    }
+
+    /// Returns the memory of the snapshot records that peers have not acknowledged, in bytes.
+    pub(crate) fn transfer_memory(&self) -> usize {
+        self.all.values().map(Peer::transfer_memory).sum()
     }
 
     /// Takes a peer whose link should be filled at once.
@@ -286,16 +340,18 @@ impl Peers {
         };
 
         for (name, peer) in &mut self.all {
-            if peer.is_linked() || members.contains(name) {
+            if peer.is_expected() || members.contains(name) {
                 needed = needed.min(peer.update_needed_offset(store));
             }
         }
         needed
     }
 
-    /// Returns the first WAL position that a linked site may still need, as of the latest update.
+    /// Returns the first WAL position that a linked site may still need, as of the latest update. A site whose link has
+    /// broken while it caught up from a snapshot counts as linked for a while.
     pub(crate) fn needed_by_linked(&self) -> WalOffset {
-        let needed = self.linked().map(|(_, peer)| peer.needed_offset());
+        let expected = self.all.values().filter(|peer| peer.is_expected());
+        let needed = expected.map(Peer::needed_offset);
         needed.min().unwrap_or(WalOffset::MAX)
     }
 
@@ -513,7 +569,7 @@ mod tests {
         );
         let late = tokyo.hello(0, Vec::new());
         paris.connect(&mut tokyo);
-        for _ in 0..3 {
+        for _ in 0..4 {
             paris.tick_towards(&mut tokyo);
             tokyo.tick_towards(&mut paris);
         }

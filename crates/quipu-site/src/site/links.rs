@@ -4,7 +4,7 @@
 
 use quipu_crdt::NodeName;
 use quipu_store::{
-    AwaitedElection, OLDEST, Store, Version, Voter, has_first_voters, mark_string_conflicting,
+    AwaitedElection, OLDEST, Version, Voter, has_first_voters, mark_string_conflicting,
 };
 use tracing::debug;
 
@@ -13,7 +13,8 @@ use crate::clock::READINGS;
 use crate::election::Reachability;
 use crate::home::escrow::{self, Demand};
 use crate::protocol::{
-    Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
+    Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, TransferStatus,
+    Trust, WallTime,
 };
 use crate::replica::Cx;
 use crate::replication::{Heartbeat, Peer};
@@ -57,6 +58,9 @@ impl Site {
     pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
         let name = NodeName::new(&theirs.site);
         let is_joining = self.cluster() == 0;
+        let is_same = self
+            .peer(name)
+            .is_some_and(|peer| peer.resumes_transfers && peer.writes_as(theirs.incarnation));
         let has_witness = theirs.role == Role::Witness || self.is_witness();
         let is_new = if has_witness {
             self.election
@@ -73,7 +77,9 @@ impl Site {
         if is_new {
             self.election.link(name);
         }
-        if is_new && !has_witness {
+        // A merge takes three snapshots, which one link may be too short for.
+        let stays_diverged = is_same && self.snapshots.rejoin.has_refused(name);
+        if is_new && !has_witness && !stays_diverged {
             let is_pushed = is_joining && !self.peer(name).is_some_and(Peer::makes_offers);
             self.snapshots.rejoin.link(name, is_pushed);
         }
@@ -212,7 +218,9 @@ impl Site {
         }
 
         cx.commit();
-        let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
+        snapshots.resume(name, peers, cx);
+        let may_request_snapshot =
+            !snapshots.has_source() && snapshots.rejoin.may_request_snapshot(name, peers, cx);
 
         // Send the subscriber counts first, so that a request sees the subscribers that this site had when it was
         // made.
@@ -239,7 +247,7 @@ impl Site {
         peers.send_heartbeat(name, cx);
         snapshots
             .rejoin
-            .send(name, snapshots.is_receiving(), peers, cx);
+            .send(name, snapshots.has_source(), peers, cx);
 
         let sends_group_frames = election.sends_committed_to(Some(name));
         let is_wal_readable = peers
@@ -264,10 +272,10 @@ impl Site {
     pub(super) fn receive(
         &mut self,
         name: NodeName,
-        message: &[u8],
+        bytes: &[u8],
         io: &mut Io<'_>,
     ) -> Result<(), Reason> {
-        let message = Message::decode(message).ok_or_else(|| Reason::corrupt(()))?;
+        let message = Message::decode(bytes).ok_or_else(|| Reason::corrupt(()))?;
         if matches!(message, Message::Requests { .. } | Message::ForLeader(_)) {
             self.record_arrival(name, io.now);
         }
@@ -399,15 +407,14 @@ impl Site {
                     .escrow
                     .receive_grant(name, stock, number, decode(version)?);
             }
-            Message::SnapshotHead(head) => {
-                let (incarnation, seed) = cx.new_incarnation();
-                let store = Store::restore(incarnation, seed, head).map_err(Reason::corrupt)?;
-                snapshots.receive_head(name, store, peers, cx);
+            Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_) => {
+                snapshots.receive_message(name, &message, bytes.len(), peers, cx)?;
             }
-            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk, peers, cx)?,
-            Message::SnapshotEnd(version) => {
-                snapshots.receive_end(name, decode(version)?, peers, cx)?;
+            Message::SnapshotPart(part) => snapshots.receive_part(name, part, peers, cx)?,
+            Message::Transfer(id, TransferStatus::Cancelled) => {
+                snapshots.cancel(name, id, peers, cx);
             }
+            Message::Transfer(id, status) => peers.receive_transfer_status(name, id, status, cx),
         }
 
         self.open_if_complete();
@@ -470,7 +477,7 @@ impl Site {
 /// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL`, unless one is already being sent or this site
 /// is loading.
 fn begin_snapshot_for_flush(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
-    if peer.is_linked() && !peer.is_sending_snapshot() && !cx.replica.is_loading() {
+    if peer.is_linked() && !peer.has_open_transfer() && !cx.replica.is_loading() {
         peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
     }
 }

@@ -305,8 +305,7 @@ impl Site {
         if is_member {
             members::remove(&mut self.store, name.as_str());
             self.peers.forget(name);
-            self.snapshots.unlink(name);
-            self.snapshots.rejoin.forget(name);
+            self.snapshots.forget(name);
         }
         Ok(is_member)
     }
@@ -373,7 +372,8 @@ impl Site {
         self.store.set_id_retention(millis);
     }
 
-    /// Returns true while the site lacks its cluster's data: when it is new, and while it installs a peer's snapshot.
+    /// Returns true while the site lacks its cluster's data: when it is new, and while a snapshot takes the place
+    /// of its keys.
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
@@ -400,14 +400,24 @@ impl Site {
         self.snapshots.is_in_progress()
     }
 
-    /// Returns true while a peer's snapshot is arriving.
+    /// Returns true from the beginning of a peer's snapshot until it is installed or dropped, also without a link.
     pub fn is_receiving_snapshot(&self) -> bool {
         self.snapshots.is_receiving()
+    }
+
+    /// Returns the bytes that have arrived from a peer, while its snapshot is incomplete.
+    pub fn snapshot_bytes_from(&self, name: NodeName) -> Option<usize> {
+        self.snapshots.received_from(name)
     }
 
     /// Estimates the size of that snapshot in bytes. The estimate is 0 before format 8.
     pub fn incoming_snapshot_size(&self) -> Option<u64> {
         self.snapshots.estimated_size()
+    }
+
+    /// Returns the memory of the snapshot parts that peers have not acknowledged, in bytes.
+    pub fn transfer_memory(&self) -> usize {
+        self.peers.transfer_memory()
     }
 
     /// Returns the milliseconds for which the runtime should wait before it lets this site work. That is 0, except in a
@@ -449,7 +459,10 @@ impl Site {
     fn tick(&mut self, io: &mut Io<'_>) {
         self.assert_wal(io.wal);
         self.store.set_time(io.now.wall.0);
+        // The runtime has had a tick to free these in another thread.
+        drop(self.store.keys.take_lazy_free());
         self.bootstrap_if_agreed(io);
+        self.tick_snapshots(io);
         self.open_if_complete();
         self.replica.register(&mut self.store);
 
@@ -472,6 +485,18 @@ impl Site {
             shared_log.tick(&self.peers, cx);
         }
         self.homes.tick(&self.peers, cx);
+    }
+
+    /// Advances the transfers, and replaces the store if a received snapshot is saved or given up.
+    fn tick_snapshots(&mut self, io: &mut Io<'_>) {
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        if self.snapshots.tick(&mut self.peers, cx) {
+            // The leadership and the open requests belong to the old store, and end before the new one opens.
+            self.election.tick(&self.peers, cx);
+            self.serve_requests(io);
+            self.snapshots
+                .open_if_complete(&mut self.store, &mut self.replica);
+        }
     }
 
     /// Panics if recovery could not restore the store from the newest snapshot and the WAL.
@@ -539,7 +564,6 @@ impl Site {
         let cx = &mut io.cx(store, replica);
         if cx.replica.is_unloaded() {
             // The other work needs the keys, and the arriving snapshot needs the whole WAL.
-            snapshots.reload_if_due(cx);
             return membership.dial(peers, &election.links, cx);
         }
         snapshots.rejoin.tick(others, peers, cx);

@@ -40,7 +40,7 @@ pub(crate) struct Rejoin {
     is_merging: bool,
 }
 
-/// The exchange of snapshots on the latest link to one peer.
+/// The exchange of snapshots with one peer. A new link resets it, unless the sites have diverged.
 #[derive(Default)]
 struct Negotiation {
     /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
@@ -119,6 +119,18 @@ impl Rejoin {
 
     pub(super) const fn end_merge(&mut self) {
         self.is_merging = false;
+    }
+
+    /// Drops the data that was set aside, because the site reloads it from its data directory.
+    pub(super) fn abort_merge(&mut self) {
+        self.unmerged = None;
+        self.is_merging = false;
+    }
+
+    /// Returns true if this site has refused a snapshot of `name`, and would refuse a newer one too.
+    pub(crate) fn has_refused(&self, name: NodeName) -> bool {
+        let refused = self.links.get(&name).and_then(|link| link.refused.as_ref());
+        refused.is_some_and(|refused| refused.ours.is_some())
     }
 
     /// Records that a site's snapshot has replaced the content.

@@ -276,6 +276,13 @@ impl Store {
         self.on_flush();
     }
 
+    /// Drops another store, and leaves its keys to the host of this one, like other large content that was removed.
+    pub fn free_later(&mut self, mut other: Self) {
+        if let Some(keys) = other.keys.take_all() {
+            self.keys.free_later(keys);
+        }
+    }
+
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Fails and changes nothing if the bytes cannot
     /// be decoded, or if there are too many incarnations. Other corruption goes undetected.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {

@@ -1,0 +1,239 @@
+//! Tests of sending and receiving snapshots.
+
+use quipu_store::{FORMAT, RESERVED};
+use serde_bytes::Bytes;
+
+use super::*;
+use crate::protocol::{RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, SnapshotPart};
+use crate::testing::{TestSite, store};
+use crate::{Input, Message, Settings, Wal};
+
+/// The format of a release that cannot resume a transfer.
+const OLD: u8 = RESUMABLE_SNAPSHOTS - 1;
+
+/// Gives paris a snapshot of tokyo.
+fn fill(paris: &mut TestSite) {
+    let mut tokyo = TestSite::new("tokyo");
+    tokyo.link_to("paris", 0);
+    paris.link_to("tokyo", 1);
+    (0..3).for_each(|_| paris.receive("tokyo", &tokyo.send("paris", usize::MAX)));
+    assert!(paris.is_loading());
+}
+
+/// A site that sends its snapshot to a new one.
+struct Joining {
+    paris: TestSite,
+    oslo: TestSite,
+}
+
+impl Joining {
+    /// Runs a transfer until its first keys have arrived. The new site's release has this format.
+    fn begin(format: u8) -> Self {
+        let settings = Settings {
+            cluster: None,
+            format,
+            ..Settings::new("oslo")
+        };
+        let mut sites = Self {
+            paris: TestSite::new("paris"),
+            oslo: TestSite::open(store("oslo", 1), settings, 8),
+        };
+        sites.paris.connect(&mut sites.oslo);
+        sites.paris.step(Input::Tick);
+        assert!((0..20).any(|_| {
+            sites.exchange();
+            sites
+                .oslo
+                .incoming_stores()
+                .any(|store| store.has(b"paris3"))
+        }));
+        sites
+    }
+
+    /// Lets each site fill its link once, and delivers all messages and their answers.
+    fn exchange(&mut self) {
+        let mut effects = self.oslo.step(Input::Writable("paris".into(), 100));
+        effects.extend(self.paris.step(Input::Writable("oslo".into(), 100)));
+        while !effects.is_empty() {
+            let Effect::Send(to, message) = effects.remove(0) else {
+                continue;
+            };
+            let (site, from) = if to == self.oslo.name() {
+                (&mut self.oslo, "paris")
+            } else {
+                (&mut self.paris, "oslo")
+            };
+            effects.extend(site.step_and_save(Input::Received(from.into(), &message)));
+        }
+    }
+
+    fn run(&mut self) {
+        (0..50).for_each(|_| self.exchange());
+    }
+
+    /// Ends the link, with a message on its way.
+    fn cut(&mut self) {
+        self.paris.send("oslo", 100);
+        self.paris.step(Input::Unlinked("oslo".into()));
+        self.oslo.step(Input::Unlinked("paris".into()));
+    }
+}
+
+/// After a `FLUSHALL` the keys are elsewhere, so the rest of the snapshot would not be the missing part.
+#[test]
+fn a_snapshot_begins_again_after_a_flush() {
+    for format in [OLD, FORMAT] {
+        let mut sites = Joining::begin(format);
+        sites.paris.call("FLUSHALL");
+        sites.run();
+        assert!(sites.oslo.store.has(RESERVED) && !sites.oslo.store.has(b"paris3"));
+    }
+}
+
+/// The new store orders its keys anew, so the rest of the snapshot would not be the missing part.
+#[test]
+fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
+    for format in [OLD, FORMAT] {
+        let mut sites = Joining::begin(format);
+        fill(&mut sites.paris);
+        // The site has the snapshot, and what only its own WAL had.
+        assert!(sites.paris.store.has(b"tokyo0") && sites.paris.store.has(b"paris0"));
+
+        if format == OLD {
+            let effects = sites.paris.step(Input::Writable("oslo".into(), 100));
+            assert!(matches!(effects[..], [Effect::Unlink(..)]));
+        } else {
+            sites.exchange();
+            assert!(!sites.oslo.is_receiving_snapshot());
+        }
+    }
+}
+
+#[test]
+fn a_transfer_resumes_with_the_writes_that_were_made_meanwhile() {
+    let mut sites = Joining::begin(FORMAT);
+    let copy = sites.oslo.incoming_stores().next().unwrap().id();
+    for key in 0..3 {
+        sites.cut();
+        sites.paris.call(&format!("DEL paris{key}"));
+        sites.paris.connect(&mut sites.oslo);
+        (0..2).for_each(|_| sites.exchange());
+    }
+
+    sites.run();
+    assert_eq!(sites.oslo.id(), copy);
+    assert!(sites.oslo.store.has(b"paris19") && !sites.oslo.store.has(b"paris0"));
+    assert_eq!(sites.paris.transfer_memory(), 0);
+}
+
+#[test]
+fn both_ends_free_a_transfer_that_does_not_resume() {
+    let mut sites = Joining::begin(FORMAT);
+    sites.cut();
+    for now in (0..=RESUME_TIMEOUT).step_by(1000) {
+        sites.paris.at(now).step(Input::Tick);
+        sites.oslo.at(now).step(Input::Tick);
+        let are_kept = [
+            sites.oslo.is_receiving_snapshot(),
+            sites.paris.transfer_memory() > 0,
+            sites.paris.peers.needed_by_linked() < WalOffset::MAX,
+        ];
+        assert_eq!(are_kept, [now < RESUME_TIMEOUT; 3], "at {now}");
+    }
+}
+
+#[test]
+fn a_sender_pauses_without_acknowledgements() {
+    let mut paris = TestSite::new("paris");
+    (0..1000).for_each(|key| _ = paris.call(&format!("SET k{key} {:050}", 0)));
+    paris.link_to("oslo", 0);
+    let sent = (0..1000)
+        .flat_map(|_| paris.send("oslo", 100))
+        .flatten()
+        .count();
+    assert!((3000..6000).contains(&sent), "{sent}");
+}
+
+#[test]
+fn a_snapshot_is_complete_only_once_its_results_are_durable_at_the_sender() {
+    let mut sites = Joining::begin(FORMAT);
+    sites.paris.wal.written = Some(WalOffset::ZERO);
+    sites.paris.cx().hold_back_results();
+    sites.run();
+    assert_eq!(sites.oslo.cluster(), 0);
+
+    sites.paris.wal.written = None;
+    sites.run();
+    assert_eq!(sites.oslo.cluster(), 1);
+}
+
+#[test]
+fn a_corrupt_transfer_does_not_resume() {
+    let mut paris = TestSite::new("paris");
+    let tokyo = paris.link_to("tokyo", 1).node;
+    let part = SnapshotPart {
+        transfer: 1,
+        offset: 0,
+        ends_record: true,
+        bytes: Bytes::new(b"\x02\x01?"),
+    };
+    let effects = paris.step(Input::Received(
+        tokyo,
+        &Message::SnapshotPart(part).encode(),
+    ));
+    assert!(matches!(effects.last(), Some(Effect::Unlink(..))));
+    assert!(!paris.is_receiving_snapshot());
+}
+
+#[test]
+fn a_received_snapshot_is_saved_at_a_new_position_although_the_wal_has_not_grown() {
+    let mut paris = TestSite::new("paris");
+    paris.cx().commit();
+    let before = paris.wal.end();
+    paris.step(Input::SnapshotSaved(before, Some(1)));
+    fill(&mut paris);
+    assert!(paris.snapshots.begun > Some(before));
+}
+
+/// The other site can have everything already.
+#[test]
+fn a_site_whose_wal_cannot_be_read_sends_all_content_once_and_goes_on() {
+    for has_all in [false, true] {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
+        paris.wal.corrupt = Some(0);
+        if has_all {
+            paris.cx().commit();
+            tokyo.learn(
+                paris
+                    .wal
+                    .memory
+                    .frames
+                    .iter()
+                    .map(|(frame, _)| frame.clone()),
+            );
+        }
+        paris.connect(&mut tokyo);
+        let mut messages = Vec::new();
+        for round in 1..20 {
+            if !has_all {
+                paris.call("INCR rounds");
+            }
+            tokyo.at(1000 * round);
+            // A site can have room again before it receives a message from the other one.
+            messages.extend(paris.at(1000 * round).tick_towards(&mut tokyo));
+            messages.extend(paris.tick_towards(&mut tokyo));
+            messages.extend(tokyo.tick_towards(&mut paris));
+        }
+        assert_eq!(
+            (paris.store.version(), tokyo.store.has(b"paris19")),
+            (tokyo.store.version(), true)
+        );
+        messages.retain(|message| {
+            matches!(
+                Message::decode(message),
+                Some(Message::SnapshotPart(SnapshotPart { offset: 0, .. }))
+            )
+        });
+        assert_eq!(messages.len(), 1);
+    }
+}
