@@ -1,36 +1,18 @@
 //! Rolling upgrades: the sites of a cluster get a new program, one at a time and while clients write.
 
+mod load;
+
 use std::ffi::OsStr;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_server::FORMAT;
 use quipu_testkit::{Site, program, temp_dir, tool, wait_for};
 
-use crate::run_then_stop;
+use crate::nats::Nats;
+use load::Load;
 
 /// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test old-upgrades`.
 const OLDEST_RELEASE: &str = "quipu-a41cb8c";
-
-/// Runs `change` while clients write at these sites. Returns the number of acknowledged writes.
-fn under_load(sites: [&Site; 2], change: impl FnOnce()) -> i64 {
-    let count = AtomicI64::new(0);
-    let is_over = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        for site in sites {
-            let mut client = site.client();
-            let count = &count;
-            let is_over = &is_over;
-            scope.spawn(move || {
-                while !is_over.load(Ordering::Relaxed) {
-                    assert!(client.call("INCR n").starts_with(':'));
-                    count.fetch_add(1, Ordering::Relaxed);
-                }
-            });
-        }
-        run_then_stop(&is_over, change);
-    });
-    count.into_inner()
-}
 
 fn writes_format(site: &Site, format: u8) -> bool {
     site.client()
@@ -39,13 +21,20 @@ fn writes_format(site: &Site, format: u8) -> bool {
 }
 
 /// Starts three sites of the release `previous`, and upgrades them one at a time, with one rollback on the way. Calls
-/// `check` before each restart.
-fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
-    let paris = Site::start_as(previous, "paris", "");
-    paris.client().call("INCRBY k 1");
+/// `check` before each restart. With `nats`, the sites replicate through its shared log.
+fn upgrade(
+    previous: &OsStr,
+    nats: Option<&Nats>,
+    load: fn(&[Site]) -> Load,
+    check: impl Fn(&[Site]),
+) -> Vec<Site> {
+    let log = nats.map(Nats::option);
+    let paris = Site::start_as(previous, "paris", log.as_deref().unwrap_or_default());
+    paris.client().until("INCRBY k 1", |reply| reply == ":1");
 
+    let options = log.unwrap_or_else(|| format!("--peer 127.0.0.1:{}", paris.port));
     let join = |name: &str| {
-        let site = Site::start_as(previous, name, &format!("--peer 127.0.0.1:{}", paris.port));
+        let site = Site::start_as(previous, name, &options);
         site.client()
             .until("EXISTS k", |reply| reply.starts_with(':'));
         site
@@ -53,7 +42,7 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
     let tokyo = join("tokyo");
     let oslo = join("oslo");
     let mut sites = vec![paris, tokyo, oslo];
-    let mut total = 0;
+    let load = load(&sites);
 
     let new = program();
     let new = new.as_os_str();
@@ -61,27 +50,36 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
         check(&sites);
 
         let mut changed = sites.remove(index);
-        total += under_load([&sites[0], &sites[1]], || {
+        load.run_during(&sites, || {
+            load.until_progress();
             changed.stop();
+            load.until_progress();
             changed.restart_as(release);
             changed.client().until("INFO replication", |info| {
-                info.matches("link=up").count() == 2
+                info.matches(",link=up").count() == 2
             });
+            // The format switches under load, after the last site.
+            if index == 2 {
+                until_newest_format(&changed);
+                sites.iter().for_each(until_newest_format);
+            }
+            load.until_progress();
         });
         sites.insert(index, changed);
-
-        for site in &sites {
-            site.client()
-                .until("GET n", |reply| reply == format!("\"{total}\""));
-        }
+        load.check(&sites);
     }
 
-    for site in &sites {
-        wait_for("the newest format", || {
-            writes_format(site, FORMAT).then_some(())
-        });
-    }
+    // Its directory now has both formats.
+    sites[2].stop();
+    sites[2].restart();
+    load.check(&sites);
     sites
+}
+
+fn until_newest_format(site: &Site) {
+    wait_for("the newest format", || {
+        writes_format(site, FORMAT).then_some(())
+    });
 }
 
 /// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, this is a rolling restart.
@@ -90,7 +88,7 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
 fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
     let was_older = AtomicBool::new(false);
-    let sites = upgrade(&previous, |sites| {
+    let sites = upgrade(&previous, None, Load::of_all_counts, |sites| {
         was_older.fetch_or(writes_format(&sites[0], 5), Ordering::Relaxed);
     });
     if was_older.into_inner() {
@@ -100,10 +98,17 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
+fn sites_on_a_shared_log_are_replaced_one_at_a_time_without_losing_a_write() {
+    let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
+    upgrade(&previous, Some(&Nats::start()), Load::of_all_counts, |_| {});
+}
+
+#[test]
 #[ignore = "run by the step old-upgrades"]
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDEST_RELEASE).into_os_string();
-    let mut sites = upgrade(&previous, |sites| {
+    let mut sites = upgrade(&previous, None, Load::of_increments, |sites| {
         assert!(
             sites
                 .iter()
