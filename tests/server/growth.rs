@@ -92,7 +92,7 @@ fn send_round(port: u16, round: u64) {
 
 /// Repeats a command, with its redirections, until its reply is the wanted one.
 #[track_caller]
-fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
+pub(crate) fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
     let mut reply = String::new();
     let result = quipu_testkit::try_wait_for(command, quipu_testkit::TIMEOUT, || {
         reply = cluster_call(port, command);
@@ -103,7 +103,7 @@ fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
 
 /// Waits until a field of `INFO cluster` has a value at the first process of a machine.
 #[track_caller]
-fn until_field(machine: &Machine, field: &str, value: &str) {
+pub(crate) fn until_field(machine: &Machine, field: &str, value: &str) {
     machine.client(0).until("INFO cluster", |info| {
         info.contains(&format!("{field}:{value}\\r"))
     });
@@ -111,7 +111,7 @@ fn until_field(machine: &Machine, field: &str, value: &str) {
 
 /// Runs `quipu` in the directory of a machine, and checks its exit code and a part of its output.
 #[track_caller]
-fn expect_exit(machine: &Machine, line: &str, code: i32, part: &str) {
+pub(crate) fn expect_exit(machine: &Machine, line: &str, code: i32, part: &str) {
     let (found, output) = run_quipu(&machine.dir, line);
     assert!(
         found == Some(code) && output.contains(part),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
 
-use quipu_testkit::{Ports, Process, SPEEDUP, program, root, temp_dir, tool_command};
+use quipu_testkit::{Ports, Process, SPEEDUP, program, root, temp_dir, tool, tool_command};
 
 /// The page's sites have consecutive ports from this one on.
 const FIRST_PORT: u16 = 7001;
@@ -36,7 +36,7 @@ fn script(first_port: u16) -> String {
 }
 
 #[test]
-#[ignore = "needs openssl and redis-cli"]
+#[ignore = "needs nats-server, openssl and redis-cli"]
 fn all_procedures_of_the_manual_work() {
     let dir = temp_dir();
     let ports = Ports::reserve(SITES);
@@ -45,7 +45,13 @@ fn all_procedures_of_the_manual_work() {
     fs::write(dir.path().join("procedures.sh"), script).unwrap();
 
     let programs = Path::new(&program()).parent().unwrap().to_owned();
-    let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
+    let nats = tool("nats-server");
+    let path = format!(
+        "{}:{}:{}",
+        programs.display(),
+        nats.parent().unwrap().display(),
+        env::var("PATH").unwrap()
+    );
     let mut bash = tool_command("bash");
     bash.arg("procedures.sh").current_dir(&dir);
     bash.env_clear().envs([SPEEDUP, ("PATH", path.as_str())]);

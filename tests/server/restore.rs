@@ -1,6 +1,12 @@
 //! `quipu restore`, and flags for one start that stay in the command line.
 
+#[cfg(target_os = "linux")]
+mod disk_space;
+mod ranges;
+
+use std::collections::BTreeMap;
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use quipu_testkit::{Site, temp_dir};
 
@@ -28,6 +34,22 @@ fn start_restored(original: &Site, name: &str, options: &str) -> Site {
     );
     expect_exit(original, &line, 0);
     Site::start_in(dir, name, "")
+}
+
+/// Returns all files under a directory, with their content.
+fn files_under(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for path in fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        if path.is_dir() {
+            files.extend(files_under(&path));
+        } else {
+            files.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    files
 }
 
 fn lose_disk(site: &mut Site) {
@@ -155,12 +177,37 @@ fn a_refused_restore_names_its_cause_and_leaves_nothing() {
             "already has a site named `tokyo`",
         ),
         ("saved --data new --rename (elected)", "invalid value"),
+        ("saved --data new --maxmemory 100", "would evict keys"),
+        ("saved --data new --skip-ranges 0", "has no range 0"),
         (". --data new", "not a data directory"),
         ("--data data", "required"),
     ] {
         let error = expect_exit(&paris, &format!("restore {arguments}"), 254);
         assert!(error.contains(cause), "{arguments}: {error}");
         assert_eq!(fs::read_dir(&paris.dir).unwrap().count(), 2);
+    }
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn the_flags_of_a_start_are_refused_like_a_restore_and_change_nothing() {
+    let other = Site::start("site129", "");
+    let paris = Site::join("paris", &other);
+    paris.until_member();
+    expect_exit(&paris, "backup saved --data data", 0);
+    let saved = paris.dir.path().join("saved");
+    let before = files_under(&saved);
+
+    for (options, cause) in [
+        ("--site site129 --rename", "already has a site named"),
+        ("--site site129 --beside", "already has a site named"),
+        ("--site site376 --rename", "the same stream IDs"),
+        ("--site site376 --beside", "the same stream IDs"),
+        ("--site site376", "the same stream IDs"),
+    ] {
+        let error = startup_error(&paris.dir, &format!("--data saved {options}"));
+        assert!(error.contains(cause), "{options}: {error}");
+        assert!(files_under(&saved) == before, "{options}");
     }
 }
 

@@ -264,7 +264,7 @@ fn run(
     server.borrow_mut().acl.renames = renames.into();
     settings::running::write_all(&mut server.borrow_mut(), &deferred)?;
     for opened in &opened {
-        local_tasks.block_on(&runtime, start::prepare(&server, opened))?;
+        start::prepare(&server, opened)?;
     }
 
     let long_names = server.borrow().shards.long_names();

@@ -364,6 +364,12 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     let backup = format!("backup {} --data data", dir.path().join("data").display());
     assert_eq!(run_quipu(&voters.sites[1].dir, &backup).0, Some(0));
 
+    let (_, output) = run_quipu(&dir, "restore data --data same-site");
+    assert!(
+        output.contains("has no vote until the other voters"),
+        "{output}"
+    );
+
     let alone = Site::start_in(dir, "tokyo", "--alone");
     assert_eq!(
         retry_while_loading(&mut alone.client(), "LPOP jobs"),

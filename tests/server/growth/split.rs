@@ -111,7 +111,7 @@ fn a_split_continues_from_each_state_that_a_kill_can_leave() {
     ledger.check(ann.port);
 }
 
-/// Starts two linked sites, and stops them so that ann has a round which bob lacks.
+/// Starts two linked sites, and stops them so that bob lacks a round, and a value that exceeds a message of NATS.
 fn unequal_sites() -> ([Machine; 2], Ledger) {
     let mut ann = Machine::start("--site ann");
     let mut bob = Machine::start(&format!("--site bob --peer 127.0.0.1:{}", ann.port));
@@ -120,13 +120,18 @@ fn unequal_sites() -> ([Machine; 2], Ledger) {
 
     bob.stop();
     ledger.add_round(ann.port);
+    let mut client = ann.client(0);
+    client
+        .try_send(&[["SET", "large", &"v".repeat(1_500_000)]])
+        .unwrap();
+    assert_eq!(client.reply(), "+OK");
     ann.stop();
     ([ann, bob], ledger)
 }
 
 #[test]
 #[ignore = "needs nats-server"]
-fn sites_are_split_only_with_the_same_writes() {
+fn sites_are_split_only_together_and_catch_up_first() {
     for is_one_machine in [true, false] {
         let nats = Nats::start();
         let (mut sites, mut ledger) = unequal_sites();
@@ -141,7 +146,10 @@ fn sites_are_split_only_with_the_same_writes() {
                 "bob may have writes",
             );
             (
-                format!("--ranges 2 --data {}/data", bob.dir.path().display()),
+                format!(
+                    "--ranges 2 --catch-up --data {}/data",
+                    bob.dir.path().display()
+                ),
                 &sites[..1],
             )
         } else {
@@ -153,20 +161,11 @@ fn sites_are_split_only_with_the_same_writes() {
             );
             (sharded.clone(), &sites[..])
         };
-        check_concurrently(machines, |machine| {
-            expect_exit(
-                machine,
-                &format!("split --data data {options}"),
-                254,
-                "ann has writes that bob lacks",
-            );
-        });
-        check_concurrently(machines, |machine| {
-            split(machine, &format!("{options} --catch-up"));
-        });
+        check_concurrently(machines, |machine| split(machine, &options));
 
         sites[1].restart_with(&format!("--site bob {sharded}"));
         ledger.check_values(sites[1].port);
+        assert_eq!(cluster_call(sites[1].port, "STRLEN large"), ":1500000");
         sites[0].restart_with(&format!("--site ann {sharded}"));
         for site in &sites {
             ledger.check(site.port);
@@ -196,7 +195,12 @@ fn a_server_with_the_old_layout_cannot_rejoin() {
         254,
         "does not have the data",
     );
-    split(&ann, &new);
+    expect_exit(
+        &ann,
+        &format!("split --data data {new}"),
+        0,
+        "The old ranges 2 are not split yet",
+    );
     expect_refused_start(&ann, &format!("--data data {new}"), "the old ranges 2");
     split(&bob, &new);
 
@@ -286,6 +290,48 @@ fn an_elected_home_with_a_witness_fails_over_after_a_split() {
         !reply.starts_with('-')
     });
     assert!(token(bob.port, "{foo}next") > first_token);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn servers_with_locks_are_split_after_a_simultaneous_stop() {
+    for failover in ["", "--failover"] {
+        let nats = Nats::start();
+        let log = nats.option();
+        let machines = ["ann", "bob", "cem"].map(|name| {
+            let machine = Machine::start(&format!("--site {name} --ranges 3 {failover} {log}"));
+            until_field(&machine, "ranges_caught_up", "0,1,2");
+            machine
+        });
+        for key in KEYS {
+            until_reply(
+                machines[0].port,
+                &format!("SET {key} me NX EX 3600"),
+                |reply| !reply.starts_with('-'),
+            );
+        }
+
+        check_concurrently(&machines, |machine| {
+            assert_eq!(machine.process.stop(), Some(0));
+        });
+        check_concurrently(&machines, |machine| {
+            split(machine, &format!("--ranges 6 {log}"));
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_split_is_refused_if_no_machine_has_some_range() {
+    let nats = Nats::start();
+    let mut ann = Machine::holding(&nats, "ann", "0-1");
+    until_field(&ann, "ranges_caught_up", "0,1");
+    ann.stop();
+
+    let line = format!("split --data data --ranges 6 {}", nats.option());
+    expect_exit(&ann, &line, 254, "have the ranges 2:");
+    ann.restart();
+    until_field(&ann, "ranges_caught_up", "0,1");
 }
 
 fn expect_elected(port: u16) {

@@ -1,13 +1,14 @@
 //! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
 //!
 //! - `survey.rs` collects the answers of the sites.
-//! - `races.rs`, `ranges.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
+//! - `races.rs`, `ranges.rs`, `restores.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
 //! - `report.rs` has the findings, and formats them.
 
 mod health;
 mod races;
 mod ranges;
 mod report;
+mod restores;
 mod settings;
 mod survey;
 #[cfg(test)]
@@ -20,6 +21,7 @@ pub use survey::Survey;
 pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
     let findings = [
         ranges::check(survey),
+        restores::check(survey),
         health::check(survey),
         races::check(survey, ignored),
         settings::check(survey),

@@ -14,6 +14,7 @@ mod processes;
 use std::process::ExitCode;
 use std::rc::Rc;
 
+use quipu_server::offline::prepare_start;
 use quipu_server::{Config, Level, Ready, check_layout, plan_ranges, serve};
 
 pub use error::ServiceError;
@@ -45,6 +46,10 @@ pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError
     if config.level <= Level::Notice {
         messages.write(Level::Notice, &notes.join("\n"));
     }
+    if !plan::is_child() {
+        messages.write(Level::Warning, &prepare_start(&config)?.join("\n"));
+    }
+
     // With several processes, the parent returns in the `match` below, so only workers get past it.
     let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
     let config = match plan {

@@ -7,17 +7,16 @@ use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
 use quipu_store::{Mode, Store, Version, presets};
 
-use super::stop;
 use crate::clock;
 use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
 use crate::logging::Logger;
 use crate::offline::check_finished;
-use crate::server::{ServerHandle, ShardHandle, Shards};
+use crate::server::{ServerHandle, Shards};
 use crate::shard::saves::foreign_dump;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
-use crate::storage::recovery::{Recovered, WITNESS, recover, save_name};
+use crate::storage::recovery::{Recovered, WITNESS, recover};
 use crate::storage::start_flags::StartFlags;
 
 /// The minimum growth of the WAL, in bytes, after which a snapshot is made.
@@ -33,10 +32,6 @@ const CHUNK: usize = 256 << 10;
 pub(crate) struct OpenedShard {
     pub(crate) range: u16,
     pub(crate) effects: NetworkEffects,
-    /// True if the site replaces the directory's previous site (`--rename`). [`prepare`] then saves the new name.
-    is_renamed: bool,
-    /// The flags that [`prepare`] must record once the site has durably left its cluster (`--alone`).
-    unrecorded: Option<StartFlags>,
     /// True if the client port serves Prometheus metrics to other machines.
     pub(crate) has_open_metrics: bool,
 }
@@ -67,8 +62,7 @@ pub(crate) fn open_all(
     Ok(Shards::new(shards).zip(Some(opened)))
 }
 
-/// Recovers the shard of a range, or of all keys, from its directory. Applies `--alone` and `--rename`, and adds
-/// operator messages to `notes`.
+/// Recovers the shard of a range, or of all keys, from its directory. Adds operator messages to `notes`.
 pub(crate) fn open(
     config: &Config,
     port: u16,
@@ -79,7 +73,6 @@ pub(crate) fn open(
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
     check_finished(&directory)?;
-    let flags = StartFlags::read(&directory);
     let Recovered {
         mut content,
         wal,
@@ -111,16 +104,7 @@ pub(crate) fn open(
         site.set_metadata(WITNESS, b"1");
     }
 
-    // A restored backup may list no other members although sites have joined since, so `--alone` applies to it too.
-    let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
-    let has_others = site.members().len() > 1;
-    let leaves = (is_restored || has_others) && flags.leaves(config, has_others)?;
-    notes.extend(flags.warnings(config));
-    if leaves {
-        site.leave(fastrand::u64(1..));
-    } else {
-        flags.record(config)?;
-    }
+    StartFlags::read(&directory).record(config)?;
 
     if let Some(previous_name) = &previous_name {
         let was_member = site
@@ -128,22 +112,16 @@ pub(crate) fn open(
             .contains_key(NodeName::new(previous_name).as_str());
         if was_member && config.previous_site == PreviousSite::StaysWithWarning {
             notes.push(format!(
-                "the data directory belongs to {previous_name}, which stays a member: --rename replaces it with {name}, --beside keeps both"
+                "the data directory belongs to {previous_name}, which stays a member: if {name} replaces it, run `quipu forget {previous_name}`"
             ));
         }
-    }
-
-    let renamed = previous_name.filter(|_| config.previous_site == PreviousSite::Leaves);
-    if let Some(previous_name) = &renamed {
-        // The result can be ignored, because the previous site cannot be linked yet.
-        let _ = site.forget(previous_name);
     }
 
     if is_new && !site.is_loading() {
         // A directory is *behind* if it may lack changes that other sites have. That is impossible for the site that
         // bootstraps a cluster.
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
-    } else if is_behind && !leaves {
+    } else if is_behind {
         site.mark_behind();
     }
 
@@ -153,8 +131,6 @@ pub(crate) fn open(
     let opened = OpenedShard {
         range,
         effects,
-        is_renamed: renamed.is_some(),
-        unrecorded: leaves.then_some(flags),
         has_open_metrics,
     };
     Ok((shard, opened))
@@ -177,21 +153,8 @@ fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), Sta
     Err(StartError::Setting("witness".to_owned(), reason))
 }
 
-/// Finishes the start of a shard, before the first client connects: saves the name of a renamed site, runs the first
-/// tick, and loads the configured users.
-pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
-    let shard = ShardHandle::new(server, opened.range);
-    if let Some(flags) = &opened.unrecorded {
-        stop::sync_wal(&shard).await?;
-        flags.record(&shard.global().config)?;
-    }
-    if opened.is_renamed {
-        stop::sync_wal(&shard).await?;
-        if let Ok(shard) = shard.get() {
-            save_name(shard.directory(), shard.host.site.name().as_str())?;
-        }
-    }
-
+/// Finishes the start of a shard, before the first client connects: runs the first tick, and loads the configured users.
+pub(crate) fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
     // Some changes of the WAL are only applied now. Clients must find them.
     let mut server = server.borrow_mut();
     server.tick(opened.range);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use quipu_site::data_dir::CopyError;
 
 use crate::error::StartError;
+use crate::logging::megabytes;
 
 /// The reason why a backup, its verification, a restore or a repair has failed.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +52,35 @@ pub enum OfflineError {
         "`{0}` is the directory of a witness, which has no data: start a new witness with an empty directory"
     )]
     Witness(PathBuf),
+    #[error(
+        "not enough disk space for {purpose}: `{path}` needs {}, and has {} free; free some space, or use another disk",
+        megabytes(*needed),
+        megabytes(*free)
+    )]
+    NoSpace {
+        path: PathBuf,
+        purpose: &'static str,
+        needed: u64,
+        free: u64,
+    },
+    #[error(
+        "not enough memory to load `{path}`: the data needs more than the {} that this machine can spare; use a machine \
+         or a container with more memory",
+        megabytes(*limit)
+    )]
+    NoMemory { path: PathBuf, limit: u64 },
+    #[error(
+        "the data needs {} of memory, so a server with a maxmemory of {} would evict keys or refuse writes: raise its limit",
+        megabytes(*needed),
+        megabytes(*limit)
+    )]
+    ExceedsMaxMemory { needed: u64, limit: u64 },
+    #[error("--skip-ranges: the backup's cluster has no range {0}")]
+    NoSuchRange(u16),
+    #[error(
+        "--skip-ranges leaves nothing to restore: start this server with an empty directory, and its ranges in --hold"
+    )]
+    AllSkipped,
 }
 
 impl OfflineError {

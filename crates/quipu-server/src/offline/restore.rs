@@ -1,23 +1,47 @@
 //! Preparing a data directory from a backup or a copy, so that a server starts from it with its usual settings.
+//!
+//! A restore loads and checks all shards before it changes the first one, so a refusal changes nothing.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
 
-use quipu_site::data_dir::{CopyStep, Restore, RestorePlan, RestoredSite};
+use quipu_crdt::NodeName;
+use quipu_site::data_dir::{CopyStep, Restore, RestorePlan, RestoredSite, snapshot_size};
 
-use super::backup::verify;
+use super::backup::verify_locked;
 use super::checksums;
+use super::coverage::RangeCoverage;
 use super::error::{OfflineError, unusable};
+use super::resources::{MemoryLimit, SHARD_OVERHEAD, check_disk};
 use super::source::{SourceDir, copy_if_present};
 use super::target::TargetDir;
 use crate::clock;
 use crate::error::StartError;
+use crate::metrics::process::allocated;
 use crate::storage::files::Directory;
-use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock};
+use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock, save_name};
 use crate::storage::start_flags;
 
 /// The files that a backup omits, and that a moved directory keeps.
 pub(crate) const MOVED_FILES: [&str; 4] =
     [ORPHANS, "unreported-messages", "replicaof", "open-metrics"];
+
+/// The arguments of a restore.
+pub struct RestoreRequest<'a> {
+    /// The backup. Without one, the files in `data` are prepared in place.
+    pub backup: Option<&'a Path>,
+    /// The data directory. It must be empty if there is a backup.
+    pub data: &'a Path,
+    /// The changes to the site and its cluster.
+    pub plan: RestorePlan,
+    /// The ranges of the backup that the server fetches from the shared log instead.
+    pub skipped_ranges: &'a [u16],
+    /// The memory into which the data must fit, in bytes, or 0 for no limit.
+    pub max_memory: u64,
+    /// A function that returns the allocated memory in bytes.
+    pub allocated: Option<fn() -> u64>,
+}
 
 /// The result of a restore.
 #[derive(Clone, Debug, Default)]
@@ -26,34 +50,37 @@ pub struct Restored {
     pub site: String,
     /// The number of keys, including those that have expired since the backup.
     pub keys: usize,
+    /// The memory that the data takes, in bytes.
+    pub memory: u64,
+    /// The restored ranges.
+    pub coverage: RangeCoverage,
+    /// Messages about what else the server needs.
+    pub notes: Vec<String>,
 }
 
-/// Fills the empty directory `data` from `backup`, and prepares it as the plan says. Without a backup, it prepares the
-/// files that `data` has. It verifies all checksums first, and loads one shard at a time into memory.
+/// Fills a data directory from a backup, and prepares it as the plan says. It verifies all checksums first, and needs as
+/// much memory as the server.
 ///
 /// # Errors
-/// [`OfflineError`] if a directory is damaged or in use, the plan does not fit the data, or a file access fails.
+/// [`OfflineError`] if a directory is damaged or in use, the plan does not fit the data, disk space or memory is
+/// lacking, or a file access fails.
 pub fn restore(
-    backup: Option<&Path>,
-    data: &Path,
-    plan: &RestorePlan,
+    request: &RestoreRequest<'_>,
     progress: &mut dyn FnMut(CopyStep),
 ) -> Result<Restored, OfflineError> {
-    let Some(backup) = backup else {
-        verify(data, progress)?;
-        let source = SourceDir::open(data)?;
-        let locks: Result<Vec<_>, _> = source.shards().iter().map(|dir| lock(dir)).collect();
-        let _locks = locks?;
-        return prepare(&source, data, plan, progress);
+    let Some(backup) = request.backup else {
+        return PendingRestore::in_place(request, progress)?.apply();
     };
 
-    let source = SourceDir::open_finished(backup)?;
+    let mut source = SourceDir::open_finished(backup)?;
     let _locks = source.lock()?;
-    let target = TargetDir::create(data)?;
+    let target = TargetDir::create(request.data)?;
     checksums::verify(&source, progress)?;
+    let empty_ranges = source.skip_ranges(request.skipped_ranges)?;
+    check_disk(&target.path, source.size()?, "a copy of the backup")?;
     source.copy_to(&target.path, progress)?;
 
-    if plan.has_moved {
+    if request.plan.has_moved {
         for (from, to) in source.shards().iter().zip(&source.shards_in(&target.path)) {
             for name in MOVED_FILES {
                 copy_if_present(from, to, name)?;
@@ -61,58 +88,237 @@ pub fn restore(
         }
     }
 
-    let restored = prepare(&source, &target.path, plan, progress)?;
+    progress(CopyStep::Loading);
+    let restored = PendingRestore::load(&source, &target.path, empty_ranges, request)?.apply()?;
     target.finish()?;
     Ok(restored)
 }
 
-/// Carries out the plan for each shard in `root`, which is the source or a copy of it.
-fn prepare(
-    source: &SourceDir<'_>,
-    root: &Path,
-    plan: &RestorePlan,
-    progress: &mut dyn FnMut(CopyStep),
-) -> Result<Restored, OfflineError> {
-    progress(CopyStep::Loading);
-    let mut restored = Restored::default();
-    for (from, dir) in source.shards().iter().zip(&source.shards_in(root)) {
-        let files = Directory(dir.clone());
-        let restore = Restore::load(&files, plan, fastrand::u64(1..))
-            .map_err(|error| StartError::Directory(from.clone(), error))?;
-        check(&restore, plan, from)?;
-        restore.name().clone_into(&mut restored.site);
-        restored.keys += restore.store().len();
-
-        if !plan.has_moved {
-            drop_copied_orphans(&files).map_err(unusable(dir))?;
-        }
-        restore
-            .apply(clock::wall())
-            .map_err(|error| OfflineError::of_copy(error, from, dir))?;
-        start_flags::record_restore(&files, plan.is_new_cluster).map_err(unusable(dir))?;
-    }
-    Ok(restored)
+/// A directory whose shards are loaded, and not changed yet.
+pub(super) struct PendingRestore {
+    root: PathBuf,
+    shards: Vec<LoadedShard>,
+    /// The directories of the ranges that the server holds, and must fetch.
+    empty_ranges: Vec<String>,
+    coverage: RangeCoverage,
+    memory: u64,
+    locks: Vec<File>,
+    /// The shards that have no lock file. Creating one would end the validity of a backup's checksums.
+    unlocked: Vec<PathBuf>,
 }
 
-/// Fails if the plan does not fit the data of the directory `from`.
-fn check(
-    restore: &Restore<'_, Directory>,
-    plan: &RestorePlan,
-    from: &Path,
-) -> Result<(), OfflineError> {
-    let changes_members = plan.is_new_cluster || plan.site != RestoredSite::Same;
-    if changes_members && restore.store().reserved_field(WITNESS).is_some() {
-        Err(OfflineError::Witness(from.to_owned()))
-    } else if changes_members && !restore.has_cluster() {
-        Err(OfflineError::NoData(from.to_owned()))
-    } else if restore.is_name_taken() {
-        Err(OfflineError::NameTaken(restore.name().to_owned()))
-    } else if let Some(other) = restore.colliding_site() {
-        Err(OfflineError::NamesCollide(
-            restore.name().to_owned(),
-            other.to_string(),
-        ))
-    } else {
-        Ok(())
+/// A range, or all keys of an unsharded server.
+pub(super) struct LoadedShard {
+    /// The directory that errors name: `files`, or the one from which it was copied.
+    origin: PathBuf,
+    files: Directory,
+    restore: Restore<Directory>,
+}
+
+impl PendingRestore {
+    /// Locks, verifies and loads the files that the data directory has.
+    pub(super) fn in_place(
+        request: &RestoreRequest<'_>,
+        progress: &mut dyn FnMut(CopyStep),
+    ) -> Result<Self, OfflineError> {
+        let mut source = SourceDir::open_finished(request.data)?;
+        let mut unlocked = source.shards();
+        unlocked.retain(|dir| !dir.join("lock").exists());
+        let locks = source.lock_exclusively()?;
+        verify_locked(&source, progress)?;
+        let empty_ranges = source.skip_ranges(&[])?;
+
+        progress(CopyStep::Loading);
+        let loaded = Self::load(&source, request.data, empty_ranges, request)?;
+        Ok(Self {
+            locks,
+            unlocked,
+            ..loaded
+        })
+    }
+
+    /// Loads each shard in `root`, which is the source or a copy of it.
+    fn load(
+        source: &SourceDir<'_>,
+        root: &Path,
+        empty_ranges: Vec<String>,
+        request: &RestoreRequest<'_>,
+    ) -> Result<Self, OfflineError> {
+        let before = allocated(request.allocated);
+        let directories = source.shards().into_iter().zip(source.shards_in(root));
+        let shards = directories
+            .map(|(origin, dir)| LoadedShard::load(origin, dir, &request.plan))
+            .collect::<Result<_, _>>()?;
+
+        let memory = allocated(request.allocated).saturating_sub(before);
+        if (1..memory).contains(&request.max_memory) {
+            return Err(OfflineError::ExceedsMaxMemory {
+                needed: memory,
+                limit: request.max_memory,
+            });
+        }
+        Ok(Self {
+            root: root.to_owned(),
+            shards,
+            empty_ranges,
+            coverage: source.coverage(),
+            memory,
+            locks: Vec::new(),
+            unlocked: Vec::new(),
+        })
+    }
+
+    /// Takes the new cluster out of the plan.
+    pub(super) fn stay_in_cluster(&mut self) {
+        for shard in &mut self.shards {
+            shard.restore.stay_in_cluster();
+        }
+    }
+
+    /// Checks the state that the plan will leave, and then carries it out.
+    pub(super) fn apply(mut self) -> Result<Restored, OfflineError> {
+        self.shards.iter().try_for_each(LoadedShard::check)?;
+        let notes = [self.check_space()?, self.majority_note()?];
+        for dir in &self.unlocked {
+            // Otherwise a server has run since the load.
+            if dir.join("lock").exists() {
+                return Err(StartError::InUse(self.root).into());
+            }
+            self.locks.push(lock(dir)?);
+        }
+
+        let mut restored = Restored {
+            memory: self.memory,
+            coverage: self.coverage,
+            notes: notes.into_iter().flatten().collect(),
+            ..Restored::default()
+        };
+        for shard in self.shards {
+            shard.restore.name().clone_into(&mut restored.site);
+            restored.keys += shard.restore.store().len();
+            shard.apply()?;
+        }
+
+        for name in &self.empty_ranges {
+            let dir = self.root.join(name);
+            fs::create_dir_all(&dir).map_err(unusable(&dir))?;
+            save_name(&dir, &restored.site)?;
+        }
+        Ok(restored)
+    }
+
+    pub(super) fn has_other_members(&self) -> bool {
+        self.shards
+            .iter()
+            .any(|shard| shard.restore.has_other_members())
+    }
+
+    /// Fails if the changes do not fit on the disk. Returns a note if only the server's next snapshot does not, because
+    /// that server can still be read.
+    fn check_space(&self) -> Result<Option<String>, OfflineError> {
+        let mut changes = 0;
+        let mut snapshots = 0;
+        for LoadedShard { restore, .. } in &self.shards {
+            let size = snapshot_size(restore.store());
+            snapshots += size;
+            changes += SHARD_OVERHEAD
+                + if restore.plan().is_new_cluster {
+                    size
+                } else {
+                    0
+                };
+        }
+
+        check_disk(&self.root, changes, "the restore")?;
+        let shortage = check_disk(&self.root, snapshots, "its next snapshot").err();
+        Ok(shortage.map(|error| format!("the server will refuse writes, because it has {error}")))
+    }
+
+    /// Returns a note if the site loses its vote. Only the running cluster knows whether the other voters are up.
+    fn majority_note(&self) -> Result<Option<String>, OfflineError> {
+        let mut voters = BTreeSet::new();
+        for shard in &self.shards {
+            let remaining = shard
+                .restore
+                .remaining_voters()
+                .map_err(unusable(&shard.origin))?;
+            voters.extend(remaining.iter().flatten().map(NodeName::to_string));
+        }
+
+        let names = Vec::from_iter(voters).join(", ");
+        Ok((!names.is_empty()).then(|| {
+            format!(
+                "the site has no vote until the other voters ({names}) form a majority without it: if their directories \
+                 are lost too, run `quipu restore --new-cluster`"
+            )
+        }))
+    }
+}
+
+impl LoadedShard {
+    pub(super) fn load(
+        origin: PathBuf,
+        dir: PathBuf,
+        plan: &RestorePlan,
+    ) -> Result<Self, OfflineError> {
+        let files = Directory(dir);
+        let restore = MemoryLimit::of_machine().load(&files, &origin, |reader| {
+            Restore::load(files.clone(), reader, plan.clone(), fastrand::u64(1..))
+        })?;
+        Ok(Self {
+            origin,
+            files,
+            restore,
+        })
+    }
+
+    /// Fails if the site's new name would generate the stream IDs of another site.
+    pub(super) fn check_stream_ids(&self) -> Result<(), OfflineError> {
+        match self.restore.colliding_site() {
+            Some(other) => Err(OfflineError::NamesCollide(
+                self.restore.name().to_owned(),
+                other.to_string(),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the plan does not fit the data.
+    fn check(&self) -> Result<(), OfflineError> {
+        let Self {
+            origin, restore, ..
+        } = self;
+        let changes_members =
+            restore.plan().is_new_cluster || restore.plan().site != RestoredSite::Same;
+        if changes_members && restore.store().reserved_field(WITNESS).is_some() {
+            Err(OfflineError::Witness(origin.clone()))
+        } else if changes_members && !restore.has_cluster() {
+            Err(OfflineError::NoData(origin.clone()))
+        } else if restore.is_name_taken() {
+            Err(OfflineError::NameTaken(restore.name().to_owned()))
+        } else {
+            self.check_stream_ids()
+        }
+    }
+
+    fn apply(self) -> Result<(), OfflineError> {
+        let Self {
+            origin,
+            files,
+            restore,
+        } = self;
+        let RestorePlan {
+            is_new_cluster,
+            has_moved,
+            ..
+        } = *restore.plan();
+        if !has_moved {
+            drop_copied_orphans(&files).map_err(unusable(&files.0))?;
+        }
+
+        restore
+            .apply(clock::wall())
+            .map_err(|error| OfflineError::of_copy(error, &origin, &files.0))?;
+        start_flags::record_restore(&files, is_new_cluster).map_err(unusable(&files.0))
     }
 }

@@ -7,11 +7,14 @@ use std::path::{Path, PathBuf};
 use quipu_site::data_dir::{self, CopyStep, Files};
 use rustix::fs::{FlockOperation, flock};
 
+use super::coverage::RangeCoverage;
 use super::error::{OfflineError, unusable};
+use super::resources::SHARD_OVERHEAD;
 use super::target::check_finished;
 use crate::config::holding::parse_directory_name;
 use crate::error::StartError;
 use crate::storage::files::Directory;
+use crate::storage::loading::bytes_to_load;
 use crate::storage::ranges::ASSIGNED;
 use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
@@ -58,6 +61,54 @@ impl<'a> SourceDir<'a> {
         self.ranges.iter().map(|range| root.join(range)).collect()
     }
 
+    /// Returns the ranges with data. The directory of a range that its server was still fetching has none.
+    pub(super) fn coverage(&self) -> RangeCoverage {
+        let mut coverage = RangeCoverage::default();
+        for name in &self.ranges {
+            if let Some((range, count)) = parse_directory_name(name) {
+                coverage.total = count;
+                if bytes_to_load(&self.path.join(name)) > 0 {
+                    coverage.present.push(range);
+                }
+            }
+        }
+        coverage.present.sort_unstable();
+        coverage
+    }
+
+    /// Leaves out the ranges in `skipped` and those without data, and returns the names of their directories.
+    pub(super) fn skip_ranges(&mut self, skipped: &[u16]) -> Result<Vec<String>, OfflineError> {
+        let RangeCoverage { total, mut present } = self.coverage();
+        if let Some(range) = skipped.iter().find(|range| **range >= total) {
+            return Err(OfflineError::NoSuchRange(*range));
+        }
+
+        present.retain(|range| !skipped.contains(range));
+        if total > 0 && present.is_empty() {
+            return Err(match skipped {
+                [] => OfflineError::NoData(self.path.to_owned()),
+                _ => OfflineError::AllSkipped,
+            });
+        }
+
+        let is_left_out = |name: &mut String| {
+            parse_directory_name(name).is_some_and(|(range, _)| !present.contains(&range))
+        };
+        Ok(self.ranges.extract_if(.., is_left_out).collect())
+    }
+
+    /// Returns the disk space that a copy takes, in bytes.
+    pub(super) fn size(&self) -> Result<u64, OfflineError> {
+        let mut size = 0;
+        for dir in self.shards() {
+            // A running server may delete a file at any time.
+            let size_of = |name: String| fs::metadata(dir.join(name)).map_or(0, |file| file.len());
+            let files = list(&dir)?.into_iter().filter(|name| is_data_file(name));
+            size += SHARD_OVERHEAD + files.map(size_of).sum::<u64>();
+        }
+        Ok(size)
+    }
+
     /// Returns true if a server or a restore has used the directory.
     pub(super) fn was_served(&self) -> bool {
         self.shards().iter().any(|dir| dir.join("lock").exists())
@@ -66,14 +117,22 @@ impl<'a> SourceDir<'a> {
     /// Fails if a server uses the directory, and otherwise keeps servers out until the result is dropped. It creates no
     /// lock file, because a backup can be read-only.
     pub(super) fn lock(&self) -> Result<Vec<File>, OfflineError> {
+        self.lock_as(FlockOperation::NonBlockingLockShared)
+    }
+
+    /// Like [`Self::lock`], but also keeps other commands out.
+    pub(super) fn lock_exclusively(&self) -> Result<Vec<File>, OfflineError> {
+        self.lock_as(FlockOperation::NonBlockingLockExclusive)
+    }
+
+    fn lock_as(&self, operation: FlockOperation) -> Result<Vec<File>, OfflineError> {
         let mut locks = Vec::new();
         for dir in self.shards() {
             let file = match File::open(dir.join("lock")) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 file => file.map_err(unusable(&dir))?,
             };
-            flock(&file, FlockOperation::NonBlockingLockShared)
-                .map_err(|_| StartError::InUse(self.path.to_owned()))?;
+            flock(&file, operation).map_err(|_| StartError::InUse(self.path.to_owned()))?;
             locks.push(file);
         }
         Ok(locks)

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use quipu_crdt::Lattice;
 use quipu_site::Site;
-use quipu_site::data_dir::{Files, SplitChild, SplitParent, is_original};
+use quipu_site::data_dir::{Files, SplitChild, SplitParent, is_original, snapshot_size};
 use quipu_site::ownership::children;
 use quipu_store::{OUTBOX_PREFIX, SOLD_SUFFIX, Ttl, Version};
 use rustix::fs::{FlockOperation, flock};
@@ -24,7 +24,7 @@ use super::error::{SplitError, unusable};
 use super::parallel::map_in_parallel;
 use crate::config::holding::{directory_name, parse_directory_name};
 use crate::config::service::MAX_RANGES;
-use crate::error::StartError;
+use crate::offline::resources::{MemoryLimit, SHARD_OVERHEAD, check_disk, share_disk};
 use crate::offline::{MOVED_FILES, OfflineError, check_finished, copy_if_present, is_written};
 use crate::slots::{Range, slot};
 use crate::storage::files::Directory;
@@ -42,6 +42,21 @@ pub(crate) fn has_inherited_outboxes(site: &Site) -> bool {
         .metadata(OUTBOXES_UNTIL)
         .and_then(|bytes| bytes.first_chunk().copied());
     until.is_some_and(|until| site.now() <= u64::from_be_bytes(until))
+}
+
+/// Fails unless each disk has room for the children of all its directories. Once the parents are retired, a lack of
+/// space would keep the cluster down.
+pub(super) fn check_space(directories: &[SplitDir]) -> Result<(), OfflineError> {
+    directories.iter().try_for_each(|SplitDir { path, .. }| {
+        let neighbours = directories
+            .iter()
+            .filter(|other| share_disk(path, &other.path));
+        check_disk(
+            path,
+            neighbours.map(SplitDir::needed_space).sum(),
+            "the new ranges",
+        )
+    })
 }
 
 /// A data directory that a split has locked.
@@ -65,6 +80,9 @@ pub(super) struct ParentRange {
     pub(super) data: SplitParent<Directory>,
     /// The changes that its shared log has.
     pub(super) in_shared_log: Version,
+    /// The size of a snapshot in bytes, and the end of the WAL, before it has caught up.
+    snapshot_size: u64,
+    loaded_until: u64,
     _lock: File,
 }
 
@@ -149,6 +167,7 @@ impl SplitDir {
         plan: &SplitPlan<'_>,
         notes: &mut Vec<String>,
     ) -> Result<(), SplitError> {
+        debug_assert!(!self.needs_agreement(), "the members have not agreed");
         for parent in &mut self.parents {
             if parent.is_member()
                 && !is_original(&Directory(parent.path.clone())).map_err(unusable(&parent.path))?
@@ -200,6 +219,11 @@ impl SplitDir {
             .and_then(|()| DataRoot::read(&self.path));
         let ranges = root.map_err(unusable(&self.path))?.ranges();
 
+        debug_assert!(
+            self.parents.is_empty() || self.children().eq(ranges.iter().copied()),
+            "the children must have exactly the slots of their parents"
+        );
+
         // Freeing each key takes long, and the process ends anyway.
         self.parents
             .into_iter()
@@ -243,6 +267,31 @@ impl SplitDir {
                     && !data.has_unapplied_writes(),
             }
         })
+    }
+
+    /// Returns the numbers of the children, ascending.
+    fn children(&self) -> impl Iterator<Item = u16> {
+        self.parents
+            .iter()
+            .flat_map(|parent| children(parent.number, parent.count, self.to))
+    }
+
+    /// Estimates the size of the children in bytes. It is 0 for an interrupted split, which can only continue.
+    fn needed_space(&self) -> u64 {
+        if self.unfinished().exists() {
+            return 0;
+        }
+        let size_of = |parent: &ParentRange| {
+            let store = parent.data.store();
+            let metadata = store
+                .reserved_pairs()
+                .map(|(field, value)| field.len() + value.len());
+            let of_each =
+                SHARD_OVERHEAD + (store.snapshot_head().len() + metadata.sum::<usize>()) as u64;
+            let received = parent.data.wal_end() - parent.loaded_until;
+            parent.snapshot_size + received + of_each * u64::from(self.to / parent.count.max(1))
+        };
+        self.parents.iter().map(size_of).sum()
     }
 
     fn replace_parents(&self) -> io::Result<()> {
@@ -296,8 +345,10 @@ impl SplitDir {
 impl ParentRange {
     fn load(path: PathBuf, number: u16, count: u16) -> Result<Self, SplitError> {
         let lock = lock(&path)?;
-        let data = SplitParent::load(Directory(path.clone()), fastrand::u64(1..))
-            .map_err(|error| StartError::Directory(path.clone(), error))?;
+        let files = Directory(path.clone());
+        let data = MemoryLimit::of_machine().load(&files, &path, |reader| {
+            SplitParent::load(files.clone(), reader, fastrand::u64(1..))
+        })?;
 
         if data.cluster() == 0
             || path.join(ORPHANS).exists()
@@ -310,6 +361,8 @@ impl ParentRange {
             path,
             number,
             count,
+            snapshot_size: snapshot_size(data.store()),
+            loaded_until: data.wal_end(),
             data,
             in_shared_log: Version::default(),
             _lock: lock,
@@ -400,6 +453,14 @@ impl ParentRange {
                 outboxes_until = outboxes_until.max(self.expiry_of(key.key));
             }
         }
+
+        debug_assert!(
+            owners
+                .iter()
+                .flatten()
+                .all(|owner| children.contains(owner)),
+            "a key would be dropped"
+        );
 
         let note = misplaced.map(|key| {
             format!(

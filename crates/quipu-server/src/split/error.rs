@@ -53,13 +53,10 @@ pub enum SplitError {
     )]
     Mismatch(String, String),
     #[error(
-        "{ahead} has writes that {behind} lacks, such as `{key}`: add --catch-up to copy them, or {SETTLE}"
+        "the split could never finish, because neither these directories nor the shared log have the ranges {0}: \
+         restore their directories, or start a server that holds them once"
     )]
-    Ahead {
-        ahead: String,
-        behind: String,
-        key: String,
-    },
+    Uncovered(String),
     #[error("{ahead} has more writes that {behind} lacks than a split can copy: {SETTLE}")]
     FarAhead { ahead: String, behind: String },
     #[error(

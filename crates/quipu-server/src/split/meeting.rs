@@ -3,8 +3,8 @@
 //! Each member first reads the rest of the shared log. It then repeats its report until the group agrees. Reports are
 //! not stored, so each one proves that its directory is locked now.
 //!
-//! Sites that stop in turn always differ a little, because the later ones take over homes and stocks. The members pass
-//! such frames to each other. Frames with the writes of clients need `--catch-up`.
+//! Sites that stop in turn always differ a little, because the later ones take over homes and stocks, and extend
+//! locks. The members pass each other all frames that they lack, as running servers would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -14,20 +14,22 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use quipu_crdt::Lattice;
 use quipu_site::ownership::{Layout, LayoutError};
 use quipu_site::{EngineRequest, LogReader};
-use quipu_store::{Frame, RESERVED, Store, Version, keys_of};
+use quipu_store::{Frame, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use tokio::time::timeout;
 
 use super::SplitPlan;
 use super::agreement::{Agreement, MemberReport, digest, evaluate};
-use super::directory::{ParentRange, SplitDir};
+use super::directory::{ParentRange, SplitDir, check_space};
 use super::error::{SplitError, unusable};
+use super::transfer::{FramePart, MAX_CATCH_UP, PartialFrames, Transfer, transfers};
 use crate::clock::instant;
 use crate::config::network::SharedLog;
 use crate::nats::engine::{Engine, NatsReply};
 use crate::nats::error::{NatsError, failed};
 use crate::nats::layout::LayoutStore;
+use crate::slots::{Range, format_ranges};
 
 /// The interval between two reports of a member.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -37,12 +39,6 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The time within which NATS must deliver the next messages of a log, or take a message.
 const NATS_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The maximum size of the frames that one member passes to another, in bytes.
-const MAX_CATCH_UP: usize = 64 << 20;
-
-/// The maximum size of the frames in one message, in bytes.
-const MAX_BATCH: usize = 700_000;
 
 /// The number of shared logs that are read at the same time, each on a connection.
 const CONCURRENT_LOGS: usize = 16;
@@ -64,6 +60,12 @@ enum SplitMessage {
     },
     /// The reason why a machine has given up. The others need not wait for it.
     Failed(String),
+    /// A part of a frame that is too large for one message. Release 0.1.5 ignores it.
+    Part {
+        sender: u64,
+        member: MemberId,
+        part: FramePart,
+    },
 }
 
 /// A member, as its directory and its range.
@@ -79,14 +81,17 @@ struct Meeting<'a> {
     remote: BTreeMap<MemberId, (Instant, MemberReport)>,
     /// The local directories that have passed their frames to a member.
     supplied: BTreeSet<(u64, MemberId)>,
+    /// The large frames that are arriving, by their sender and their receiver.
+    partial: PartialFrames<(u64, MemberId)>,
 }
 
-/// Returns once the ranges of these directories are retired at the versions that the directories have.
+/// Returns once the ranges of these directories are retired at the versions that the directories have. The result has
+/// the ranges of other machines that are not retired yet.
 pub(super) async fn agree(
     directories: &mut [SplitDir],
     store: Option<&LayoutStore>,
     plan: &SplitPlan<'_>,
-) -> Result<(), SplitError> {
+) -> Result<Vec<u16>, SplitError> {
     let from = directories
         .iter()
         .flat_map(SplitDir::members)
@@ -99,6 +104,7 @@ pub(super) async fn agree(
         from,
         remote: BTreeMap::new(),
         supplied: BTreeSet::new(),
+        partial: PartialFrames::default(),
     };
 
     let result = meeting.run().await;
@@ -111,7 +117,8 @@ pub(super) async fn agree(
             .publish(&SplitMessage::Failed(error.to_string()))
             .await;
     }
-    result
+    result?;
+    meeting.remaining().await
 }
 
 impl Meeting<'_> {
@@ -130,6 +137,7 @@ impl Meeting<'_> {
                     Box::pin(catch_up(parent, store, self.plan))
                 });
         caught_up.await?;
+        self.check_coverage().await?;
 
         let mut messages = match self.store {
             Some(store) => Some(
@@ -151,6 +159,9 @@ impl Meeting<'_> {
             if self.is_retired(&own).await? {
                 return Ok(());
             }
+
+            // A report lets the others retire the range.
+            check_space(self.directories)?;
             for report in &own {
                 self.publish(&SplitMessage::Report(report.clone())).await?;
             }
@@ -166,7 +177,17 @@ impl Meeting<'_> {
             let is_late = begin.elapsed() > self.plan.timeout;
 
             match evaluate(own.iter().map(|report| report.range).collect(), &all)? {
-                Agreement::Reached(digests) => return self.retire(&digests).await,
+                Agreement::Reached(digests) => {
+                    let is_final = |report: &MemberReport| {
+                        report.is_complete
+                            && digests.get(&report.range) == Some(&digest(&report.version))
+                    };
+                    debug_assert!(
+                        own.iter().all(is_final),
+                        "a member would split at another version"
+                    );
+                    return self.retire(&digests).await;
+                }
                 Agreement::Awaits(sites) if is_late || messages.is_none() => {
                     return Err(SplitError::Absent(sites));
                 }
@@ -181,6 +202,43 @@ impl Meeting<'_> {
                 Some(messages) => self.listen(messages).await?,
                 None => tokio::time::sleep(INTERVAL).await,
             }
+        }
+    }
+
+    /// Returns the ranges that are neither in these directories nor retired.
+    async fn remaining(&self) -> Result<Vec<u16>, SplitError> {
+        let mut done: BTreeSet<_> = self.retired().await?.into_keys().collect();
+        let own = self.directories.iter().flat_map(SplitDir::members);
+        done.extend(own.map(|parent| parent.number));
+        Ok((0..self.from)
+            .filter(|range| !done.contains(range))
+            .collect())
+    }
+
+    /// Fails if no machine can have some range. The cluster starts only once all ranges are split.
+    async fn check_coverage(&self) -> Result<(), SplitError> {
+        let mut with_log = BTreeSet::new();
+        if let Some(store) = self.store {
+            for number in self.remaining().await? {
+                if store
+                    .has_log(Some(Range {
+                        number,
+                        count: self.from,
+                    }))
+                    .await?
+                {
+                    with_log.insert(number);
+                }
+            }
+        }
+
+        // Another machine may have retired a range meanwhile, and deleted its log.
+        let mut uncovered = self.remaining().await?;
+        uncovered.retain(|range| !with_log.contains(range));
+        if uncovered.is_empty() {
+            Ok(())
+        } else {
+            Err(SplitError::Uncovered(format_ranges(&uncovered)))
         }
     }
 
@@ -210,27 +268,48 @@ impl Meeting<'_> {
                 directory,
                 range,
                 frames,
+            } => self.apply((directory, range), frames)?,
+            SplitMessage::Part {
+                sender,
+                member,
+                part,
             } => {
-                let own = self
-                    .directories
-                    .iter_mut()
-                    .filter(|own| own.id == directory);
-                if let Some(parent) = own
-                    .flat_map(|own| &mut own.parents)
-                    .find(|parent| parent.number == range)
+                if self.is_local(member.0)
+                    && let Some(frame) = self.partial.add((sender, member), &part)
                 {
-                    for frame in frames {
-                        parent
-                            .data
-                            .receive(frame.into_vec().into())
-                            .map_err(unusable(&parent.path))?;
-                    }
-                    parent.data.sync().map_err(unusable(&parent.path))?;
+                    self.apply(member, vec![frame])?;
                 }
             }
             SplitMessage::Failed(reason) => return Err(SplitError::Remote(reason)),
         }
         Ok(())
+    }
+
+    /// Applies frames to a member durably, if it is local.
+    fn apply(
+        &mut self,
+        (directory, range): MemberId,
+        frames: Vec<ByteBuf>,
+    ) -> Result<(), SplitError> {
+        let own = self
+            .directories
+            .iter_mut()
+            .filter(|own| own.id == directory);
+        let Some(parent) = own
+            .flat_map(|own| &mut own.parents)
+            .find(|parent| parent.number == range)
+        else {
+            return Ok(());
+        };
+
+        let failed = unusable(&parent.path);
+        for frame in frames {
+            parent
+                .data
+                .receive(frame.into_vec().into())
+                .map_err(failed)?;
+        }
+        parent.data.sync().map_err(failed)
     }
 
     /// Passes each member the frames that it lacks and that a local directory has.
@@ -249,15 +328,29 @@ impl Meeting<'_> {
                 if let Some(parent) = own.members().find(|parent| parent.number == range)
                     && self.supplied.insert((own.id, (directory, range)))
                 {
-                    batches.extend(missing_frames(parent, report, self.plan.catches_up)?);
+                    let frames = missing_frames(parent, report)?
+                        .into_iter()
+                        .map(|frame| frame.bytes.into_vec());
+                    batches.extend(
+                        transfers(frames)
+                            .into_iter()
+                            .map(|transfer| (own.id, transfer)),
+                    );
                 }
             }
 
-            for frames in batches {
-                let message = SplitMessage::Frames {
-                    directory,
-                    range,
-                    frames,
+            for (sender, transfer) in batches {
+                let message = match transfer {
+                    Transfer::Frames(frames) => SplitMessage::Frames {
+                        directory,
+                        range,
+                        frames,
+                    },
+                    Transfer::Part(part) => SplitMessage::Part {
+                        sender,
+                        member: (directory, range),
+                        part,
+                    },
                 };
                 if self.is_local(directory) {
                     self.receive(message)?;
@@ -411,12 +504,8 @@ async fn read_log(parent: &mut ParentRange, plan: &SplitPlan<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Returns the frames of a parent that another member lacks, in batches that fit into a message.
-fn missing_frames(
-    parent: &ParentRange,
-    other: &MemberReport,
-    catches_up: bool,
-) -> Result<Vec<Vec<ByteBuf>>, SplitError> {
+/// Returns the frames of a parent that another member lacks.
+fn missing_frames(parent: &ParentRange, other: &MemberReport) -> Result<Vec<Frame>, SplitError> {
     let own = parent.data.version();
     let mut version = Version::decode(&other.version).map_err(failed(FAILED))?;
     if version.includes(&own) {
@@ -429,47 +518,16 @@ fn missing_frames(
         .map_err(unusable(&parent.path))?;
     let frames = frames.unwrap_or_default();
     for frame in &frames {
-        if frame.first <= version.of(frame.incarnation) + 1 && frame.bytes.len() <= MAX_BATCH {
+        if frame.first <= version.of(frame.incarnation) + 1 {
             version.raise(frame.incarnation, frame.last);
         }
     }
 
-    let ahead = parent.data.name().to_owned();
-    let behind = other.site.clone();
     if !version.includes(&own) {
-        return Err(SplitError::FarAhead { ahead, behind });
+        return Err(SplitError::FarAhead {
+            ahead: parent.data.name().to_owned(),
+            behind: other.site.clone(),
+        });
     }
-    if !catches_up
-        && let Some(key) = frames
-            .iter()
-            .find_map(|frame| written_key(frame, parent.data.store()))
-    {
-        return Err(SplitError::Ahead { ahead, behind, key });
-    }
-
-    let mut batches = Vec::new();
-    let mut batch = Vec::new();
-    let mut size = 0;
-    for frame in frames {
-        if size + frame.bytes.len() > MAX_BATCH {
-            batches.push(std::mem::take(&mut batch));
-            size = 0;
-        }
-        size += frame.bytes.len();
-        batch.push(ByteBuf::from(frame.bytes.into_vec()));
-    }
-    batches.push(batch);
-    Ok(batches)
-}
-
-/// Returns a key that a frame changes, other than those that a server changes when it stops.
-fn written_key(frame: &Frame, store: &Store) -> Option<String> {
-    let (names, has_flush) = keys_of(&frame.bytes);
-    if has_flush {
-        return Some("FLUSHALL".to_owned());
-    }
-    let name = names
-        .iter()
-        .find(|name| *name != RESERVED && !store.is_stock(name))?;
-    Some(store.database_of(name).1.escape_ascii().to_string())
+    Ok(frames)
 }

@@ -5,13 +5,14 @@
 //! 3. Each directory writes its children beside the parents, and switches to them with one rename (`directory.rs`).
 //!
 //! A run that is interrupted at any point can be repeated. `error.rs` has the reasons for a refusal.
-//! `parallel.rs` spreads the work over the cores.
+//! `transfer.rs` passes frames between members. `parallel.rs` spreads the work over the cores.
 
 mod agreement;
 mod directory;
 mod error;
 mod meeting;
 mod parallel;
+mod transfer;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,8 +22,8 @@ use tokio::task::LocalSet;
 use crate::config::Config;
 use crate::nats::layout::LayoutStore;
 use crate::tasks::event_loop;
-use directory::SplitDir;
 pub(crate) use directory::has_inherited_outboxes;
+use directory::{SplitDir, check_space};
 pub use error::SplitError;
 
 /// The arguments of a split.
@@ -33,8 +34,6 @@ pub struct SplitPlan<'a> {
     pub ranges: u16,
     /// The settings of the server. Only those of the shared log and of TLS are used.
     pub config: &'a Config,
-    /// True if writes that some members lack are copied to them. Otherwise they cause a refusal.
-    pub catches_up: bool,
     /// The longest time to wait for the other members.
     pub timeout: Duration,
     /// The receiver of a description of each step.
@@ -46,6 +45,8 @@ pub struct SplitPlan<'a> {
 pub struct SplitSummary {
     /// The ranges that each directory has now.
     pub directories: Vec<(PathBuf, Vec<u16>)>,
+    /// The old ranges that other machines must still split.
+    pub remaining: Vec<u16>,
     /// Messages for the operator.
     pub notes: Vec<String>,
 }
@@ -54,7 +55,8 @@ pub struct SplitSummary {
 /// servers, and disk space for a snapshot.
 ///
 /// # Errors
-/// [`SplitError`] if a directory is in use or damaged, its members do not agree, or the disk or NATS fails.
+/// [`SplitError`] if a directory is in use or damaged, its members do not agree, disk space or memory is lacking, or
+/// the disk or NATS fails.
 pub fn split(plan: &SplitPlan<'_>) -> Result<SplitSummary, SplitError> {
     let opened = plan
         .directories
@@ -67,7 +69,7 @@ pub fn split(plan: &SplitPlan<'_>) -> Result<SplitSummary, SplitError> {
         .iter()
         .any(|directory| !directory.parents.is_empty())
     {
-        let work = Box::pin(prepare(&mut directories, plan, &mut summary.notes));
+        let work = Box::pin(prepare(&mut directories, plan, &mut summary));
         LocalSet::new().block_on(&event_loop()?, work)?;
     }
 
@@ -89,20 +91,21 @@ pub fn split(plan: &SplitPlan<'_>) -> Result<SplitSummary, SplitError> {
 async fn prepare(
     directories: &mut [SplitDir],
     plan: &SplitPlan<'_>,
-    notes: &mut Vec<String>,
+    summary: &mut SplitSummary,
 ) -> Result<(), SplitError> {
+    check_space(directories)?;
     let store = match &plan.config.shared_log {
         Some(settings) => Some(LayoutStore::connect(settings, &plan.config.tls).await?),
         None => None,
     };
 
     if directories.iter().any(SplitDir::needs_agreement) {
-        meeting::agree(directories, store.as_ref(), plan).await?;
+        summary.remaining = meeting::agree(directories, store.as_ref(), plan).await?;
     }
     directories.iter().try_for_each(SplitDir::begin)?;
 
     for directory in &mut *directories {
-        directory.write_children(plan, notes)?;
+        directory.write_children(plan, &mut summary.notes)?;
     }
 
     if let Some(store) = &store {

@@ -4,6 +4,7 @@ use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
 use quipu_crdt::NodeName;
+use quipu_site::data_dir::restore_time;
 use quipu_site::ownership::LayoutFailure;
 use quipu_site::{DatabaseStats, SpaceLevel, TopicKind, Wal};
 use quipu_store::{DATABASES, Output, RaceKind};
@@ -814,6 +815,7 @@ fn cluster(server: &Server, info: &mut Info) {
         return;
     };
 
+    restores(server, info);
     let current = server.shards.iter().filter(|shard| shard.has_caught_up());
     info.add(
         "ranges_caught_up",
@@ -851,6 +853,23 @@ fn cluster(server: &Server, info: &mut Info) {
     info.add_flag("draining", ranges.ownership.is_draining());
     if let Some(problem) = ranges.ownership.release_problem(&server.process_view()) {
         info.add("release_problem", problem);
+    }
+}
+
+/// Writes the ranges that a restore has made part of a new cluster, and the time since the latest of these restores.
+fn restores(server: &Server, info: &mut Info) {
+    let age_of = |shard: &Shard| {
+        let site = &shard.host.site;
+        Some((
+            shard.range(),
+            site.now().saturating_sub(restore_time(site)?),
+        ))
+    };
+    let (ranges, ages): (Vec<_>, Vec<_>) = server.shards.iter().filter_map(age_of).unzip();
+
+    info.add("ranges_restored", format_ranges(&ranges));
+    if let Some(age) = ages.into_iter().min() {
+        info.add("restore_age_seconds", age / 1000);
     }
 }
 

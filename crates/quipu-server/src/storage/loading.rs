@@ -75,17 +75,17 @@ pub(crate) fn bytes_to_load(dir: &Path) -> u64 {
     size("copy", snapshot) + segments.map(|base| size("log", base)).sum::<u64>()
 }
 
-/// A directory that reports the progress of sequential reads, in bytes.
+/// A directory that reports the progress of sequential reads, in bytes. An error of `on_read` fails the read.
 #[derive(Clone, Copy)]
-pub(super) struct MeteredDirectory<'a> {
-    pub(super) directory: &'a Directory,
-    pub(super) on_read: &'a dyn Fn(u64),
+pub(crate) struct MeteredDirectory<'a> {
+    pub(crate) directory: &'a Directory,
+    pub(crate) on_read: &'a dyn Fn(u64) -> io::Result<()>,
 }
 
 #[derive(Clone)]
-pub(super) struct MeteredFile<'a> {
+pub(crate) struct MeteredFile<'a> {
     file: OpenFile,
-    on_read: &'a dyn Fn(u64),
+    on_read: &'a dyn Fn(u64) -> io::Result<()>,
     /// The position up to which reads were reported. Recovery reads some bytes twice, and probes ahead.
     reported: Cell<u64>,
 }
@@ -133,7 +133,7 @@ impl File for MeteredFile<'_> {
         let length = self.file.read(at, into)?;
         let end = at + length as u64;
         if (at..end).contains(&self.reported.get()) {
-            (self.on_read)(end - self.reported.replace(end));
+            (self.on_read)(end - self.reported.replace(end))?;
         }
         Ok(length)
     }

@@ -16,7 +16,6 @@ use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::loading::MeteredDirectory;
-use crate::storage::start_flags::StartFlags;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
@@ -79,7 +78,10 @@ pub(crate) fn recover(
 
     let metered = MeteredDirectory {
         directory: &files,
-        on_read,
+        on_read: &|bytes| {
+            on_read(bytes);
+            Ok(())
+        },
     };
     let Found {
         mut content,
@@ -168,12 +170,8 @@ fn identify(
             .write_manifest(writer.segments(), writer.synced())?;
     }
 
-    let has_moved = StartFlags::read(&files.0).has_moved(config);
-    if !has_moved {
-        drop_copied_orphans(files)?;
-    }
-
-    let ids = data_dir::identify(files, new, has_moved)?;
+    drop_copied_orphans(files)?;
+    let ids = data_dir::identify(files, new, false)?;
     if config.previous_site == PreviousSite::Stays {
         data_dir::forget_original(files)?;
     }
@@ -237,8 +235,8 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
 }
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns
-/// the directory's previous name, if it differs. A new name is saved in the directory, unless it replaces another one
-/// with `--rename`. A configured name also overwrites a stored one that cannot be read.
+/// the directory's previous name, if it differs. A new name is saved in the directory. A configured name also overwrites
+/// a stored one that cannot be read.
 fn resolve_site_name(
     config: &Config,
     directory: &Directory,
@@ -256,9 +254,7 @@ fn resolve_site_name(
         .clone()
         .filter(|stored_name| *stored_name != name);
 
-    // If the previous site leaves the cluster, that must be durable before its name is overwritten.
-    let is_leaving = previous_name.is_some() && config.previous_site == PreviousSite::Leaves;
-    if stored_name.as_ref() != Some(&name) && !is_leaving {
+    if stored_name.as_ref() != Some(&name) {
         save_name(&directory.0, &name)?;
     }
     Ok((name, previous_name))

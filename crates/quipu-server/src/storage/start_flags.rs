@@ -24,6 +24,7 @@ pub(crate) struct StartFlags {
     previous: Option<String>,
     /// True unless the directory is new, or was copied or repaired since its latest start.
     is_original: bool,
+    is_behind: bool,
 }
 
 impl StartFlags {
@@ -33,6 +34,7 @@ impl StartFlags {
             previous: fs::read_to_string(dir.join(FILE)).ok(),
             // If the id is unreadable, the recovery reports that.
             is_original: data_dir::is_original(&files).unwrap_or(true),
+            is_behind: data_dir::is_behind(&files).unwrap_or(false),
             files,
         }
     }
@@ -42,24 +44,34 @@ impl StartFlags {
         config.has_moved && !self.had(MOVED)
     }
 
-    /// Returns true if `--alone` is given, and not left over. `has_others` is true if the site knows other members.
-    ///
-    /// # Errors
-    /// [`StartError::Alone`] if the flag may be either. Ignoring it could then connect a copy to the running sites.
-    pub(crate) fn leaves(&self, config: &Config, has_others: bool) -> Result<bool, StartError> {
-        let is_ambiguous = if self.is_original {
+    /// Returns true if `--alone` is given, and not known to be left over.
+    pub(crate) fn is_alone(&self, config: &Config) -> bool {
+        config.alone && !self.is_alone_left_over()
+    }
+
+    /// Returns true if `--alone` may be left over or not. Ignoring it could then connect a copy to the running sites.
+    /// `has_others` is true if the site knows other members.
+    pub(crate) fn is_alone_ambiguous(&self, has_others: bool) -> bool {
+        if self.is_original {
             self.previous.is_none()
         } else {
             self.had(ALONE) && has_others
-        };
-        if config.alone && is_ambiguous {
-            // The recovery has given a copy its own id. Without the record, the next attempt is refused too.
-            self.files
-                .remove(FILE)
-                .map_err(|error| self.unusable(error))?;
-            return Err(StartError::Alone(config.data.clone()));
         }
-        Ok(config.alone && !self.is_alone_left_over())
+    }
+
+    /// Returns true if the directory may lack members that have joined since it was copied, so that `--alone` applies
+    /// even if it lists none. A leftover flag must not cut a single site off from its shared log.
+    pub(crate) fn may_lack_members(&self, config: &Config) -> bool {
+        if config.shared_log.is_some() {
+            !self.is_original && !self.had(ALONE)
+        } else {
+            !self.is_original || self.is_behind
+        }
+    }
+
+    /// Returns true if the directory was copied or restored since its latest start.
+    pub(crate) fn is_restored(&self) -> bool {
+        !self.is_original || self.is_behind && (self.previous.is_none() || self.had(ALONE))
     }
 
     /// Returns a message for the operator about each flag that is ignored.

@@ -201,6 +201,18 @@ impl<F: Files> DataDirWriter<F> {
     }
 }
 
+/// Returns the size of a store's snapshot in bytes. It encodes all keys.
+pub fn snapshot_size(store: &Store) -> u64 {
+    let mut size = HEAD + store.snapshot_head().len();
+    let mut from = Some(Cursor::default());
+    while let Some(cursor) = from {
+        let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
+        size += HEAD + chunk.len();
+        from = next;
+    }
+    size as u64
+}
+
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;

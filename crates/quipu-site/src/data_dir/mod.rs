@@ -43,7 +43,7 @@ use quipu_store::Rope;
 
 pub use absences::{read_absences, write_absences};
 pub use backup::{CopyError, CopyStep, backup};
-pub use dir_writer::DataDirWriter;
+pub use dir_writer::{DataDirWriter, snapshot_size};
 pub use identity::{forget_original, identify, is_behind, is_original, mark_behind, renumber};
 pub use manifest::{file_name, has_manifest};
 pub use open::{
@@ -51,7 +51,7 @@ pub use open::{
 };
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
-pub use restore::{Restore, RestorePlan, RestoredSite};
+pub use restore::{Restore, RestorePlan, RestoredSite, restore_time};
 pub use split::{SplitChild, SplitParent};
 pub use verify::{Verified, verify};
 pub use writer::{PendingSync, Synced, Tail, WalWriter};

@@ -7,10 +7,21 @@ use quipu_store::{AwaitedElection, ELECTED, Rope, Store};
 
 use super::verify::site_name;
 use super::{
-    CopyError, DataDirWriter, Files, Found, OpenError, WalWriter, append_record, identity, open,
-    write_name,
+    CopyError, DataDirWriter, Files, Found, OpenError, Tail, WalWriter, append_record, identity,
+    open, write_name,
 };
 use crate::replica::{configured_modes, members};
+use crate::site::Site;
+
+/// The field of the reserved key with the time at which a restore has made the cluster.
+const RESTORED_AT: &[u8] = b"\0restored at";
+
+/// Returns the time at which a restore has made a site's cluster, in milliseconds since 1970. Each range has its own, so
+/// a range without one was left out.
+pub fn restore_time(site: &Site) -> Option<u64> {
+    let bytes = site.metadata(RESTORED_AT)?;
+    bytes.first_chunk().copied().map(u64::from_be_bytes)
+}
 
 /// The site that a restored directory becomes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,25 +47,30 @@ pub struct RestorePlan {
 }
 
 /// A directory that is loaded for a restore, and not changed yet.
-pub struct Restore<'a, F> {
-    files: &'a F,
-    plan: &'a RestorePlan,
+pub struct Restore<F> {
+    files: F,
+    plan: RestorePlan,
     found: Found,
     name: String,
     previous_name: NodeName,
 }
 
-impl<'a, F: Files> Restore<'a, F> {
-    /// Loads a directory. `seed` is a random number other than 0.
-    pub fn load(files: &'a F, plan: &'a RestorePlan, seed: u64) -> Result<Self, OpenError> {
-        let stored_name = site_name(files)?;
+impl<F: Files> Restore<F> {
+    /// Loads a directory through `reader`, a view of the same files. `seed` is a random number other than 0.
+    pub fn load(
+        files: F,
+        reader: &impl Files,
+        plan: RestorePlan,
+        seed: u64,
+    ) -> Result<Self, OpenError> {
+        let stored_name = site_name(&files)?;
         let previous_name = NodeName::new(&stored_name);
         let name = match &plan.site {
             RestoredSite::Same => stored_name,
             RestoredSite::Renamed(name) | RestoredSite::New(name) => name.clone(),
         };
 
-        let found = open(files, ReplicaId::new(NodeName::new(&name), seed), seed)?;
+        let found = open(reader, ReplicaId::new(NodeName::new(&name), seed), seed)?;
         Ok(Self {
             files,
             plan,
@@ -62,6 +78,16 @@ impl<'a, F: Files> Restore<'a, F> {
             name,
             previous_name,
         })
+    }
+
+    /// Takes the new cluster out of the plan.
+    pub const fn stay_in_cluster(&mut self) {
+        self.plan.is_new_cluster = false;
+    }
+
+    /// Returns the changes that [`Self::apply`] will make.
+    pub const fn plan(&self) -> &RestorePlan {
+        &self.plan
     }
 
     /// Returns the name that the site will have.
@@ -77,6 +103,28 @@ impl<'a, F: Files> Restore<'a, F> {
     /// Returns false if the site had not received the data of its cluster yet.
     pub fn has_cluster(&self) -> bool {
         members::cluster(self.store()) != 0
+    }
+
+    /// Returns true if the cluster has a member with another name than the site will have.
+    pub fn has_other_members(&self) -> bool {
+        !members::others(self.store()).is_empty()
+    }
+
+    /// Returns the other voters if the plan takes the site's vote. They must then elect a leader without it.
+    pub fn remaining_voters(&self) -> io::Result<Option<Vec<NodeName>>> {
+        let loses_vote = match self.plan.site {
+            _ if self.plan.is_new_cluster => false,
+            RestoredSite::New(_) => false,
+            _ if self.store().id().node != self.previous_name => true,
+            _ => !self.plan.has_moved && !identity::is_original(&self.files)?,
+        };
+
+        let group = self.store().homes.raft_group();
+        let voters = group.iter().flat_map(|group| &group.voters);
+        let (own, others): (Vec<_>, _) = voters
+            .map(|voter| voter.name)
+            .partition(|name| *name == self.previous_name);
+        Ok((loses_vote && !own.is_empty()).then_some(others))
     }
 
     /// Returns true if the site's new name belongs to another site that stays in its cluster.
@@ -108,14 +156,23 @@ impl<'a, F: Files> Restore<'a, F> {
 
     /// Carries out the plan. `now` is the wall clock in milliseconds. After an interruption, it can be repeated.
     pub fn apply(mut self, now: u64) -> Result<(), CopyError> {
-        let Self { files, plan, .. } = self;
+        debug_assert!(
+            !self.is_name_taken() && self.colliding_site().is_none(),
+            "the new name was not checked"
+        );
+        let files = &self.files.clone();
+        let plan = self.plan.clone();
+        let was_copy = !identity::is_original(files)?;
+        let previous_cluster = members::cluster(self.store());
+
         // The mark also tells the next start that fencing tokens may have been issued which the directory lacks.
         if self.found.is_torn || plan.is_new_cluster {
             identity::mark_behind(files, true)?;
         }
 
         self.found.content.store.set_time(now);
-        self.change_members();
+        self.change_members(now);
+        self.assert_members(previous_cluster);
         self.save()?;
 
         if matches!(plan.site, RestoredSite::New(_)) {
@@ -123,14 +180,18 @@ impl<'a, F: Files> Restore<'a, F> {
             identity::discard(files)?;
         }
         let new_id = self.found.content.directory_number();
-        identity::identify(files, new_id, plan.has_moved)?;
+        let ids = identity::identify(files, new_id, plan.has_moved)?;
+        debug_assert!(
+            !was_copy || plan.has_moved || ids == [new_id],
+            "a copy must not get the vote or the units of its original"
+        );
         identity::forget_original(files)?;
 
         // The old name must have left the cluster before it is overwritten.
         Ok(write_name(files, &self.name)?)
     }
 
-    fn change_members(&mut self) {
+    fn change_members(&mut self, now: u64) {
         let store = &mut self.found.content.store;
         let me = store.id();
 
@@ -147,11 +208,41 @@ impl<'a, F: Files> Restore<'a, F> {
                 store.set_awaited_election(&prefix, Some(AwaitedElection::First));
             }
             members::leave(store, me.incarnation);
+            store.write_reserved(RESTORED_AT, &now.to_be_bytes());
         }
     }
 
-    /// Appends the store's changes to the WAL. A new cluster also gets a snapshot, because it has no peer that could
-    /// fill a gap in the old WAL.
+    /// Checks that the members and the homes are as the plan says.
+    fn assert_members(&self, previous_cluster: u64) {
+        let store = self.store();
+        let is_home = |site| !members::prefixes_of(store, site).is_empty();
+        debug_assert_eq!(
+            members::cluster(store) != previous_cluster,
+            self.plan.is_new_cluster,
+            "only a new cluster gets a new number"
+        );
+
+        if self.plan.is_new_cluster {
+            debug_assert!(
+                !self.has_other_members()
+                    && members::witnesses(store).is_empty()
+                    && !is_home(ELECTED),
+                "a new cluster must not wait for another site"
+            );
+        }
+        if matches!(self.plan.site, RestoredSite::Renamed(_))
+            && store.id().node != self.previous_name
+        {
+            debug_assert!(
+                !members::names(store).contains(&self.previous_name)
+                    && !is_home(self.previous_name.as_str()),
+                "the old name must leave the cluster"
+            );
+        }
+    }
+
+    /// Appends the store's changes to the WAL. A new cluster then replaces the WAL with a snapshot. It has no peer that
+    /// could fill a gap, and a site that read the old frames from its shared log would join the old cluster.
     fn save(&mut self) -> io::Result<()> {
         let Found { content, tail, .. } = &mut self.found;
         let mut dir_writer = DataDirWriter::new(self.files.clone(), tail.snapshot);
@@ -168,6 +259,12 @@ impl<'a, F: Files> Restore<'a, F> {
         // A snapshot would lack the frames that only a running site can apply.
         if self.plan.is_new_cluster && content.waiting.is_empty() {
             dir_writer.save_store(&content.store, writer.end())?;
+            let empty = Tail {
+                synced: writer.end(),
+                ..Tail::default()
+            };
+            writer = WalWriter::new(self.files.clone(), empty);
+            writer.write()?;
         }
         dir_writer.write_manifest(writer.segments(), writer.synced())
     }

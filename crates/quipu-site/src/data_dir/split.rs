@@ -7,7 +7,7 @@ use std::io;
 use std::sync::OnceLock;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Frame, RESERVED, Rope, Store, Version, keys_of};
+use quipu_store::{Cursor, Frame, Rope, Store, Version};
 
 use super::open::read_records;
 use super::verify::site_name;
@@ -46,10 +46,10 @@ pub struct SplitChild<'a> {
 }
 
 impl<F: Files> SplitParent<F> {
-    /// Loads a directory. `seed` is a random number other than 0.
-    pub fn load(files: F, seed: u64) -> Result<Self, OpenError> {
+    /// Loads a directory through `reader`, a view of the same files. `seed` is a random number other than 0.
+    pub fn load(files: F, reader: &impl Files, seed: u64) -> Result<Self, OpenError> {
         let name = site_name(&files)?;
-        let found = open(&files, ReplicaId::new(NodeName::new(&name), seed), seed)?;
+        let found = open(reader, ReplicaId::new(NodeName::new(&name), seed), seed)?;
         Ok(Self {
             name,
             content: found.content,
@@ -99,6 +99,16 @@ impl<F: Files> SplitParent<F> {
 
     /// Writes a child into an empty directory. Call [`Self::seal`] first.
     pub fn write_child(&self, files: &F, child: &SplitChild<'_>) -> io::Result<()> {
+        debug_assert_eq!(
+            child.owners.len(),
+            self.store().keys.end() as usize,
+            "the keys have changed since their division"
+        );
+        debug_assert!(
+            ![0, self.cluster()].contains(&child.cluster),
+            "a child must not link to its parent"
+        );
+
         let mut records = self.own_records.clone();
         for record in self.content.log.checkpoint() {
             append_record(
@@ -169,14 +179,13 @@ impl<F: Files> SplitParent<F> {
     }
 
     /// Returns true if the site has writes that only a running cluster can apply: frames that wait for others, or
-    /// entries of an elected home that may be committed.
+    /// entries of an elected home that may be committed. The children inherit the other entries, such as the one in
+    /// which a new leader extends the locks.
     pub fn has_unapplied_writes(&self) -> bool {
         let entries = self.content.log.unapplied_frames();
         let mut entries = entries.filter_map(|bytes| Frame::from_bytes(bytes.clone()).ok());
         let is_open = |frame: Frame| {
-            let (keys, has_flush) = keys_of(&frame.bytes);
-            !self.store().knows_change((frame.incarnation, frame.last))
-                && (has_flush || keys.iter().any(|key| key != RESERVED))
+            !self.store().knows_change((frame.incarnation, frame.last)) && frame.writes_values()
         };
         !self.content.waiting.is_empty() || entries.any(is_open)
     }

@@ -2,7 +2,9 @@
 
 use super::Store;
 use crate::database::{RESERVED, key_at};
+use crate::frame::{Frame, Parsed};
 use crate::keyspace::Content;
+use crate::types::Change;
 use crate::types::stock::{SOLD_SUFFIX, is_stock};
 
 /// A stored key other than the reserved one.
@@ -36,10 +38,48 @@ impl Store {
     }
 
     /// Returns true if a stored name holds a stock, even an expired one.
-    pub fn is_stock(&self, name: &[u8]) -> bool {
+    fn is_stock(&self, name: &[u8]) -> bool {
         self.keys
             .content(name)
             .and_then(Content::part)
             .is_some_and(is_stock)
+    }
+}
+
+impl Frame {
+    /// Returns false if the frame changes only metadata and TTLs, or frees expired values, as a server does without any
+    /// client. Such a frame adds no value to a store that lacks its keys.
+    pub fn writes_values(&self) -> bool {
+        let writes = |change: &Change<'_>| match change {
+            Change::Expiry { .. } | Change::Free { .. } => false,
+            Change::Flush => true,
+            _ => change.key() != RESERVED,
+        };
+        Parsed::parse(&self.bytes).map_or(true, |parsed| {
+            parsed.header.increments > 0 || parsed.changes.iter().any(writes)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{apply, frames_of, id, say, store_at};
+    use crate::{Frame, Reply, Store};
+
+    #[test]
+    fn an_extended_ttl_adds_no_key_to_another_child() {
+        let mut parent = store_at("paris", 1, 1000);
+        for write in ["INCR likes", "FLUSHALL", "SET lock me EX 10"] {
+            say(&mut parent, write);
+            assert!(frames_of(&mut parent).iter().any(Frame::writes_values));
+        }
+        let mut child = Store::restore(id("tokyo", 1), 7, &parent.snapshot_head()).unwrap();
+
+        say(&mut parent, "EXPIRE lock 20");
+        let frames = frames_of(&mut parent);
+        assert!(!frames.is_empty() && !frames.iter().any(Frame::writes_values));
+
+        apply(&mut child, &frames);
+        assert_eq!(say(&mut child, "DBSIZE"), Reply::Integer(0));
     }
 }

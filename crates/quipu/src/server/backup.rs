@@ -16,6 +16,8 @@ use crate::terminal::{eprint_line, print_line};
 ///
 /// The server must run on this machine, and keeps serving clients. The backup is a point-in-time snapshot. It exists
 /// only once it is complete and all its checksums are verified. `quipu restore` makes a data directory from it.
+///
+/// In a sharded cluster, back up every machine. The command names the ranges that the backup lacks.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct BackupCommand {
@@ -52,14 +54,26 @@ impl BackupCommand {
 
         let directory = self.directory.display().to_string();
         let size = format_size(backup.size);
+        let coverage = &backup.coverage;
         print_line(if self.json {
-            json!({ "directory": directory, "bytes": backup.size, "file_checksums": backup.has_file_checksums }).to_string()
+            let report = json!({
+                "directory": directory,
+                "bytes": backup.size,
+                "file_checksums": backup.has_file_checksums,
+                "ranges_total": coverage.total,
+                "ranges": coverage.present,
+                "missing_ranges": coverage.missing(),
+            });
+            report.to_string()
         } else if self.verify {
             format!("{directory} is intact, and has {size}")
         } else {
             format!("{directory} has {size}")
         });
 
+        if coverage.is_partial() && !self.json {
+            print_line(format!("It {coverage}. Back up their machines too."));
+        }
         if !backup.has_file_checksums {
             eprint_line(
                 "only the records were verified: the directory has no SHA256SUMS, or a server has opened it",

@@ -4,10 +4,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
-use quipu_admin::data_dir::{RestorePlan, Restored, RestoredSite, default_data, restore};
-use quipu_server::settings;
+use quipu_admin::data_dir::{
+    RestorePlan, RestoreRequest, Restored, RestoredSite, default_data, restore,
+};
+use quipu_admin::format_size;
+use quipu_server::{numbers, settings, size};
 use serde_json::json;
 
+use super::memory::allocated;
 use super::progress::with_steps;
 use crate::exit::Exit;
 use crate::terminal::{eprint_line, print_line};
@@ -17,6 +21,8 @@ use crate::terminal::{eprint_line, print_line};
 /// Run it while the server is stopped, and then start the server with its usual settings. The backup is verified, and
 /// not changed. By default, the directory replaces that of the same site (a replica that accepts writes), and the other
 /// sites then send all newer writes. To undo those writes, use --new-cluster.
+///
+/// In a sharded cluster, a backup has the ranges of one machine. The command names the ranges that are missing.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("work").required(true).multiple(true))]
 #[command(override_usage = "quipu restore [OPTIONS] [BACKUP]")]
@@ -41,6 +47,13 @@ pub struct RestoreCommand {
     /// site keeps its vote, and its share of each stock (a bounded, escrow counter)
     #[arg(long, group = "work")]
     moved: bool,
+    /// Ranges that another machine has restored, such as 2,3 or 2-5. This server fetches them from the shared log, so
+    /// start it after that machine
+    #[arg(long, value_name = "RANGES", requires = "backup", conflicts_with = "moved", value_parser = range_list)]
+    skip_ranges: Option<Box<[u16]>>,
+    /// Refuse if the data needs more memory than this, such as 2gb
+    #[arg(long, value_name = "SIZE", value_parser = memory_size)]
+    maxmemory: Option<u64>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -65,31 +78,79 @@ impl RestoreCommand {
             is_new_cluster: self.new_cluster,
             has_moved: self.moved,
         };
-        let result =
-            with_steps(|progress| restore(self.backup.as_deref(), &self.data, &plan, progress));
-        let Restored { site, keys } = result.map_err(Exit::usage)?;
+        let request = RestoreRequest {
+            backup: self.backup.as_deref(),
+            data: &self.data,
+            plan,
+            skipped_ranges: self.skip_ranges.as_deref().unwrap_or_default(),
+            max_memory: self.maxmemory.unwrap_or(0),
+            allocated: Some(allocated),
+        };
 
+        let restored = with_steps(|progress| restore(&request, progress));
+        self.print(restored.map_err(Exit::usage)?);
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn print(&self, restored: Restored) {
+        let Restored {
+            site,
+            keys,
+            memory,
+            coverage,
+            notes,
+        } = restored;
         let data = self.data.display().to_string();
         if self.json {
-            let report = json!({ "directory": data, "site": site, "keys": keys, "new_cluster": self.new_cluster });
-            print_line(report.to_string());
-            return Ok(ExitCode::SUCCESS);
+            let report = json!({
+                "directory": data,
+                "site": site,
+                "keys": keys,
+                "new_cluster": self.new_cluster,
+                "memory_bytes": memory,
+                "ranges_total": coverage.total,
+                "ranges": coverage.present,
+                "missing_ranges": coverage.missing(),
+                "notes": notes,
+            });
+            return print_line(report.to_string());
         }
 
         let noun = if keys == 1 { "key" } else { "keys" };
         print_line(format!(
             "the directory {data} has the site {site}, with {keys} {noun}"
         ));
-        print_line(if self.new_cluster {
-            "It is the only member of a new cluster. Other sites join it with empty directories."
-        } else {
-            "It stays in its cluster, and gets all newer writes from the other sites."
+        print_line(format!("The data needs {} of memory.", format_size(memory)));
+        if coverage.is_partial() {
+            print_line(format!("It {coverage}."));
+        }
+        print_line(match (self.new_cluster, coverage.is_partial()) {
+            (true, true) => {
+                "It is part of a new cluster. Restore each missing range at one other machine, or it will start empty."
+            }
+            (true, false) => {
+                "It is the only member of a new cluster. Other sites join it with empty directories."
+            }
+            (false, _) => {
+                "It stays in its cluster, and gets all newer writes from the other sites."
+            }
         });
+
+        notes.iter().for_each(eprint_line);
         eprint_line(format!(
             "start the server with its usual settings and --data {data}"
         ));
-        Ok(ExitCode::SUCCESS)
     }
+}
+
+fn range_list(text: &str) -> Result<Box<[u16]>, &'static str> {
+    numbers(text)
+        .map(Vec::into_boxed_slice)
+        .ok_or("expected numbers of ranges, such as 2,3 or 2-5")
+}
+
+fn memory_size(text: &str) -> Result<u64, &'static str> {
+    size(text).ok_or("expected a size, such as 100mb or 2gb")
 }
 
 /// Accepts the names that `quipu serve --site` accepts.

@@ -23,7 +23,7 @@ use crate::terminal::{eprint_line, print_line};
 /// the command again.
 ///
 /// Servers that hold the same keys must be split together: name all their directories, or run the command with
-/// --shared-log at all their machines at the same time. It refuses while one has writes that the others lack.
+/// --shared-log at all their machines at the same time. Each gets the writes that only the others have.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct SplitCommand {
@@ -44,7 +44,7 @@ pub struct SplitCommand {
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
     config: Option<PathBuf>,
 
-    /// Copy the writes that some servers lack to them, instead of refusing
+    /// Deprecated, and without effect: a split always catches up
     #[arg(long)]
     catch_up: bool,
 
@@ -76,7 +76,6 @@ impl SplitCommand {
                 },
                 ranges: self.ranges,
                 config: &config,
-                catches_up: self.catch_up,
                 timeout: Duration::from_secs(self.timeout),
                 progress,
             })
@@ -97,14 +96,24 @@ impl SplitCommand {
         Ok(load(&sources).map_err(Exit::usage)?.config)
     }
 
-    fn print(&self, SplitSummary { directories, notes }: &SplitSummary) {
+    fn print(&self, summary: &SplitSummary) {
+        let SplitSummary {
+            directories,
+            remaining,
+            notes,
+        } = summary;
         let count = self.ranges;
         if self.json {
             let directories: Vec<_> = directories
                 .iter()
                 .map(|(path, ranges)| json!({ "directory": path.to_string_lossy(), "ranges": ranges }))
                 .collect();
-            let report = json!({ "ranges": count, "directories": directories, "notes": notes });
+            let report = json!({
+                "ranges": count,
+                "directories": directories,
+                "remaining_ranges": remaining,
+                "notes": notes,
+            });
             return print_line(report.to_string());
         }
 
@@ -113,6 +122,12 @@ impl SplitCommand {
                 "{} has the ranges {} of {count}",
                 path.display(),
                 format_ranges(ranges)
+            ));
+        }
+        if !remaining.is_empty() {
+            print_line(format!(
+                "The old ranges {} are not split yet. Run this command at their machines too.",
+                format_ranges(remaining)
             ));
         }
         notes.iter().for_each(eprint_line);

@@ -1,0 +1,134 @@
+//! Backups and restores of a cluster whose machines have different ranges.
+
+use std::fs;
+
+use quipu_testkit::wait_for;
+
+use super::files_under;
+use crate::growth::{expect_exit, until_field, until_reply};
+use crate::nats::Nats;
+use crate::ranges::{KEYS, Machine, cluster_call};
+use crate::run_quipu;
+
+const PARTIAL: &str = "the cluster was restored without the ranges";
+
+/// Returns two stopped machines that have only their backups `saved`. Both have held range 1, and each key is 7.
+fn lost_cluster() -> [Machine; 2] {
+    let nats = Nats::start();
+    let mut machines = [("ann", "0,1"), ("bob", "1,2")].map(|(name, hold)| {
+        let machine = Machine::holding(&nats, name, hold);
+        until_field(&machine, "ranges_caught_up", hold);
+        until_field(&machine, "machine_ranges", hold);
+        machine
+    });
+    for key in KEYS {
+        assert_eq!(
+            cluster_call(machines[0].port, &format!("INCRBY {key} 7")),
+            ":7"
+        );
+    }
+    expect_counts(&machines[1]);
+
+    for (machine, missing) in machines.iter_mut().zip([2, 0]) {
+        machine.stop();
+        expect_exit(
+            machine,
+            "backup saved --data data",
+            0,
+            &format!("lacks the ranges {missing}."),
+        );
+        expect_exit(
+            machine,
+            "backup --verify saved --json",
+            0,
+            &format!("\"missing_ranges\":[{missing}]"),
+        );
+        fs::remove_dir_all(machine.dir.path().join("data")).unwrap();
+    }
+    machines
+}
+
+fn expect_counts(machine: &Machine) {
+    for key in KEYS {
+        until_reply(machine.port, &format!("GET {key}"), |reply| {
+            reply == "\"7\""
+        });
+    }
+}
+
+fn start(machine: &mut Machine, nats: &Nats, name: &str, hold: &str) {
+    machine.restart_with(&format!(
+        "--site {name} --ranges 3 --hold {hold} {}",
+        nats.option()
+    ));
+    until_field(machine, "ranges_caught_up", hold);
+}
+
+fn doctor(machine: &Machine) -> (Option<i32>, String) {
+    run_quipu(
+        &machine.dir,
+        &format!("doctor --server 127.0.0.1:{}", machine.port),
+    )
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_command_the_server_and_the_doctor_report_a_partial_restore() {
+    let [mut ann, mut bob] = lost_cluster();
+    expect_exit(
+        &ann,
+        "restore saved --data data --new-cluster",
+        0,
+        "lacks the ranges 2.",
+    );
+
+    let nats = Nats::start();
+    start(&mut ann, &nats, "ann", "0,1");
+    ann.process.until_logged("lacks the ranges 2:");
+    start(&mut bob, &nats, "bob", "1,2");
+    for machine in [&ann, &bob] {
+        wait_for("the warning", || {
+            let (code, report) = doctor(machine);
+            (code == Some(1) && report.contains(&format!("{PARTIAL} 2"))).then_some(())
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn machines_with_a_common_range_are_restored_as_one_cluster() {
+    let [mut ann, mut bob] = lost_cluster();
+    let restore = "restore saved --data data --new-cluster";
+    expect_exit(&ann, restore, 0, "");
+    expect_exit(
+        &bob,
+        &format!("{restore} --skip-ranges 1-2"),
+        254,
+        "nothing to restore",
+    );
+    expect_exit(
+        &bob,
+        &format!("{restore} --skip-ranges 0-1 --json"),
+        0,
+        "\"ranges\":[2]",
+    );
+
+    let nats = Nats::start();
+    start(&mut ann, &nats, "ann", "0,1");
+    start(&mut bob, &nats, "bob", "1,2");
+    for machine in [&ann, &bob] {
+        expect_counts(machine);
+        assert!(!doctor(machine).1.contains(PARTIAL));
+    }
+
+    // Only the second range of this backup knows the name.
+    let saved = ann.dir.path().join("saved");
+    let before = files_under(&saved);
+    expect_exit(
+        &ann,
+        "restore --data saved --rename bob",
+        254,
+        "already has a site",
+    );
+    assert!(files_under(&saved) == before);
+}
