@@ -12,6 +12,7 @@ mod arguments;
 mod backups;
 mod blocking;
 mod buffers;
+mod catching_up;
 mod certificates;
 mod clients;
 #[cfg(target_os = "linux")]

@@ -2,6 +2,8 @@
 //! and constant expiry, without an operator. The costs at the end are compared with those of a new cluster: first almost
 //! without data, which shows what each start leaves behind, and then with the same keys in both.
 //!
+//! A second cluster does the same with a shared log and a memory limit, and must evict nothing.
+//!
 //! `QUIPU_RESTARTS` sets the number of restarts. `cargo xtask test ageing` runs 10,000.
 
 use std::cell::Cell;
@@ -10,10 +12,13 @@ use std::rc::Rc;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{file_name, open};
 use quipu_site::{Disk as _, Durability};
+use quipu_store::{EvictionOrder, Policy};
 
 use crate::cluster::Cluster;
 use crate::cluster::disk::Disk;
+use crate::cluster::memory::MemoryLimit;
 use crate::failover::USUAL;
+use crate::faults::Fault;
 use crate::profile::Profile;
 use crate::run::ensure;
 use crate::search::setting;
@@ -79,12 +84,29 @@ struct Increment {
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_cluster_lives_without_an_operator() {
+    age(&AGEING);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_cluster_lives_with_a_shared_log_and_a_memory_limit() {
+    age(&Profile {
+        uses_shared_log: true,
+        memory: Some(MemoryLimit {
+            bytes: 300_000,
+            policy: Policy::All(EvictionOrder::Idle),
+        }),
+        ..AGEING
+    });
+}
+
+fn age(profile: &Profile) {
     let seed = setting("QUIPU_SEED").unwrap_or(1);
     let restarts = setting("QUIPU_RESTARTS").unwrap_or(RESTARTS);
     let starts = usize::try_from(restarts).expect("a small number");
     let profile = Profile {
         disk: Some(2_000_000 + 4 * starts * DISK_PER_START),
-        ..AGEING
+        ..*profile
     };
 
     let keys = starts * KEYS_PER_START;
@@ -167,7 +189,7 @@ fn restart(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(),
     let running = cluster.running();
     let has_space = |at| cluster.site(at).rejection(true).is_none();
     ensure(running.into_iter().all(has_space), || {
-        "a disk is full".to_owned()
+        "a disk or the memory is full".to_owned()
     })
 }
 
@@ -214,8 +236,9 @@ fn settle(cluster: &mut Cluster, increments: &[Increment]) -> Result<(), String>
     })
 }
 
-/// Enlarges the disks, and writes this many values of 100 bytes.
+/// Enlarges the disks, lifts the memory limit, and writes this many values of 100 bytes.
 fn fill(cluster: &mut Cluster, keys: usize) -> Result<(), String> {
+    cluster.profile.memory = None;
     for machine in &cluster.machines {
         machine.disk.resize(1 << 30);
     }
@@ -249,6 +272,13 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
     settle(cluster, increments)?;
     cluster.site(follower).request_snapshot();
     cluster.run(2000)?;
+    if cluster.profile.uses_shared_log {
+        // A site is at rest once the engine has certainly synced, which takes two of these periods.
+        for _ in 0..2 {
+            cluster.inject(Fault::SkipMinutes, follower);
+            cluster.run(2000)?;
+        }
+    }
 
     let disk = cluster.machines[follower].disk.copy();
     let id = ReplicaId::new(cluster.machines[follower].name, 0);

@@ -13,6 +13,7 @@
 //! - `class.rs`, `failover.rs`: the tests, for a fixed and for an elected home. Each is a list of profiles.
 //! - `scenarios.rs`: scripted runs with an exact outcome. `ageing.rs`: the costs of an old cluster.
 //! - `catch_up.rs`: snapshots over links that fail.
+//! - `resources.rs`: the limits of memory and disk space.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
 //! - `faults/`: what happens to the cluster. `workloads/`: what its clients do, and their checks.
@@ -33,6 +34,7 @@ mod failover;
 mod faults;
 mod profile;
 mod recovery;
+mod resources;
 mod run;
 mod scenarios;
 mod search;

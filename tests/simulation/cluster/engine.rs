@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_site::{Disk as _, EngineRequest, Input, Role};
+use quipu_site::{EngineRequest, Input, Role};
 
 use super::shared_log::{Answer, SharedLog};
 use super::{Cluster, Event};
@@ -131,7 +131,7 @@ impl Cluster {
                 self.fail_session(at);
             }
             // Like its links, a site does not read the shared log while it cannot write its WAL.
-            Transit::Answer(Answer::Read(_)) if self.host(at).wal.has_error() => {
+            Transit::Answer(Answer::Read(_)) if !self.host(at).accepts_frames() => {
                 self.schedule(self.profile.tick, Event::Engine(event));
             }
             Transit::Answer(answer) => {
@@ -185,7 +185,7 @@ impl Cluster {
     }
 
     /// Ends a site's session. The site learns that when it can be reached again.
-    fn fail_session(&mut self, at: usize) {
+    pub(crate) fn fail_session(&mut self, at: usize) {
         self.nats.end_session(at);
         let failure = EngineEvent {
             at,

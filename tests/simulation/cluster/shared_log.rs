@@ -41,6 +41,8 @@ struct Session {
     part: usize,
     /// The snapshot that the session has last opened or written.
     loading: Option<Vec<Vec<u8>>>,
+    /// The snapshot of which this session or an earlier one has last read more than the title.
+    download: Option<Vec<Vec<u8>>>,
     /// The snapshot that the unfinished one may replace.
     replaces: Option<Vec<Vec<u8>>>,
 }
@@ -153,6 +155,7 @@ impl SharedLog {
         let number = self.session(at).number + 1;
         *self.session(at) = Session {
             number,
+            download: self.session(at).download.take(),
             ..Session::default()
         };
     }
@@ -219,10 +222,17 @@ impl SharedLog {
                     .cloned()
                     .collect(),
             ),
+            EngineRequest::Resume(parts) if session.download == session.loading => {
+                session.part = usize::try_from(parts).expect("few parts");
+                self.answer(at, site, EngineRequest::LoadMore)
+            }
+            EngineRequest::Resume(_) => Answer::Other(EngineReply::NotResumable),
             EngineRequest::Load | EngineRequest::LoadMore => {
                 if request == EngineRequest::Load {
                     session.loading.clone_from(&engine.snapshot);
                     session.part = 0;
+                } else if session.part == 1 {
+                    session.download.clone_from(&session.loading);
                 }
                 session.part += 1;
                 let part = session

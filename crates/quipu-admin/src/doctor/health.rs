@@ -304,7 +304,8 @@ fn low_disk_space(site: &SiteStatus) -> Option<Finding> {
 
     let detail = format!(
         "The site keeps a reserve of {} for snapshots and deletions, which commands that add data cannot use. \
-         Enlarge the disk, delete keys or other files, or remove a lost site with `quipu forget`.",
+         Enlarge the disk, delete keys or other files, reconnect the shared log if it is down, or \
+         remove a lost site with `quipu forget`.",
         format_size(site.number("disk_reserve_bytes"))
     );
     Some(Finding::new(Warning, "disk", summary, &detail))

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 use super::SHORT_TIMEOUT;
 use super::api::{ConditionalWrite, JetStream, MAX_LOOKUPS, WriteOutcome};
 use super::error::{FailureKind, NatsError, failed};
-use super::object::{ObjectReader, format_digest};
+use super::object::{ObjectProgress, ObjectReader, format_digest};
 use super::reader::StreamReader;
 use super::risks::{checked_config, replica_warning};
 use crate::clock::instant;
@@ -57,6 +57,8 @@ pub(super) struct Bucket {
     /// The beginning of the ids of this site's snapshots. `None` if it writes nothing.
     author: Option<String>,
     loading: Mutex<Option<ObjectReader>>,
+    /// The download that an earlier connection has left unfinished.
+    interrupted: RefCell<Option<ObjectProgress>>,
     saving: Mutex<Option<Upload>>,
     /// True if a complete snapshot was found or written on this connection.
     had_snapshot: Cell<bool>,
@@ -137,6 +139,7 @@ impl Bucket {
             stream,
             author: site.map(|site| hex(&Sha256::digest(site)[..4])),
             loading: Mutex::default(),
+            interrupted: RefCell::default(),
             saving: Mutex::default(),
             had_snapshot: Cell::new(false),
             known: RefCell::default(),
@@ -219,6 +222,7 @@ impl Bucket {
 
     /// Returns the next part of the snapshot that [`Bucket::load`] has opened, or `None` at its end.
     pub(super) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
+        self.interrupted.take();
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else {
             return Ok(None);
@@ -228,6 +232,25 @@ impl Bucket {
             part = object.next_part(&self.api.traffic) => part,
             Err(error) = self.fail_when_replaced() => Err(error),
         }
+    }
+
+    /// Makes [`Bucket::load_more`] continue an interrupted download after this many parts. Returns false if it cannot.
+    pub(super) async fn resume(&self, parts: u64) -> bool {
+        let mut loading = self.loading.lock().await;
+        let both = loading.as_mut().zip(self.interrupted.take());
+        both.is_some_and(|(object, progress)| object.resume(progress, parts))
+    }
+
+    /// Takes the unfinished download of a session that is over.
+    pub(super) async fn take_download(&self) -> Option<ObjectProgress> {
+        let object = self.loading.lock().await.take();
+        object
+            .and_then(ObjectReader::into_progress)
+            .or(self.interrupted.take())
+    }
+
+    pub(super) fn adopt_download(&self, progress: Option<ObjectProgress>) {
+        self.interrupted.replace(progress);
     }
 
     /// Fails once another site has replaced the known snapshot, whose remaining chunks will then never arrive.
@@ -244,6 +267,7 @@ impl Bucket {
 
     /// Frees the chunks that were read ahead.
     pub(super) async fn end_loading(&self) {
+        self.interrupted.take();
         *self.loading.lock().await = None;
     }
 

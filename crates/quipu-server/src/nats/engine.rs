@@ -27,6 +27,7 @@ use super::connection::NatsConnection;
 use super::consumer::MAX_BYTES;
 use super::error::{FailureKind, NatsError, failed};
 use super::layout::LayoutStore;
+use super::object::ObjectProgress;
 use super::provision;
 use super::reader::StreamReader;
 use super::risks::{
@@ -58,6 +59,7 @@ pub(crate) enum NatsReply {
     Appended(u64),
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
+    NotResumable,
     Saved,
     Full,
     SnapshotRefused,
@@ -71,6 +73,7 @@ impl NatsReply {
             Self::Appended(position) => EngineReply::Appended(*position),
             Self::Read(messages) => EngineReply::Read(messages),
             Self::Part(part) => EngineReply::Part(part.as_deref()),
+            Self::NotResumable => EngineReply::NotResumable,
             Self::Saved => EngineReply::Saved,
             Self::Full => EngineReply::Full,
             Self::SnapshotRefused => EngineReply::SnapshotRefused,
@@ -386,7 +389,12 @@ impl Engine {
             EngineRequest::Begin | EngineRequest::Load => {
                 self.bucket.load().await.map(NatsReply::Part)
             }
-            EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsReply::Part),
+            EngineRequest::Resume(parts) if !self.bucket.resume(parts).await => {
+                Ok(NatsReply::NotResumable)
+            }
+            EngineRequest::LoadMore | EngineRequest::Resume(_) => {
+                self.bucket.load_more().await.map(NatsReply::Part)
+            }
             EngineRequest::Save(step) => {
                 let is_saved = Box::pin(self.bucket.save(step)).await?;
                 Ok(if is_saved {
@@ -397,6 +405,16 @@ impl Engine {
             }
             EngineRequest::Trim(before) => self.trim(before).await.map(|()| NatsReply::Trimmed),
         }
+    }
+
+    /// Takes the unfinished download of a snapshot, after this session has ended.
+    pub(crate) async fn take_download(&self) -> Option<ObjectProgress> {
+        self.bucket.take_download().await
+    }
+
+    /// Lets the site resume the download of an earlier session.
+    pub(crate) fn adopt_download(&self, progress: Option<ObjectProgress>) {
+        self.bucket.adopt_download(progress);
     }
 
     async fn trim(&self, before: u64) -> Result<(), NatsError> {

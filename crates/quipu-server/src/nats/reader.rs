@@ -61,6 +61,13 @@ impl StreamReader {
         self.position
     }
 
+    /// Continues after another sequence number.
+    pub(super) fn seek(&mut self, position: u64) {
+        self.position = position;
+        self.last = None;
+        self.delivery = None;
+    }
+
     /// Waits for the next messages, and returns at least one.
     pub(super) async fn read(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
         loop {

@@ -41,12 +41,14 @@ pub(crate) async fn serve(
     }
 
     let mut session: Option<Rc<NatsSession>> = None;
+    let mut download = None;
     let mut was_down = false;
     spawn(notify_after_commits(shard.clone()));
     while let Some(request) = requests.recv().await {
         if request == EngineRequest::Begin {
             if let Some(session) = &session {
                 session.finish();
+                download = session.engine.take_download().await;
                 stall_read_replicas(&shard, false)?;
                 if session.backs_off() {
                     sleep(delay(SILENCE_TIMEOUT)).await;
@@ -60,6 +62,9 @@ pub(crate) async fn serve(
             ))
             .await?;
             was_down = true;
+            if let Some(session) = &session {
+                session.engine.adopt_download(download.take());
+            }
         } else if let Some(session) = &session
             && !session.is_over()
         {

@@ -50,9 +50,14 @@ impl Shard {
         let was_full = std::mem::replace(&mut self.space_reports.is_full, is_full);
 
         if is_full && !was_full {
+            let remedy = if self.host.site.lacks_shared_log_session() {
+                "it keeps all writes that the shared log lacks, so make that available or free disk space"
+            } else {
+                "delete keys, free disk space, or remove a lost site with `quipu forget`"
+            };
             self.logger.warn(format!(
                 "the disk is full: it has {} free, and the reserve is {}, so commands that add data are refused; \
-                 delete keys, free disk space, or remove a lost site with `quipu forget`",
+                 {remedy}",
                 megabytes(status.free),
                 megabytes(status.reserve)
             ));

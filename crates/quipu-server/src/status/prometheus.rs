@@ -268,7 +268,7 @@ fn disk(shards: &Shards, page: &mut Page) {
     if let Some(wal) = wal_retention(shards) {
         page.metric(
             "quipu_log_retained_bytes",
-            "Write-ahead log that is kept only for other sites",
+            "Write-ahead log that is kept only for other sites or the shared log",
         )
         .value(wal.retained);
         page.metric(

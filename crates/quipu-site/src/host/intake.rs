@@ -47,7 +47,7 @@ impl<D: Disk, C> Host<D, C> {
         // Between sites that are in sync, a dropped frame would delay all later ones.
         let must_save_memory = self.is_catching_up() || replica.lacks_memory();
         let may_buffer = self.space.may_buffer(replica.buffer().bytes() + size)
-            && !(must_save_memory && replica.is_buffer_full());
+            && !(must_save_memory && replica.buffer().is_full(replica.settings()));
         if accepts_frames && has_room && may_buffer {
             return Intake::Deliver;
         }

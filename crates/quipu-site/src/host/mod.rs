@@ -17,6 +17,7 @@
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
 //! - `absences.rs`: the record of the members that are away. `memory.rs`: eviction, and the refusal of commands.
+//! - `invariants.rs`: the assertions that hold after each step.
 
 mod absences;
 mod backpressure;
@@ -24,6 +25,7 @@ mod barrier;
 mod behind;
 mod disk;
 mod intake;
+mod invariants;
 mod memory;
 mod replies;
 mod space;
@@ -164,6 +166,7 @@ impl<D: Disk, C> Host<D, C> {
     pub fn step(&mut self, input: Input<'_>, cx: HostContext) {
         self.run_step(input, cx);
         self.update_catching_up(cx.now.monotonic);
+        self.assert_invariants();
         self.check_space_after_growth(cx);
         if self.site.syncs.is_due(&self.wal) {
             self.actions.push_back(Action::Commit);
@@ -303,6 +306,10 @@ impl<D: Disk, C> Host<D, C> {
             Effect::Confirmed => {
                 self.release_replies();
                 self.free_frames();
+                None
+            }
+            Effect::DropWalBefore(position) => {
+                self.assert_droppable(*position);
                 None
             }
             _ => None,

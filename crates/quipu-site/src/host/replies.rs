@@ -45,7 +45,7 @@ pub(super) struct HeldReply<C> {
     client: C,
     dependency: Dependency,
     /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
-    position: Option<WalOffset>,
+    pub(super) position: Option<WalOffset>,
 }
 
 impl<C> HeldReply<C> {

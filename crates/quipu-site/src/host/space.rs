@@ -317,7 +317,9 @@ impl<D: Disk, C> Host<D, C> {
         } = self;
         site.replica
             .set_snapshot_interval(space.snapshot_interval());
-        let has_data = !site.is_loading() || site.is_witness();
+        // A site that is loading can read more from the shared log than its disk holds.
+        let is_consistent = site.replica.has_reached_target(&site.store) != Some(false);
+        let has_data = site.cluster() != 0 && is_consistent || site.is_witness();
         let can_save = has_data && !site.is_snapshot_in_progress() && !wal.has_error();
         if can_save && space.needs_snapshot(disk, site.snapshots.newest(), wal.end()) {
             space.peak_memory = Some(space.settings.memory.unwrap_or(0));

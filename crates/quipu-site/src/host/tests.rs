@@ -1,9 +1,10 @@
 //! The rules of the host that need large values, a paused script or a small disk. The simulator checks the others.
 
-use quipu_store::{CommandSpec, Database, Frame, Replies};
+use quipu_store::{CommandSpec, Database, EvictionOrder, Frame, Policy, Replies};
 
 use super::{
-    Action, Dependency, Disk, DiskSpace, Durability, Host, HostContext, Intake, SpaceLevel,
+    Action, Dependency, Disk, DiskSpace, Durability, Evictor, Host, HostContext, Intake,
+    MemoryStatus, Process, SpaceLevel,
 };
 use crate::protocol::{MonotonicTime, Now, WalOffset, WallTime};
 use crate::testing::{call, store};
@@ -375,4 +376,96 @@ fn only_a_single_entry_may_use_the_room_for_the_snapshot() {
         [(1, 1), (4, 1), (0, 10), (0, 14)].map(has_room),
         [true, false, true, false]
     );
+}
+
+/// Two ranges, of which the first has ten keys. Each key takes one byte.
+struct TestProcess {
+    hosts: [TestHost; 2],
+    limit: u64,
+}
+
+impl TestProcess {
+    fn new(limit: u64, policy: Policy) -> Self {
+        let mut hosts = [host(), host()];
+        hosts[0].site.store.set_policy(policy, 5);
+        for key in 0..10 {
+            call(&mut hosts[0].site.store, &format!("SET {key} v"));
+        }
+        Self { hosts, limit }
+    }
+
+    /// Returns the status of the first range, and its number of keys.
+    fn enforce(&mut self) -> (MemoryStatus, usize) {
+        let status = Evictor::default().enforce(self, 0);
+        (status, self.hosts[0].site.store.len())
+    }
+}
+
+impl Process for TestProcess {
+    type Disk = TestDisk;
+    type Client = &'static str;
+
+    fn hosts(&mut self) -> impl Iterator<Item = (u16, &mut TestHost)> {
+        (0..).zip(&mut self.hosts)
+    }
+
+    fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    fn excess(&self) -> u64 {
+        (self.hosts[0].site.store.len() as u64).saturating_sub(self.limit)
+    }
+
+    fn now(&self) -> MonotonicTime {
+        IDLE.now.monotonic
+    }
+
+    fn is_freeing(&self) -> bool {
+        false
+    }
+
+    fn must_yield(&mut self) -> bool {
+        false
+    }
+
+    fn on_evicted(&mut self, _: u16, _: &[u8]) {}
+}
+
+#[test]
+fn no_range_evicts_while_another_one_catches_up() {
+    for (limit, status) in [(8, MemoryStatus::Available), (4, MemoryStatus::Full)] {
+        let mut process = TestProcess::new(limit as u64, Policy::All(EvictionOrder::Random));
+        process.hosts[1].catching_up_until = Some(MonotonicTime(1000));
+        assert_eq!(process.enforce(), (status, 10));
+
+        process.hosts[1].update_catching_up(MonotonicTime(1000));
+        assert_eq!(process.enforce(), (MemoryStatus::Available, limit));
+    }
+}
+
+#[test]
+fn catching_up_neither_begins_nor_ends_the_refusals_of_noeviction() {
+    let mut process = TestProcess::new(8, Policy::None);
+    let statuses = [true, false, true].map(|is_catching_up| {
+        process.hosts[1].catching_up_until = is_catching_up.then_some(MonotonicTime::MAX);
+        process.enforce().0
+    });
+    assert_eq!(
+        statuses,
+        [
+            MemoryStatus::Available,
+            MemoryStatus::Full,
+            MemoryStatus::Full
+        ]
+    );
+}
+
+#[test]
+fn the_count_of_evicted_keys_outlives_the_store() {
+    let mut process = TestProcess::new(8, Policy::All(EvictionOrder::Random));
+    process.enforce();
+    let mut next = store("paris", 2);
+    next.take_over_from(&mut process.hosts[0].site.store);
+    assert_eq!(next.lookups().evicted, 2);
 }

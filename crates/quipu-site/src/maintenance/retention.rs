@@ -5,12 +5,16 @@
 //!
 //! That is exact as long as one side still has its frames. Otherwise the two must merge their snapshots. So only the
 //! majority side of a partition applies that limit. The other side retains frames while its disk has room.
+//!
+//! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
+//! at every site. Those that it has not confirmed are never dropped.
 
 use quipu_crdt::NodeName;
 
 use crate::protocol::{Effect, MonotonicTime, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
+use crate::shared_log::LogOffsets;
 
 /// The multiple of a snapshot's size up to which frames are retained. A snapshot is then much cheaper to send.
 const SNAPSHOTS_RETAINED: u64 = 2;
@@ -22,7 +26,7 @@ const MIN_CHUNKS: u64 = 4;
 /// The time for which a linked site may need more of the WAL than the disk allows, in milliseconds.
 const MAX_LAG: u64 = 30_000;
 
-/// The part of the WAL that is kept only for other sites.
+/// The part of the WAL that is kept only for other sites, or for the shared log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalRetention {
     /// Its size in bytes.
@@ -44,16 +48,18 @@ impl Default for WalRetention {
 }
 
 impl WalRetention {
-    /// Tells the host to drop the WAL before `releasable`, except for the part that a peer may still need and the limit
-    /// allows. `snapshot_size` is the size of the newest snapshot, if that is known.
+    /// Tells the host to drop the WAL that the newest snapshot has `covered`, except for the part that a peer or the shared
+    /// `log` may still need and the limit allows. `snapshot_size` is the size of that snapshot, if it is known.
     pub(crate) fn trim(
         &mut self,
-        releasable: WalOffset,
+        covered: WalOffset,
+        log: Option<LogOffsets>,
         snapshot_size: Option<u64>,
         others: &[NodeName],
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) {
+        let releasable = log.map_or(covered, |log| covered.min(log.confirmed));
         let mut on_links = others.to_vec();
         if cx.replica.uses_shared_log() {
             // The shared log keeps frames for the members that use it.
@@ -85,8 +91,17 @@ impl WalRetention {
             needed = releasable;
         }
 
-        self.retained = retained_from(needed);
         self.limit = limit;
+        if let Some(log) = log {
+            let unsynced = retained_from(log.synced);
+            let log_limit = self::disk_limit(unsynced, cx).min(dataset_limit(snapshot_size, cx));
+            if log.synced < needed && unsynced <= log_limit {
+                needed = log.synced;
+                self.limit = log_limit;
+            }
+        }
+
+        self.retained = covered.since(releasable.min(needed).max(cx.wal.begin()));
         cx.out.push(Effect::DropWalBefore(releasable.min(needed)));
     }
 }
@@ -110,6 +125,11 @@ fn absence_limit(
         return u64::MAX;
     }
 
+    dataset_limit(snapshot_size, cx)
+}
+
+/// Returns the configured limit, or else the one that follows from the size of the dataset.
+fn dataset_limit(snapshot_size: Option<u64>, cx: &Cx<'_>) -> u64 {
     let settings = cx.replica.settings();
     let by_dataset =
         snapshot_size.map(|size| settings.min_wal_limit.max(SNAPSHOTS_RETAINED * size));

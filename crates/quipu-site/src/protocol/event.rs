@@ -171,6 +171,9 @@ pub enum EngineRequest {
     Load,
     /// Read the next part of the snapshot.
     LoadMore,
+    /// Read the part after this many, which earlier sessions have delivered. The reply is [`EngineReply::NotResumable`]
+    /// unless they belong to the snapshot that this session has opened.
+    Resume(u64),
     /// Write a step of a snapshot. A complete snapshot takes the place of the previous one, on condition that this
     /// session has loaded or written that one.
     Save(SnapshotStep),
@@ -196,6 +199,8 @@ pub enum EngineReply<'a> {
     Read(&'a [StoredMessage]),
     /// A part of the snapshot, or `None` if there is no snapshot or no further part.
     Part(Option<&'a [u8]>),
+    /// The download cannot be resumed. [`EngineRequest::LoadMore`] continues after the first part.
+    NotResumable,
     /// The step of the snapshot is written.
     Saved,
     /// The session has ended. A request without an answer may have had its effect.

@@ -5,6 +5,11 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
 
+use crate::settings::Settings;
+
+/// The limit of the causal buffer, in [chunks](Settings::chunk).
+const BUFFERED_CHUNKS: u64 = 16;
+
 /// The approximate memory of a waiting frame besides its bytes. The nodes of a map are about half full.
 const FRAME_OVERHEAD: usize = 2 * size_of::<(u64, Frame)>();
 
@@ -109,6 +114,11 @@ impl CausalBuffer {
     /// Returns the approximate memory of the waiting frames, in bytes.
     pub(crate) fn memory(&self) -> u64 {
         (self.bytes + self.len() * FRAME_OVERHEAD) as u64
+    }
+
+    /// Returns true if the buffer has reached its limit. Further early frames are dropped if they can be fetched again.
+    pub(crate) fn is_full(&self, settings: &Settings) -> bool {
+        self.memory() > BUFFERED_CHUNKS * settings.chunk as u64
     }
 
     /// True if no frame waits.

@@ -36,12 +36,10 @@ use holdback::Holdback;
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;
 
-/// The limit of the causal buffer, in [chunks](Settings::chunk).
-const BUFFERED_CHUNKS: u64 = 16;
-
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
-    refused: delete keys, free disk space, or remove a lost site with `quipu forget`";
+    refused: delete keys, free disk space, reconnect the shared log if it is down, or \
+    remove a lost site with `quipu forget`";
 
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,12 +157,6 @@ impl Replica {
     /// Returns true while the process uses more memory than it may, including that of arriving snapshots.
     pub(crate) const fn lacks_memory(&self) -> bool {
         self.lacks_memory
-    }
-
-    /// Returns true if the frames that wait for their dependencies have reached their limit. Further ones are dropped
-    /// if they can be fetched again.
-    pub(crate) fn is_buffer_full(&self) -> bool {
-        self.buffer.memory() > BUFFERED_CHUNKS * self.settings.chunk as u64
     }
 
     /// Changes [`Settings::wal_limit`].

@@ -64,7 +64,7 @@ impl Loss {
     /// finds the newest snapshot, and appends the lost frames that this site has. Otherwise reports the gap to the
     /// operator.
     pub(super) fn on_gap(&mut self, cx: &mut Cx<'_>) -> bool {
-        if self.has_missed() && self.reread < self.until {
+        if self.must_reread() {
             self.reread = self.until;
             return true;
         }
@@ -84,6 +84,11 @@ impl Loss {
     /// Returns true if the site may lack the content of removed messages.
     pub(super) const fn has_missed(&self) -> bool {
         self.read < self.until
+    }
+
+    /// Returns true if the site has not read the shared log again since it has missed messages.
+    pub(super) const fn must_reread(&self) -> bool {
+        self.has_missed() && self.reread < self.until
     }
 
     /// Returns true if this site may write a snapshot that closes a gap. `is_first` is true for the site that

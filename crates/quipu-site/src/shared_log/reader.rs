@@ -1,4 +1,4 @@
-//! Reading the frames of a shared log without a running site.
+//! Reading the frames of a shared log apart from a site's session: for a split, or for a downloaded snapshot.
 
 use quipu_store::{Frame, Version};
 
@@ -31,8 +31,21 @@ impl LogReader {
         })
     }
 
+    /// Begins after a position in the log of the cluster `owner`.
+    pub(super) fn after(position: u64, owner: u64) -> Self {
+        Self {
+            owner,
+            position,
+            ..Self::default()
+        }
+    }
+
     /// Returns the frames that a message completes, or `None` if it is corrupt.
     pub fn read(&mut self, stored: &StoredMessage) -> Option<Vec<Frame>> {
+        if stored.position > self.position + 1 {
+            // A removed message can be a part of an incomplete payload.
+            self.incoming = Incoming::default();
+        }
         self.position = stored.position;
         let mut frames = Vec::new();
         let Ok(Some(payload)) = self.incoming.add(stored, MonotonicTime::ZERO) else {

@@ -12,10 +12,11 @@ use quipu_store::{Cursor, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
+use super::content::SYNCED_AFTER;
 use super::error::LoadError;
 use super::parts::push_frame;
 use super::space::{HEAD_START, LogSpace};
-use super::{Mark, SYNCED_AFTER, request};
+use super::{Mark, request};
 use crate::protocol::{EngineRequest, Message, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
 

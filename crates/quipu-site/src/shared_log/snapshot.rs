@@ -1,19 +1,34 @@
-//! When a site saves a snapshot of the shared log, trims the log behind it, or loads the snapshot of another site.
+//! The newest snapshot of the shared log: when a site saves another one, and trims the log behind it.
 
 use quipu_store::{Store, Version};
 
-use super::download::Download;
 use super::error::LoadError;
-use super::parts::Incoming;
 use super::save::Title;
-use super::{Mark, Newest, SharedLog, Stage, request, show};
+use super::{Mark, SharedLog, request};
 use crate::protocol::{EngineRequest, Now};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
-use crate::snapshot::Snapshots;
 
-/// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
-const RELOAD_DELAY: u64 = 2000;
+/// A site's knowledge of the snapshot that the engine has.
+#[derive(Default)]
+pub(super) struct KnownSnapshot {
+    pub(super) newest: Option<Newest>,
+    /// True if its position is invalid, because the engine has lost its latest messages but not the snapshot.
+    pub(super) is_ahead: bool,
+    pub(super) title_check: TitleCheck,
+    /// The position before which this session has trimmed the log.
+    pub(super) trimmed: u64,
+}
+
+/// The newest complete snapshot.
+pub(super) struct Newest {
+    /// The position up to which the snapshot covers the shared log.
+    pub(super) position: u64,
+    /// The version that the snapshot had when it began.
+    pub(super) version: Version,
+    /// True if this site has made the snapshot, and the next message must announce it.
+    pub(super) is_unannounced: bool,
+}
 
 /// The lookup of a snapshot that another site has saved during the session. A full log takes no announcement.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -28,12 +43,16 @@ pub(super) enum TitleCheck {
 impl SharedLog {
     /// Returns the position up to which the newest snapshot covers the shared log, or 0.
     pub(super) fn covered(&self) -> u64 {
-        self.newest.as_ref().map_or(0, |newest| newest.position)
+        self.snapshot
+            .newest
+            .as_ref()
+            .map_or(0, |newest| newest.position)
     }
 
     /// Returns true if the newest snapshot has changes that this site lacks.
     pub(super) fn lacks_snapshot(&self, store: &Store) -> bool {
-        self.newest
+        self.snapshot
+            .newest
             .as_ref()
             .is_some_and(|newest| !store.knows(&newest.version))
     }
@@ -45,27 +64,27 @@ impl SharedLog {
         is_own: bool,
         now: Now,
     ) {
-        self.record_seen(&version, now);
+        self.content.record_seen(&version, now);
         let is_known = |newest: &Newest| newest.position == position && newest.version == version;
-        if !is_own && self.newest.as_ref().is_some_and(is_known) {
+        if !is_own && self.snapshot.newest.as_ref().is_some_and(is_known) {
             return;
         }
 
         self.saver.record_snapshot(position, now.monotonic);
-        self.newest = Some(Newest {
+        self.snapshot.newest = Some(Newest {
             position,
             version,
             is_unannounced: is_own,
         });
     }
 
-    /// Records the snapshot with this title, and returns its version.
-    fn record_title(&mut self, title: &Title<'_>, cx: &Cx<'_>) -> Result<Version, LoadError> {
+    /// Records the snapshot with this title.
+    pub(super) fn record_title(&mut self, title: &Title<'_>, cx: &Cx<'_>) -> Result<(), LoadError> {
         self.record_owner(title.cluster, cx.store)
             .map_err(LoadError::OtherCluster)?;
         let version = Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
-        self.record_snapshot(title.mark.position, version.clone(), false, cx.now);
-        Ok(version)
+        self.record_snapshot(title.mark.position, version, false, cx.now);
+        Ok(())
     }
 
     /// Returns the last message that a new snapshot would cover, if this site should begin one.
@@ -86,8 +105,8 @@ impl SharedLog {
             self.saver.is_due(is_first, &self.space, cx)
                 || self.space.must_make_room(cx.now.monotonic) && mark.position > self.covered()
         };
-        let is_newer = self.title_check == TitleCheck::Idle
-            && (mark.position >= self.covered() || self.is_snapshot_ahead)
+        let is_newer = self.snapshot.title_check == TitleCheck::Idle
+            && (mark.position >= self.covered() || self.snapshot.is_ahead)
             && !self.lacks_snapshot(cx.store);
         (is_due && is_newer && self.has_applied_all(cx) && !cx.replica.is_read_replica())
             .then_some(mark)
@@ -96,7 +115,7 @@ impl SharedLog {
     /// Returns true if the store is consistent, and has the frames of all payloads that were read.
     fn has_applied_all(&self, cx: &Cx<'_>) -> bool {
         // A new site is loading until it has a fence, and may be the only one that can make room for it.
-        let lacks_only_fence = self.space.lacks_fence
+        let lacks_only_fence = self.fence.is_refused()
             && !self.loss.has_missed()
             && members::cluster(cx.store) != 0
             && cx.replica.has_reached_target(cx.store) != Some(false);
@@ -109,7 +128,7 @@ impl SharedLog {
         self.saver.tick(
             begin,
             self.covered(),
-            self.progress.confirmed_offset(),
+            self.content.progress.confirmed_offset(),
             is_full,
             cx,
         );
@@ -123,164 +142,52 @@ impl SharedLog {
         if self.space.is_scarce() {
             self.trim_to_snapshot(cx);
         }
-        self.is_snapshot_ahead = false;
+        self.snapshot.is_ahead = false;
         self.record_snapshot(position, version, true, cx.now);
     }
 
     /// Removes the messages that the newest known snapshot covers. The last of them stays, for its checksum.
     pub(super) fn trim_to_snapshot(&mut self, cx: &mut Cx<'_>) {
         let position = self.covered();
-        if position > self.trimmed && position <= self.read.position && !self.is_snapshot_ahead {
-            self.trimmed = position;
+        if position > self.snapshot.trimmed
+            && position <= self.read.position
+            && !self.snapshot.is_ahead
+        {
+            self.snapshot.trimmed = position;
             self.space.on_trim();
             request(EngineRequest::Trim(position), cx);
         }
     }
 
     pub(super) fn check_title_after(&mut self, position: u64) {
-        if self.title_check == TitleCheck::Idle {
-            self.title_check = TitleCheck::After(position);
+        if self.snapshot.title_check == TitleCheck::Idle {
+            self.snapshot.title_check = TitleCheck::After(position);
         }
     }
 
     pub(super) fn check_title_if_due(&mut self, cx: &mut Cx<'_>) {
-        if let TitleCheck::After(position) = self.title_check
+        if let TitleCheck::After(position) = self.snapshot.title_check
             && (self.read.position >= position || self.has_gap())
         {
-            self.title_check = TitleCheck::Requested;
+            self.snapshot.title_check = TitleCheck::Requested;
             request(EngineRequest::Load, cx);
         }
     }
 
     /// Records the snapshot that a [`TitleCheck`] has found. If it is older than a known one, the engine has lost data,
     /// which the next session handles.
-    fn on_title_checked(&mut self, title: Option<&[u8]>, cx: &Cx<'_>) -> Result<(), LoadError> {
-        self.title_check = TitleCheck::Idle;
+    pub(super) fn on_title_checked(
+        &mut self,
+        title: Option<&[u8]>,
+        cx: &Cx<'_>,
+    ) -> Result<(), LoadError> {
+        self.snapshot.title_check = TitleCheck::Idle;
         let title = title.map(Title::decode).transpose()?;
         if title.as_ref().map_or(0, |title| title.mark.position) < self.covered() {
             self.end_session(cx.now.monotonic);
         } else if let Some(title) = title {
             self.record_title(&title, cx)?;
         }
-        Ok(())
-    }
-
-    /// Ends the session and returns true if the site has lacked changes of the newest snapshot for [`RELOAD_DELAY`].
-    pub(super) fn reload_if_behind(&mut self, cx: &Cx<'_>) -> bool {
-        if !self.lacks_snapshot(cx.store) {
-            self.behind_since = None;
-            return false;
-        }
-        let is_due =
-            cx.now.monotonic >= *self.behind_since.get_or_insert(cx.now.monotonic) + RELOAD_DELAY;
-        if is_due {
-            self.reload(cx.now);
-        }
-        is_due
-    }
-
-    /// Ends the session. The next one loads the newest snapshot.
-    pub(super) fn reload(&mut self, now: Now) {
-        self.must_load = true;
-        self.end_session(now.monotonic);
-    }
-
-    /// Receives a part of the newest snapshot, or learns that there is none.
-    pub(super) fn load(
-        &mut self,
-        part: Option<&[u8]>,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) {
-        let result = match self.stage {
-            Stage::Choosing => self.receive_title(part, cx),
-            Stage::Loading => self.load_part(part, snapshots, peers, cx),
-            _ if self.title_check == TitleCheck::Requested => self.on_title_checked(part, cx),
-            _ => Ok(()),
-        };
-        if let Err(error) = result {
-            show(error.to_string(), cx);
-            self.end_session(cx.now.monotonic + RELOAD_DELAY);
-        }
-    }
-
-    /// Handles the first part of the snapshot, or `None` if there is no snapshot. Loads the rest if the site is new or
-    /// must reload. Otherwise begins to read messages, skipping those that the snapshot covers if the site has their
-    /// changes.
-    fn receive_title(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
-        let title = title.map(Title::decode).transpose()?;
-        let position = title.as_ref().map_or(0, |title| title.mark.position);
-
-        if self.covered() > position {
-            // The engine has lost the newest snapshot.
-            self.start_over(cx.now);
-        }
-        self.is_snapshot_ahead |= position >= self.fence;
-        if self.is_snapshot_ahead {
-            self.saver.require();
-        }
-
-        if let Some(title) = title {
-            let version = self.record_title(&title, cx)?;
-            self.checksum = title.mark.checksum;
-            if members::cluster(cx.store) == 0 || self.must_load {
-                self.stage = Stage::Loading;
-                request(EngineRequest::LoadMore, cx);
-                return Ok(());
-            }
-            if cx.store.knows(&version) && self.read.position < position && !self.is_snapshot_ahead
-            {
-                self.read = title.mark;
-                self.incoming = Incoming::default();
-                // The messages that were read before are not compared, so they can be lost.
-                self.seen = version;
-                self.reset_progress(cx.now);
-            }
-        }
-
-        self.begin_to_read(cx);
-        Ok(())
-    }
-
-    fn load_part(
-        &mut self,
-        part: Option<&[u8]>,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), LoadError> {
-        let Some(part) = part else {
-            return self.install(snapshots, peers, cx);
-        };
-
-        match &mut self.loading {
-            Some(download) => download.add(part)?,
-            None => self.loading = Some(Download::new(part, cx)?),
-        }
-        request(EngineRequest::LoadMore, cx);
-        Ok(())
-    }
-
-    /// Replaces the store by the loaded snapshot, and begins to read the messages after it.
-    fn install(
-        &mut self,
-        snapshots: &mut Snapshots,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), LoadError> {
-        let download = self.loading.take().ok_or(LoadError::Corrupt)?;
-        self.read = match &self.newest {
-            Some(newest) if !self.is_snapshot_ahead => Mark {
-                position: newest.position,
-                checksum: self.checksum,
-            },
-            _ => Mark::default(),
-        };
-        self.incoming = Incoming::default();
-
-        download.install(snapshots, peers, cx)?;
-        self.begin_to_read(cx);
         Ok(())
     }
 }

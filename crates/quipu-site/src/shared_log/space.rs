@@ -28,8 +28,6 @@ pub(super) struct LogSpace {
     /// The size that the engine has last reported, plus that of the messages read since.
     used: u64,
     full: Option<FullLog>,
-    /// True while the log has no room for the fence. The site then reads and makes room, but appends no frames.
-    pub(super) lacks_fence: bool,
 }
 
 /// The state of a site whose appends are refused.

@@ -8,9 +8,10 @@ use std::num::NonZeroU64;
 
 use quipu_store::Reply;
 
-use super::{EngineReply, EngineRequest, ON_SHARED_LOG, StoredMessage};
 use crate::testing::{TestSite, store, write};
-use crate::{Effect, Input, Settings, SnapshotStep};
+use crate::{
+    Effect, EngineReply, EngineRequest, Input, ON_SHARED_LOG, Settings, SnapshotStep, StoredMessage,
+};
 
 fn site(name: &str, cluster: u64) -> TestSite {
     let settings = Settings {
@@ -246,6 +247,7 @@ impl World {
                 stored = next(after).into_iter().collect();
                 EngineReply::Read(&stored)
             }
+            EngineRequest::Resume(_) => EngineReply::NotResumable,
             EngineRequest::Load | EngineRequest::LoadMore => {
                 if request == EngineRequest::Load {
                     node.parts = self.snapshot.clone().unwrap_or_default().into();
@@ -395,7 +397,14 @@ fn after_first_part() -> World {
 #[test]
 fn a_session_can_end_between_the_parts_of_a_payload() {
     let mut world = after_first_part();
-    let incarnation = |world: &World| world.sites[1].shared_log.as_ref().unwrap().incarnation;
+    let incarnation = |world: &World| {
+        world.sites[1]
+            .shared_log
+            .as_ref()
+            .unwrap()
+            .content
+            .incarnation
+    };
     let before = incarnation(&world);
     world.fail(1);
     world.run(1);
@@ -532,7 +541,7 @@ fn the_snapshot_of_a_full_log_is_usable_without_its_author() {
 fn a_log_that_stays_full_is_reported_until_a_snapshot_fits() {
     let mut world = with_full_log(&["paris"]);
     world.sites[0].call("INCR n");
-    for (refuses, state) in [(true, super::FULL), (false, crate::IN_SYNC)] {
+    for (refuses, state) in [(true, super::append::FULL), (false, crate::IN_SYNC)] {
         world.refuses_snapshots = refuses;
         world.run(12);
         assert_eq!(world.nodes[0].state, state);
@@ -558,4 +567,56 @@ fn a_site_dials_again_right_after_a_link_has_ended() {
                 .any(|effect| matches!(effect, Effect::Dial(_)))
         );
     }
+}
+
+#[test]
+fn the_limit_drops_the_wal_only_as_far_as_the_shared_log_has_confirmed_it() {
+    for (limit, is_connected, is_dropped) in
+        [(1 << 30, true, false), (0, false, false), (0, true, true)]
+    {
+        let mut world = World::with(&["paris"]);
+        if !is_connected {
+            world.stop(0);
+        }
+        world.sites[0].replica.set_wal_limit(Some(limit));
+        for _ in 0..50 {
+            world.sites[0].call("INCR n");
+            world.sites[0].cx().commit();
+        }
+        world.run(1);
+
+        let end = crate::Wal::end(&world.sites[0].wal);
+        world.step(0, Input::SnapshotSaved(end, Some(1)));
+        let effects = world.sites[0].step(Input::Tick);
+        assert_eq!(effects.contains(&Effect::DropWalBefore(end)), is_dropped);
+        assert_eq!(world.sites[0].wal_retention().retained >= 50, !is_dropped);
+    }
+}
+
+#[test]
+fn a_snapshot_is_completed_with_the_frames_that_the_wal_has_dropped() {
+    let mut world = World::with(&["paris", "tokyo"]);
+    // Only the snapshot has this key, because paris has dropped its frame.
+    let drop_wal = |site: &mut TestSite| {
+        site.cx().commit();
+        let end = crate::Wal::end(&site.wal);
+        site.step(Input::SnapshotSaved(end, Some(1)));
+        site.wal.memory = crate::MemoryWal {
+            begin: end,
+            frames: Vec::new(),
+        };
+    };
+    world.sites[0].call("SET early v");
+    drop_wal(&mut world.sites[0]);
+    world.run(1);
+    world.stop(0);
+
+    world.sites[1].call("SET late v");
+    world.tick();
+    while world.answer(1) {}
+    drop_wal(&mut world.sites[1]);
+    assert!(!world.has(1, "early"));
+
+    world.run(5);
+    assert!(world.has(1, "early") && world.has(1, "late"));
 }

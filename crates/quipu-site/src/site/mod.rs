@@ -482,7 +482,7 @@ impl Site {
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         if let Some(shared_log) = &mut self.shared_log {
-            shared_log.tick(&self.peers, cx);
+            shared_log.tick(&self.snapshots, &self.peers, cx);
         }
         self.homes.tick(&self.peers, cx);
     }
@@ -490,6 +490,11 @@ impl Site {
     /// Advances the transfers, and replaces the store if a received snapshot is saved or given up.
     fn tick_snapshots(&mut self, io: &mut Io<'_>) {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        if let Some(shared_log) = &mut self.shared_log
+            && self.snapshots.must_reload(cx)
+        {
+            shared_log.cancel_download(cx);
+        }
         if self.snapshots.tick(&mut self.peers, cx) {
             // The leadership and the open requests belong to the old store, and end before the new one opens.
             self.election.tick(&self.peers, cx);
@@ -568,16 +573,15 @@ impl Site {
         }
         snapshots.rejoin.tick(others, peers, cx);
 
-        let releasable = shared_log
-            .as_mut()
-            .map_or(WalOffset::MAX, |log| log.update_needed_offset(cx))
-            .min(snapshots.newest());
+        let covered = snapshots.newest();
+        let log = shared_log.as_mut().map(|log| log.update_offsets(cx));
         if let Some(shared_log) = shared_log
             && cx.replica.is_read_replica()
         {
             homes.readiness.set_read_only();
             maintenance::collect_read_only(others, missing_values, cx);
-            cx.out.push(Effect::DropWalBefore(releasable));
+            self.retention
+                .trim(covered, log, snapshots.size(), &[], peers, cx);
             missing_values.request(peers, cx);
             // There may be no message to wait for.
             return shared_log.open_if_caught_up(cx);
@@ -590,7 +594,7 @@ impl Site {
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
         self.retention
-            .trim(releasable, snapshots.size(), others, peers, cx);
+            .trim(covered, log, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
 
         let sources = Sources {

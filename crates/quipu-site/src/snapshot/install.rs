@@ -76,25 +76,10 @@ impl Staged {
 impl Snapshots {
     /// Applies the WAL on top of a snapshot, and replaces the store with the result. The data is consistent once it
     /// reaches the version `target`. Returns false, and keeps the site's data, if the replacement would lose changes.
+    ///
+    /// A site that can keep serving replaces its store only at the end of [`Self::is_installing`], or not at all if the
+    /// snapshot cannot be saved.
     pub(crate) fn install(
-        &mut self,
-        snapshot: Store,
-        target: Version,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> bool {
-        let mut staged = Staged::new(snapshot);
-        let is_usable = self.prepare(&mut staged, cx);
-        if is_usable {
-            self.replace_now(staged, target, peers, cx);
-        }
-        is_usable
-    }
-
-    /// Like [`Self::install`], but a site that can keep serving replaces its store only at the end of
-    /// [`Self::is_installing`]. It keeps its old store if the snapshot cannot be saved.
-    #[expect(dead_code, reason = "the shared log installs at once")]
-    pub(crate) fn install_in_background(
         &mut self,
         snapshot: Store,
         target: Version,

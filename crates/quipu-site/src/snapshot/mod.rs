@@ -141,12 +141,12 @@ impl Snapshots {
     /// [open](Self::open_if_complete) at once.
     pub(crate) fn tick(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
         self.assert_invariants(cx);
-        self.stall.tick(peers.linked().next().is_some(), cx);
         peers.expire_transfers(cx.now.monotonic);
         if self.must_reload(cx) {
             self.reload(peers, cx);
             return true;
         }
+        self.stall.tick(peers.linked().next().is_some(), cx);
         self.tick_transfers(peers, cx);
         self.finish_replacement(peers, cx)
     }

@@ -42,7 +42,7 @@ impl Snapshots {
     }
 
     /// Returns true if the site must give up a snapshot, and [reload](Self::reload) its own data.
-    pub(super) fn must_reload(&self, cx: &Cx<'_>) -> bool {
+    pub(crate) fn must_reload(&self, cx: &Cx<'_>) -> bool {
         self.can_reload && cx.replica.is_incomplete(cx.store) && self.stall.is_too_long()
     }
 

@@ -1,0 +1,219 @@
+//! The limits of memory and disk space for a site that is behind.
+//!
+//! A site reads up to its fence before it appends, and cannot always keep what it reads on the way:
+//!
+//! - Frames wait in memory if the messages that they depend on were trimmed.
+//! - Its WAL cannot be trimmed beyond the first frame that the shared log lacks.
+//!
+//! At either limit it *skips* frames. If it lacks the snapshot, the next session loads that. Otherwise the site goes on to
+//! its fence, appends its own frames, and reads the messages after the snapshot again.
+
+use quipu_crdt::ReplicaId;
+use quipu_store::Frame;
+
+use super::error::LoadError;
+use super::save::Title;
+use super::session::Stage;
+use super::{Mark, SharedLog};
+use crate::protocol::{MonotonicTime, Now, WalOffset};
+use crate::replica::{Cx, is_early, members};
+
+/// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
+pub(super) const RELOAD_DELAY: u64 = 2000;
+
+/// The number of [chunks](crate::Settings::chunk) that a session adds to the WAL even on a full disk.
+const MIN_CHUNKS: u64 = 4;
+
+/// The changes that a site lacks, although it has read past them.
+#[derive(Default)]
+pub(super) struct CatchUp {
+    need: SnapshotNeed,
+    /// True if frames before the read position are neither applied nor buffered.
+    has_skipped: bool,
+    /// True once the site has served clients since its start.
+    has_served: bool,
+    /// The incarnation of the store that has received the other frames.
+    store: Option<ReplicaId>,
+    /// The end of the WAL when this session began to read.
+    wal_end: WalOffset,
+}
+
+/// A site's need for the newest snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum SnapshotNeed {
+    #[default]
+    None,
+    /// The site has lacked changes of the snapshot since this time.
+    Since(MonotonicTime),
+    /// The next session loads it.
+    Due,
+    /// It lacked changes of this site. The site reads the whole log before it tries again.
+    Refused,
+}
+
+impl CatchUp {
+    pub(super) const fn has_skipped(&self) -> bool {
+        self.has_skipped
+    }
+
+    pub(super) const fn has_served(&self) -> bool {
+        self.has_served
+    }
+
+    pub(super) fn on_reading(&mut self, cx: &Cx<'_>) {
+        self.wal_end = cx.wal.end();
+        if self.need != SnapshotNeed::Refused {
+            self.need = SnapshotNeed::None;
+        }
+    }
+
+    /// Records that the snapshot has replaced the store.
+    pub(super) fn on_installed(&mut self, cx: &Cx<'_>) {
+        *self = Self {
+            store: Some(cx.store.id()),
+            has_served: self.has_served,
+            ..Self::default()
+        };
+    }
+
+    /// Records that the snapshot was refused, and that the site reads from the beginning.
+    pub(super) const fn on_refused(&mut self) {
+        self.need = SnapshotNeed::Refused;
+        self.has_skipped = false;
+    }
+}
+
+impl SharedLog {
+    /// Handles the first part of the snapshot, or `None` if there is no snapshot. Loads the rest if the site is new or
+    /// must reload. Otherwise begins to read messages, without those that the snapshot covers if the site has their
+    /// changes.
+    pub(super) fn receive_title(
+        &mut self,
+        title: Option<&[u8]>,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), LoadError> {
+        let title = title.map(Title::decode).transpose()?;
+        let mark = title
+            .as_ref()
+            .map_or_else(Mark::default, |title| title.mark);
+
+        if self.covered() > mark.position {
+            // The engine has lost the newest snapshot.
+            self.start_over(cx.now);
+        }
+        self.snapshot.is_ahead |= mark.position >= self.fence.position();
+        if self.snapshot.is_ahead {
+            self.saver.require();
+        }
+
+        if let Some(title) = title {
+            self.record_title(&title, cx)?;
+            let is_due = self.catch_up.need == SnapshotNeed::Due && self.lacks_snapshot(cx.store);
+            if is_due || members::cluster(cx.store) == 0 {
+                self.begin_download(mark, cx);
+                return Ok(());
+            }
+        }
+
+        self.drop_download(cx);
+        if cx.replica.is_unloaded() {
+            // No frame can be applied until the keys are reloaded, or another site has sent its snapshot.
+            self.end_session(cx.now.monotonic + RELOAD_DELAY);
+            return Ok(());
+        }
+
+        // A session that has failed is continued. Short sessions would otherwise never reach their fence.
+        if self.catch_up.need == SnapshotNeed::Due && std::mem::take(&mut self.catch_up.has_skipped)
+        {
+            self.seek(Mark::default(), cx.now);
+        }
+        if self.read.position < mark.position
+            && !self.lacks_snapshot(cx.store)
+            && !self.snapshot.is_ahead
+        {
+            self.seek(mark, cx.now);
+        }
+        self.begin_to_read(cx);
+        Ok(())
+    }
+
+    /// Notices that the store was unloaded, reloaded, or replaced by a peer's snapshot. The buffered frames are then lost.
+    pub(super) fn check_store(&mut self, cx: &Cx<'_>) {
+        self.catch_up.has_served |= !cx.replica.is_loading();
+        let previous = self.catch_up.store.replace(cx.store.id());
+        if cx.replica.is_unloaded() || previous.is_some_and(|previous| previous != cx.store.id()) {
+            self.catch_up.has_skipped = true;
+            if self.catch_up.need != SnapshotNeed::Refused {
+                self.catch_up.need = SnapshotNeed::Due;
+            }
+        }
+    }
+
+    /// Returns true if the site has no room for a frame, and records that it must read the frame again.
+    pub(super) fn skips(&mut self, frame: &Frame, cx: &Cx<'_>) -> bool {
+        let lacks_memory = || {
+            let can_refetch =
+                || self.lacks_snapshot(cx.store) || self.has_gap() && self.loss.must_reread();
+            self.catch_up.has_skipped
+                || cx.replica.buffer().is_full(cx.replica.settings()) && can_refetch()
+        };
+        let skips = self.lacks_disk_space(cx) || lacks_memory() && is_early(frame, cx.store);
+        self.catch_up.has_skipped |= skips;
+        skips
+    }
+
+    /// Returns true if the site should load the snapshot without reading on to its fence.
+    pub(super) fn prefers_snapshot(&self, cx: &Cx<'_>) -> bool {
+        self.catch_up.has_skipped
+            && self.catch_up.need != SnapshotNeed::Refused
+            && self.lacks_snapshot(cx.store)
+    }
+
+    /// Ends the session and returns true if the site has skipped frames and appended its own, or has lacked changes of the
+    /// newest snapshot for [`RELOAD_DELAY`].
+    pub(super) fn reload_if_behind(&mut self, cx: &mut Cx<'_>) -> bool {
+        let now = cx.now.monotonic;
+        let is_due = match (self.stage, self.catch_up.need) {
+            (Stage::Closing(until), _) => {
+                now >= until || self.content.offsets().confirmed >= cx.wal.end()
+            }
+            _ if !self.has_caught_up() => false,
+            _ if self.catch_up.has_skipped => true,
+            _ if !self.lacks_snapshot(cx.store) => {
+                self.catch_up.need = SnapshotNeed::None;
+                false
+            }
+            (_, SnapshotNeed::Since(since)) => now >= since + RELOAD_DELAY,
+            _ => {
+                self.catch_up.need = SnapshotNeed::Since(now);
+                false
+            }
+        };
+
+        if is_due {
+            self.update_gap(cx);
+            self.reload(cx.now);
+        }
+        is_due
+    }
+
+    /// Ends the session. The next one loads the newest snapshot if the site lacks it, and rereads skipped frames.
+    pub(super) fn reload(&mut self, now: Now) {
+        self.catch_up.need = SnapshotNeed::Due;
+        self.end_session(now.monotonic);
+    }
+
+    /// Returns true if the frames that cannot be trimmed before the fence take a quarter of the disk's spare space.
+    fn lacks_disk_space(&self, cx: &Cx<'_>) -> bool {
+        if self.is_open() || self.fence.is_refused() || cx.replica.is_read_replica() {
+            return false;
+        }
+
+        let pinned = cx
+            .wal
+            .end()
+            .since(self.content.offsets().confirmed.max(self.catch_up.wal_end));
+        pinned > MIN_CHUNKS * cx.replica.settings().chunk as u64
+            && cx.wal.free_space().is_some_and(|spare| pinned > spare / 4)
+    }
+}
