@@ -14,6 +14,7 @@
 //! - `scenarios.rs`: scripted runs with an exact outcome. `ageing.rs`: the costs of an old cluster.
 //! - `catch_up.rs`: snapshots over links that fail.
 //! - `resources.rs`: the limits of memory and disk space.
+//! - `departures.rs`: sites that leave, and lost stock.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
 //! - `faults/`: what happens to the cluster. `workloads/`: what its clients do, and their checks.
@@ -30,6 +31,7 @@ mod ageing;
 mod catch_up;
 mod class;
 mod cluster;
+mod departures;
 mod failover;
 mod faults;
 mod profile;

@@ -93,6 +93,11 @@ impl Profile {
 
     /// Returns true if a site can be removed from the members, so that no WAL is kept for it.
     pub(crate) fn forgets_sites(&self) -> bool {
-        self.has_any(&[Fault::Forget, Fault::Absence, Fault::Schism])
+        self.has_any(&[Fault::Forget, Fault::Absence, Fault::Schism]) || self.has_departures()
+    }
+
+    /// Returns true if a site can leave for good.
+    pub(crate) fn has_departures(&self) -> bool {
+        self.has_any(&[Fault::Depart, Fault::Replace])
     }
 }

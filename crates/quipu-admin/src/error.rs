@@ -17,6 +17,8 @@ pub enum AdminError {
     #[error("no answer from {address} within {} seconds", timeout.as_secs())]
     NoAnswer { address: String, timeout: Duration },
 
+    #[error("no server of the ranges {0} answers: start one; see `quipu doctor`")]
+    RangesUnserved(String),
     #[error("there is no site `{0}`; see `quipu members`")]
     UnknownSite(String),
     #[error("there is no site `{site}`; did you mean {flag}?")]

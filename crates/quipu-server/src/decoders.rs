@@ -260,6 +260,8 @@ impl FuzzSite {
             | Message::SnapshotPart(_)
             | Message::Transfer(..)
             | Message::Stuck
+            | Message::Inquiry(_)
+            | Message::InquiryAnswer(_)
             | Message::Clock(_)
             | Message::Diverged(_)
             | Message::EscrowRequest { .. }

@@ -68,10 +68,11 @@
 //! | `shared_log/` | replication through a log that all sites share |
 //! | `home/` | decisions: requests, blocked clients, escrow |
 //! | `election/` | the elected home: its leader, and the routing of requests to it |
-//! | `maintenance/` | expiry, garbage collection, dialling, missing values |
+//! | `maintenance/` | expiry, garbage collection, dialling, missing values, lost stock |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
 //! | `host/` | [`Host`]: commits, held replies, barriers, the limits of memory and disk, and the order of the periodic work |
 //! | [`ownership`] | the state machine that decides which ranges a process holds |
+//! | `departure/` | [`Departure`]: the hand-over of a site that stops, or leaves for good |
 //! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
@@ -79,6 +80,7 @@ mod bootstrap;
 mod clock;
 mod consensus;
 pub mod data_dir;
+mod departure;
 mod election;
 pub mod forwarding;
 mod home;
@@ -98,6 +100,7 @@ mod wal;
 
 pub use clock::ClockState;
 pub use consensus::RaftLog;
+pub use departure::{Departure, DepartureKind, DepartureStep, Obstacle};
 pub use election::{ElectionStatus, Reachability};
 pub use home::channels::{SWITCH_MASTER, TopicHomes};
 pub use home::executor::{Guard, HIDDEN_COMMAND};
@@ -107,13 +110,13 @@ pub use home::script_reads::UndeclaredRead;
 pub use host::{Action, Barrier, Dependency, Disk, Durability, Host, HostContext};
 pub use host::{DiskSpace, Intake, SpaceLevel, SpacePlan, SpaceSettings, SpaceStatus};
 pub use host::{Evictor, MemoryStatus, Process};
-pub use maintenance::WalRetention;
+pub use maintenance::{LostStock, ReclaimError, ReclaimOptions, WalRetention};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, DeltaHeartbeat, Divergence, Effect, EngineReply, EngineRequest, Envelope,
-    Hello, IN_SYNC, Input, MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading,
-    Reason, Role, SnapshotPart, SnapshotStep, StoredMessage, Task, TopicKind, TransferStatus,
-    WalOffset, WallTime, begins_batch,
+    Hello, IN_SYNC, Input, Inquiry, InquiryAnswer, MERGING, Message, MonotonicTime, Now, Outcome,
+    Publication, Reading, Reason, Role, SnapshotPart, SnapshotStep, StoredMessage, Task, TopicKind,
+    TransferStatus, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, DISK_FULL, Rejection};
 pub use replication::{Absences, Audience, Backlog, Peer};

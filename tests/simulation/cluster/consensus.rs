@@ -84,11 +84,12 @@ impl Consensus {
             return Ok(None);
         };
 
-        // A witness has no Raft group in its store.
+        // A witness has no Raft group in its store, and the terms of a later group begin again.
         let group = site.home_map().raft_group().map(|group| group.id);
         if let Some((voted_in, ballot)) = self.votes.get(&site.inspect().directories.own())
             && group.is_none_or(|group| group == *voted_in)
             && term < ballot.term
+            && site.election().and_then(|it| it.group) <= Some(*voted_in)
         {
             return Err(format!(
                 "{name} has forgotten its vote in term {}",

@@ -139,7 +139,13 @@ impl Cluster {
             (true, false) => format!("{ON_SHARED_LOG}{at}"),
             (false, _) => at.to_string(),
         };
-        let peers = (0..self.profile.roles.len().max(at))
+        // After departures, only later machines may have the data.
+        let known = if self.profile.has_departures() {
+            self.machines.len()
+        } else {
+            at
+        };
+        let peers = (0..self.profile.roles.len().max(known))
             .filter(|other| *other != at && !machine.is_on_shared_log);
         let bootstraps = at == 0 && machine.process == 0 && !machine.is_on_shared_log;
 

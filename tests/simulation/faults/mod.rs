@@ -1,7 +1,7 @@
 //! The faults of machines and networks, and the operator's actions. The *nemesis* injects them at random.
 //!
 //! - `directories.rs`: backups, copies and lost directories. `members.rs`: forgotten sites. `stop.rs`: clean stops.
-//! - `releases.rs`: upgrades. `clocks.rs`: wrong clocks. `memory.rs`: full memory.
+//! - `releases.rs`: upgrades. `clocks.rs`: wrong clocks. `memory.rs`: full memory. `leave.rs`: sites that leave.
 //! - `flaky_links.rs`: slow links that keep breaking.
 //! - `traps.rs`: sequences of faults that a random search rarely finds.
 //! - `outages.rs`: single faults, and how long clients wait after them.
@@ -10,6 +10,7 @@
 pub(crate) mod clocks;
 pub(crate) mod directories;
 pub(crate) mod flaky_links;
+mod leave;
 mod members;
 pub(crate) mod memory;
 pub(crate) mod outages;
@@ -21,12 +22,12 @@ pub(crate) mod traps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::Role;
+use quipu_site::{ReclaimOptions, Role};
 use quipu_store::{ELECTED, Voter};
 
 use crate::cluster::disk::Disk;
 use crate::cluster::{Cluster, Event, Task};
-use stop::CleanStop;
+use stop::Departing;
 
 /// The number of sites up to which a cluster grows, without its read replica.
 const MAX_SITES: usize = 5;
@@ -107,6 +108,12 @@ pub(crate) enum Fault {
     SwitchRelease,
     /// The operator stops the site cleanly.
     Stop,
+    /// The site leaves for good, unless it refuses, and its directory is deleted.
+    Depart,
+    /// A new site joins, and this one leaves.
+    Replace,
+    /// The operator reclaims the lost units of stocks. With `Stocks`, no fault may hide a sale from all members.
+    Reclaim,
     /// The operator asks for another leader.
     HandOver,
     /// The operator switches all keys between a fixed and an elected home.
@@ -127,7 +134,9 @@ pub(crate) struct Nemesis {
     directories: BTreeMap<usize, u64>,
     /// The number of sites that have been forgotten.
     forgotten: usize,
-    stops: BTreeMap<usize, CleanStop>,
+    stops: BTreeMap<usize, Departing>,
+    /// The machines whose site has left at some time.
+    departed: BTreeSet<usize>,
     /// The incarnations of copied directories that ran under the name of the original. They are not members.
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that its operator must restart with an empty directory, as an error message advises.
@@ -339,6 +348,9 @@ impl Cluster {
             }
             Fault::SwitchRelease => self.switch_release(at),
             Fault::Stop => self.begin_stop(at, Some(downtime)),
+            Fault::Depart => self.leave(at),
+            Fault::Replace => self.replace(at),
+            Fault::Reclaim => _ = self.site(at).begin_reclaim(ReclaimOptions::default()),
             Fault::HandOver | Fault::Switch | Fault::SwitchPrefix => self.move_home(fault),
         }
     }

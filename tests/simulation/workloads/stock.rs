@@ -31,6 +31,8 @@ pub(crate) struct Escrow {
     /// The units that were added to [`RETRIED`], and the number of attempts to buy from it.
     retried_units: i64,
     attempts: i64,
+    /// True once a directory was deleted that may own units.
+    pub(crate) may_have_lost: bool,
 }
 
 /// The units of one stock.
@@ -247,12 +249,7 @@ impl Cluster {
                 }
             }
             Reply::Error(error) if error.starts_with("SOLDOUT") => {
-                // No site can sell the rights of a copied directory or of a forgotten site.
-                let are_all_sellable =
-                    !self
-                        .profile
-                        .has_any(&[Fault::Backup, Fault::Twin, Fault::Absence]);
-                if are_all_sellable && min_left.min(self.escrow.left(key) - added) >= count {
+                if !self.may_lose_units() && min_left.min(self.escrow.left(key) - added) >= count {
                     self.fail(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
             }
@@ -272,6 +269,14 @@ impl Cluster {
         for (key, counts) in self.escrow.counts.iter_mut().enumerate() {
             counts.unknown += self.escrow.held.remove(&(at, key)).unwrap_or(0);
         }
+    }
+
+    /// Returns true if some units may belong to a copied or deleted directory, or to a forgotten site.
+    fn may_lose_units(&self) -> bool {
+        self.escrow.may_have_lost
+            || self
+                .profile
+                .has_any(&[Fault::Backup, Fault::Twin, Fault::Absence])
     }
 
     /// Waits until every buyer has a reply.
@@ -308,7 +313,7 @@ impl Cluster {
                 unknown,
             } = counts;
             let rest = stock_of(self.site(at).inspect(), name.as_bytes());
-            if rest.left() > 0 {
+            if rest.left() > 0 || rest.lost > 0 && !self.may_lose_units() {
                 return Err(format!("{rest:?} of {name} cannot be sold at s{at}"));
             }
             // Copied directories and forgotten sites leave parts that nobody can sell.

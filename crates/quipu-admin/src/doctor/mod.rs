@@ -1,7 +1,7 @@
 //! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
 //!
 //! - `survey.rs` collects the answers of the sites.
-//! - `races.rs`, `ranges.rs`, `restores.rs`, `health.rs` and `settings.rs` derive findings from them, without I/O.
+//! - `races.rs`, `ranges.rs`, `restores.rs`, `health.rs`, `stocks.rs` and `settings.rs` derive findings from them, without I/O.
 //! - `report.rs` has the findings, and formats them.
 
 mod health;
@@ -10,6 +10,7 @@ mod ranges;
 mod report;
 mod restores;
 mod settings;
+mod stocks;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
         ranges::check(survey),
         restores::check(survey),
         health::check(survey),
+        stocks::check(survey),
         races::check(survey, ignored),
         settings::check(survey),
     ];

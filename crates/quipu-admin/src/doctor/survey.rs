@@ -10,7 +10,7 @@ use quipu_server::{Mode, RaceKind};
 
 use crate::connection::Access;
 use crate::error::AdminError;
-use crate::sites::Election;
+use crate::sites::{Election, LostUnits};
 use crate::units::now;
 
 /// The time within which a site must answer all requests.
@@ -41,6 +41,7 @@ pub(super) struct SiteStatus {
     /// The lower and upper bound of the site's clock at the start of the survey, in milliseconds since 1970.
     pub(super) clock: Option<RangeInclusive<u64>>,
     pub(super) races: Vec<RaceEntry>,
+    pub(super) lost_stock: LostUnits,
     /// The consistency mode of each prefix.
     pub(super) modes: Vec<(String, Mode)>,
     /// The names and addresses of the other servers. Those of other ranges have no name.
@@ -280,6 +281,11 @@ impl SiteStatus {
             for address in distant.split_terminator(',') {
                 site.add_other("", address);
             }
+        }
+
+        // Releases up to 0.1.5 lack the command.
+        if site.info.contains_key("stock_lost_units") {
+            site.lost_stock = LostUnits::parse(&site.call(access, &["QUIPU.LOST"])?);
         }
 
         if site.counts_races() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quipu_site::forwarding::ForwardError;
-use quipu_site::{Barrier, Outcome, WalOffset};
+use quipu_site::{Barrier, LostStock, Outcome, ReclaimError, WalOffset};
 use quipu_store::{Output, Version, play};
 
 use crate::migration::follow::FollowProgress;
@@ -28,6 +28,10 @@ pub(crate) enum WaitFor {
     Barrier(Barrier, Positions),
     /// This site has all changes of a version.
     Version(Version),
+    /// All shards have counted their lost stock.
+    LostStock,
+    /// The reclaims of lost stock in these ranges have ended.
+    Reclaimed(Box<[u16]>),
 
     /// The blocking command with this request number, such as `BLPOP`, has its outcome.
     Element(u64),
@@ -41,7 +45,9 @@ impl WaitFor {
     /// Returns true if the wait can end before its timeout. `shard` is the one in which the client waits.
     pub(super) fn is_reached(&self, server: &Server, shard: &Shard) -> bool {
         match self {
-            Self::Barrier(..) => self.lagging_shard(&server.shards).is_none(),
+            Self::Barrier(..) | Self::LostStock | Self::Reclaimed(_) => {
+                self.lagging_shard(&server.shards).is_none()
+            }
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) => shard.saves.has_ended(*number),
@@ -49,16 +55,23 @@ impl WaitFor {
         }
     }
 
-    /// Returns the first shard that has not passed a barrier, or `None` for any other condition. It skips the shards
-    /// that have moved away.
+    /// Returns the first shard that does not meet a condition on several shards, or `None` for any other condition. It
+    /// skips the shards that have moved away.
     pub(super) fn lagging_shard<'a>(&self, shards: &'a Shards) -> Option<&'a Shard> {
-        let Self::Barrier(barrier, positions) = self else {
-            return None;
-        };
-        positions.iter().find_map(|&(range, position)| {
-            let shard = shards.get(range)?;
-            (!shard.host.has_passed(*barrier, position)).then_some(shard)
-        })
+        match self {
+            Self::Barrier(barrier, positions) => positions.iter().find_map(|&(range, position)| {
+                let shard = shards.get(range)?;
+                (!shard.host.has_passed(*barrier, position)).then_some(shard)
+            }),
+            Self::LostStock => shards
+                .iter()
+                .find(|shard| shard.host.site.is_counting_lost_stock()),
+            Self::Reclaimed(ranges) => ranges
+                .iter()
+                .filter_map(|range| shards.get(*range))
+                .find(|shard| shard.host.site.reclaimed().is_none()),
+            _ => None,
+        }
     }
 
     /// Returns true if the condition holds and there is a reply. A wait for an element can end without one.
@@ -101,6 +114,25 @@ impl WaitFor {
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
             }
+            Self::LostStock => {
+                let all = server.shards.iter().map(|it| it.host.site.lost_stock());
+                write_stocks(
+                    &all.collect::<Vec<_>>(),
+                    !self.is_reached(server, shard),
+                    out,
+                );
+            }
+            Self::Reclaimed(ranges) => {
+                let result = |range: &u16| {
+                    let shard = server.shards.get(*range);
+                    let result = shard.and_then(|it| it.host.site.reclaimed());
+                    result.ok_or(&ReclaimError::NotReady)?.as_ref()
+                };
+                match ranges.iter().map(result).collect::<Result<Vec<_>, _>>() {
+                    Ok(all) => write_stocks(&all, false, out),
+                    Err(error) => out.error(&error.to_string()),
+                }
+            }
             Self::Saved(_) if let Some(error) = shard.saves.error() => {
                 out.error(&format!("ERR cannot save: {error}"));
             }
@@ -122,6 +154,32 @@ impl WaitFor {
                 Some(Err(error)) => out.error(&error.to_string()),
             },
         }
+    }
+}
+
+/// Writes the lost or reclaimed units of several shards as one map.
+fn write_stocks(all: &[&LostStock], is_counting: bool, out: &mut Writer) {
+    let integer = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    let units = all.iter().map(|it| it.units).fold(0, i64::saturating_add);
+    let keys = integer(all.iter().map(|it| it.keys).sum());
+
+    out.map(4);
+    for (name, value) in [
+        ("units", units),
+        ("keys", keys),
+        ("counting", is_counting.into()),
+    ] {
+        out.bulk(name.as_bytes());
+        out.integer(value);
+    }
+
+    out.bulk(b"stocks");
+    out.array(all.iter().map(|it| it.listed.len()).sum());
+    for (database, key, units) in all.iter().flat_map(|it| &it.listed) {
+        out.array(3);
+        out.integer(integer(*database));
+        out.bulk(key);
+        out.integer(*units);
     }
 }
 

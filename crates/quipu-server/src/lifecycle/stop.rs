@@ -1,7 +1,4 @@
-//! The clean stop of a server. Releasing a range uses some of the same steps.
-//!
-//! A clean stop pauses writes, drains requests, passes its homes and changes on, and sends the last replies.
-//! To *drain* is to wait for the results of the *requests*: the commands that this site has submitted to a home.
+//! The clean stop of a server. It pauses writes, runs the [`departure`] of each shard, and sends the last replies.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -9,171 +6,26 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::data_dir::{File as _, Files as _};
-use quipu_site::{Site, Wal};
 use tokio::time::sleep;
 
+use super::departure::{self, FLUSH_TIMEOUT};
 use crate::clock;
 use crate::cluster::Ranges;
-use crate::config::network::SharedLog;
 use crate::error::StartError;
 use crate::registry::Buffer;
 use crate::replication::handshake::close_all;
 use crate::replication::{discovery, shared_log};
 use crate::server::{Server, ServerHandle, ShardHandle, ShardMoved};
-use crate::shard::{Global, Shard, ShardHost};
+use crate::shard::Shard;
 use crate::storage::files::Directory;
 use crate::storage::recovery::ORPHANS;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 
-/// The longest time that a stop waits for the results of its requests.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The timeout for results while their homes are not linked. A broken link can return meanwhile.
-const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The longest time that a stop waits until the linked sites have its changes.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The longest time that the stop of a leader waits for its successor.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The longest time that a stop waits for clients to take their replies.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A stop's timeout for a script, departing clients, the site that takes its stocks, and the shared log.
+/// A stop's timeout for a script, and for redirected clients.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time without a command after which all clients are assumed to have left.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
-
-/// The number of cells of the keyspace that are searched for stocks between two yields.
-const CELLS_PER_TURN: u32 = 10_000;
-
-const UNDRAINED: &str = "the next start puts back the elements of pops, but other replies are lost";
-const STOCKS_STAY: &str =
-    "no linked site can take the stocks: their units cannot be sold until this server starts again";
-
-/// Withdraws the requests of blocked clients, and waits until the open requests have their results. The shard must get
-/// no new requests meanwhile. With `redirects`, the remaining blocked clients are redirected; otherwise they keep
-/// waiting. Returns false if some results have not arrived.
-pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
-    shard.get()?.host.site.recall_requests();
-    shard.get()?.notify_progress();
-
-    let mut last_linked = clock::instant();
-    let mut is_done = |shard: &Shard, _: &Global| {
-        if shard
-            .host
-            .site
-            .undrained_requests()
-            .any(|is_linked| is_linked)
-        {
-            last_linked = clock::instant();
-        }
-        shard.host.site.undrained_requests().next().is_none()
-            || last_linked.elapsed() >= RELINK_TIMEOUT
-    };
-    shard.poll_until(DRAIN_TIMEOUT, &mut is_done).await;
-    let undrained = shard.get()?.host.site.undrained_requests().count();
-
-    if redirects {
-        shard.get()?.requests.redirect_blocked();
-    }
-    let mut are_served = |shard: &Shard, _: &Global| {
-        let are_released = !shard.host.has_held_replies() || shard.host.wal.disk().has_error();
-        !shard.requests.has_answers()
-            && are_released
-            && (!redirects || shard.requests.blocked_clients() == 0)
-    };
-    shard.poll_until(FLUSH_TIMEOUT, &mut are_served).await;
-    Ok(undrained == 0)
-}
-
-/// Tells the site of a range its preferred successors. Returns true if one of them can take over now.
-pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
-    let range = shard.range();
-    let view = shard.server().borrow().process_view();
-    let Server { ranges, shards, .. } = &mut *shard.server().borrow_mut();
-    let (Some(ranges), Some(shard)) = (ranges, shards.get_mut(range)) else {
-        return false;
-    };
-
-    let members = shard.host.site.members().into_iter();
-    let names = members
-        .filter(|(_, address)| {
-            ranges
-                .ownership
-                .is_successor(SharedLog::direct(address), range, &view)
-        })
-        .map(|(name, _)| name.as_str().into());
-    shard.host.site.prefer_successors(names.collect())
-}
-
-/// Moves the homes of a shard to a linked site, and waits, with timeouts, until the peers and the shared log have all
-/// its changes. Clients of other sites may be waiting for them. Returns true only if the shard is connected to a shared
-/// log that has all changes.
-pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
-    let successor = shard.get()?.host.site.hand_over(clock::now());
-    shard.with(Shard::commit)?;
-    let end = shard.get()?.host.wal.end();
-
-    let lagging_peers = |site: &Site| {
-        let peers = site
-            .peers()
-            .filter(|(_, peer)| peer.is_linked() && peer.confirmed_offset() < end);
-        let awaited =
-            peers.filter(|(name, _)| Some(*name) == successor || site.is_reachable(name.as_str()));
-        awaited
-            .map(|(name, _)| name.to_string())
-            .collect::<Vec<_>>()
-    };
-    let mut is_done = |shard: &Shard, _: &Global| {
-        lagging_peers(&shard.host.site).is_empty()
-            || shard.host.wal.disk().has_error()
-            || shard.host.site.is_loading()
-    };
-    if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_done).await {
-        let shard = shard.get()?;
-        let names = lagging_peers(&shard.host.site).join(", ");
-        shard.logger.warn(format!(
-            "the latest changes of this site have not reached {names}"
-        ));
-    }
-
-    shard.with(Shard::commit)?;
-    let lag = |shard: &Shard, global: &Global| {
-        let is_connected = global.config.shared_log.is_some()
-            && shard.host.site.shared_log_confirmed_offset().is_some();
-        is_connected.then(|| shard.shared_log_lag())
-    };
-    shard
-        .poll_until(STEP_TIMEOUT, &mut |shard, global| {
-            lag(shard, global).unwrap_or(0) == 0
-        })
-        .await;
-    shard.with(|shard, global| lag(shard, global) == Some(0))
-}
-
-/// Transfers the leadership of an elected home, and waits for the successor, which may need this site's vote.
-pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), ShardMoved> {
-    let Some(successor) = shard.drive(ShardHost::transfer_leadership)? else {
-        return Ok(());
-    };
-
-    let mut is_done = |shard: &Shard, _: &Global| {
-        shard
-            .election
-            .linked_leader()
-            .is_some_and(|leader| leader != shard.host.site.name())
-            || shard.host.site.leadership().is_none()
-    };
-    if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_done).await {
-        shard.get()?.logger.warn(format!(
-            "{successor} has not taken over as the leader: an election follows"
-        ));
-    }
-    Ok(())
-}
 
 /// Redirects the clients to the other holders of this server's ranges, and waits until commands stop arriving. Returns
 /// false at once if the keys are not sharded, or some range has no other holder.
@@ -199,53 +51,6 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
         sleep(QUIET_PERIOD).await;
     }
     true
-}
-
-/// Transfers all units of bounded counters to another site, since nobody could sell them otherwise. Returns false if
-/// no site can take them.
-pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
-    let mut begin = 0;
-    while begin < shard.get()?.host.site.cell_count() {
-        let end = begin
-            .saturating_add(CELLS_PER_TURN)
-            .min(shard.get()?.host.site.cell_count());
-        let are_given = shard.get()?.host.site.give_stocks_away(begin..end);
-        begin = end;
-
-        shard.with(Shard::commit)?;
-        if !are_given {
-            return Ok(false);
-        }
-        tokio::task::yield_now().await;
-    }
-    Ok(true)
-}
-
-/// Drains a shard of a stopping server, and passes its homes and changes on. If other servers take over its keys
-/// (`has_replacement`), it also passes its stocks on. Returns the result of [`hand_over`].
-async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
-    if !drain(&shard, has_replacement).await? {
-        let shard = shard.get()?;
-        let count = shard.host.site.undrained_requests().count();
-        shard.logger.warn(format!(
-            "the home has not answered {count} requests: {UNDRAINED}"
-        ));
-    }
-
-    prefer_successors(&shard);
-    let begin = clock::instant();
-    // A new server announces its ranges before it has links.
-    while has_replacement && !give_stocks_away(&shard).await? {
-        if begin.elapsed() >= STEP_TIMEOUT {
-            shard.get()?.logger.warn(STOCKS_STAY);
-            break;
-        }
-        sleep(QUIET_PERIOD).await;
-    }
-
-    transfer_leadership(&shard).await?;
-    shard.get()?.host.site.close_to_requests();
-    hand_over(&shard).await
 }
 
 /// Pauses all commands, and closes each client's connection once its replies are sent. Gives up after
@@ -374,7 +179,7 @@ pub(crate) async fn wait(
     if !server.borrow().global.script.is_paused() {
         let tasks: Vec<_> = shards
             .iter()
-            .map(|shard| spawn(shut_down(shard.clone(), has_replacement)))
+            .map(|shard| spawn(departure::stop(shard.clone(), has_replacement)))
             .collect();
         for task in tasks {
             if let Err(error) = task.await {

@@ -520,6 +520,7 @@ fn stats(server: &Server, info: &mut Info) {
     for (name, denials) in acl.log.totals() {
         info.add(name, denials);
     }
+    info.add("stock_lost_units", super::lost_stock_units(shards));
     info.add(
         "total_races",
         RaceKind::ALL

@@ -24,6 +24,12 @@ use crate::shard::Shard;
 /// The name under which the state of the shared log is logged, as that of a link.
 pub(crate) const SHARED_LOG: &str = "log";
 
+/// Returns the units of stocks that no site can sell, summed over all shards.
+fn lost_stock_units(shards: &Shards) -> u64 {
+    let units = shards.iter().map(|it| it.host.site.lost_stock().units);
+    units.fold(0, u64::saturating_add_signed)
+}
+
 /// Returns one counter of the keyspace statistics, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
     shards.sum(|shard| count(shard.host.site.keyspace_stats().lookups))

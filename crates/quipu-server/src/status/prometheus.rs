@@ -400,6 +400,12 @@ fn replication(server: &Server, page: &mut Page) {
         .value(super::shared_log_warnings(server).len() as u64);
     }
 
+    page.metric(
+        "quipu_stock_lost_units",
+        "Units of stocks that no site can sell",
+    )
+    .value(super::lost_stock_units(&server.shards));
+
     if let Some((_, slots)) = unserved_ranges(server) {
         page.metric(
             "quipu_slots_unserved",

@@ -144,7 +144,7 @@ impl Raft {
                 followed.map(|site| site.sender)
             },
             is_receiver_alive: self.contacts.is_alive(to, self.uptime.now()),
-            may_vote: self.options.may_vote,
+            may_vote: self.may_vote(),
             is_loading: host.is_loading(),
             voters: if needs_voters {
                 self.voters().to_vec()

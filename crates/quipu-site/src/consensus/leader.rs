@@ -333,7 +333,9 @@ impl Raft {
             voter,
             is_connected: voter == self.me
                 || self.is_connected(&voter) && self.contacts.is_linked(voter.name),
-            is_obsolete: has_left || !self.is_member(&voter),
+            is_obsolete: has_left
+                || !self.is_member(&voter)
+                || voter == self.me && !self.may_vote(),
             is_long_absent: absence >= self.timeouts(REPLACE_AFTER),
         }
     }

@@ -68,6 +68,8 @@ pub(crate) struct RaftOptions {
 pub(crate) struct Raft {
     me: Voter,
     options: RaftOptions,
+    /// True while this site asks to be replaced as a voter, although its options let it vote.
+    is_retired: bool,
     log: RaftLog,
     uptime: Uptime,
     contacts: Contacts,
@@ -110,6 +112,7 @@ impl Raft {
         let mut raft = Self {
             me,
             options,
+            is_retired: false,
             log,
             uptime: Uptime::new(host.now(), options.timeout),
             contacts: Contacts::new(options.timeout),
@@ -197,6 +200,20 @@ impl Raft {
     #[inline]
     pub(crate) fn needs_poll(&self) -> bool {
         !self.held.is_empty() || self.elections.is_syncing() || self.acknowledgements.is_syncing()
+    }
+
+    pub(crate) const fn set_retired(&mut self, is_retired: bool) {
+        self.is_retired = is_retired;
+    }
+
+    /// Returns true if another site is a voter, or offers to be one in its latest heartbeat.
+    pub(crate) fn counts_on(&self, name: NodeName) -> bool {
+        self.voters().iter().any(|voter| voter.name == name)
+            || self.contacts.latest(name).is_some_and(|site| site.may_vote)
+    }
+
+    const fn may_vote(&self) -> bool {
+        self.options.may_vote && !self.is_retired
     }
 
     pub(crate) const fn is_leader(&self) -> bool {

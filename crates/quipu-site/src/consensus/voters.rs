@@ -3,8 +3,9 @@
 //! A *full* site is one with data, unlike a witness. A *standby* is an eligible site that is not a voter.
 //!
 //! A group has three voters, or five if five full sites are eligible and none of them is long absent. A witness only
-//! stands in for a missing third site. Each change adds or removes one voter. A replacement removes the old voter
-//! first, so that an absent voter does not enlarge the quorum.
+//! stands in for a missing third site. Each change adds or removes one voter. An absent voter is removed before
+//! its replacement is added, so that it does not enlarge the quorum. A connected one is removed afterwards, because the
+//! majority may depend on it until then.
 
 use quipu_store::Voter;
 
@@ -13,7 +14,7 @@ use quipu_store::Voter;
 pub(super) struct VoterStatus {
     pub(super) voter: Voter,
     pub(super) is_connected: bool,
-    /// True if the site was removed from the cluster, has a new directory id, or is configured not to vote.
+    /// True if the site was removed from the cluster, has a new directory id, or asks not to vote.
     pub(super) is_obsolete: bool,
     pub(super) is_long_absent: bool,
 }
@@ -40,7 +41,7 @@ pub(super) fn next(
     // With two of five voters lost, the next loss would stop all decisions, so shrink to three.
     let present = statuses
         .iter()
-        .filter(|status| !status.is_long_absent)
+        .filter(|status| !status.is_long_absent && !status.is_obsolete)
         .map(|status| &status.voter);
     let sites = present
         .chain(standbys)
@@ -69,8 +70,8 @@ pub(super) fn next(
             })
     };
 
-    let add = || {
-        if voters.len() >= wanted {
+    let add = |limit: usize| {
+        if voters.len() >= limit {
             return None;
         }
         let standby = best_standby(&voters, standbys)?;
@@ -78,11 +79,14 @@ pub(super) fn next(
     };
 
     let has_full_standby = standbys.iter().any(|standby| !standby.is_witness);
-    let is_surplus = voters.len() > wanted;
+    let is_retiring = |status: &&VoterStatus| status.is_obsolete && status.is_connected;
+    let retiring = statuses.iter().filter(is_retiring).count();
+    let is_surplus = voters.len() - retiring > wanted;
 
     // The first change that is possible wins.
-    remove(&|status, _| status.is_obsolete)
-        .or_else(add)
+    remove(&|status, _| status.is_obsolete && !status.is_connected)
+        .or_else(|| add(wanted + retiring))
+        .or_else(|| remove(&|status, _| status.is_obsolete))
         .or_else(|| {
             remove(&|status, rest| {
                 status.is_long_absent && (is_surplus || best_standby(rest, standbys).is_some())

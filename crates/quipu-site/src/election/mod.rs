@@ -47,6 +47,8 @@ pub(crate) struct Election {
     checkpoint: Option<WalOffset>,
     /// True once the site is about to stop.
     is_closed: bool,
+    /// True while the site asks not to be a voter, because it leaves for good.
+    is_retired: bool,
 }
 
 /// The state of a site in one Raft group.
@@ -67,6 +69,8 @@ pub struct ElectionStatus {
     pub leader: Option<NodeName>,
     /// True if requests reach the leader through another site.
     pub is_relayed: bool,
+    /// The Raft group, unless this site only reads its entries.
+    pub group: Option<ReplicaId>,
     /// The latest term that this site knows.
     pub term: Term,
     /// The latest list of voters, which may not be committed yet.
@@ -274,6 +278,17 @@ impl Election {
         self.is_closed = true;
     }
 
+    /// Sets whether the site asks the leader to replace it as a voter. It votes until that is done.
+    pub(crate) const fn set_retired(&mut self, is_retired: bool) {
+        self.is_retired = is_retired;
+    }
+
+    /// Returns true if another site is a voter, or could be made one.
+    pub(crate) fn counts_on(&self, name: NodeName) -> bool {
+        self.active()
+            .is_some_and(|joined| joined.raft.counts_on(name))
+    }
+
     /// Returns the offset up to which the WAL must be synced.
     pub(crate) const fn needs_synced(&self) -> WalOffset {
         self.host.needs_synced
@@ -375,6 +390,7 @@ impl Election {
             connected_voters,
             elections,
             silence,
+            group: self.active().map(|joined| joined.group),
             lag: raft.lag(),
             term: raft.term(),
             voters: raft.voters().to_vec(),
@@ -405,6 +421,7 @@ impl Election {
             return None;
         }
         let joined = self.joined.as_mut()?;
+        joined.raft.set_retired(self.is_retired);
         let mut host = Environment {
             group: joined.group,
             state: &mut self.host,

@@ -25,7 +25,9 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     let candidates = candidates(links, peers, cx);
     cx.store.peers.set_candidates(candidates);
 
-    let can_decide = homes.readiness.can_decide(cx.store, cx.replica);
+    // The successor of a leaving home starts the election.
+    let can_decide =
+        homes.readiness.can_decide(cx.store, cx.replica) && !peers.intents.own().is_departure();
     for (prefix, _) in cx.store.awaited_elections() {
         let site = cx
             .store
@@ -71,7 +73,7 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
 }
 
 /// Returns the sites that could be the first voters: this site, the reachable members that have been in sync with it,
-/// and then the linked witnesses. Leaves out those that cannot vote.
+/// and then the linked witnesses. Leaves out those that cannot vote, or are leaving.
 fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
     let mut candidates = Vec::new();
     let mut add = |name, directory, is_witness| {
@@ -85,11 +87,13 @@ fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
         }
     };
 
-    if cx.replica.settings().role == Role::Voter {
+    if cx.replica.settings().role == Role::Voter && !peers.intents.own().is_departure() {
         add(cx.name(), cx.store.directories.own(), false);
     }
     for name in members::others(cx.store) {
-        let is_eligible = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
+        let is_eligible = peers.was_in_sync(name)
+            && !peers.intents.of(name).is_departure()
+            && peers.is_reachable(name.as_str(), cx.store);
         if is_eligible
             && let Some(directory) = peers.get_linked(name).and_then(Peer::voter_directory)
         {

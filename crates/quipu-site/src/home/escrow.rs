@@ -10,10 +10,9 @@
 //! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use quipu_crdt::NodeName;
-use quipu_store::{SaleError, Store, Version, give_stock, own_stocks, stock_of};
+use quipu_store::{SaleError, Store, Version, give_stock, stock_of};
 use serde_bytes::Bytes;
 
 use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
@@ -272,16 +271,6 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
 
     let name = store.database(task.database).ok()?.name_of(&task.key);
     stock_of(store, &name).check_sale(units, |_| false).err()
-}
-
-/// Transfers this site's units of the stocks in these cells of the key table to a linked
-/// [successor](Peers::choose_successor). Returns false if some units could not be transferred.
-pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
-    let successor = peers.choose_successor(peers.linked_with_format(EXTENDED_MESSAGES));
-    let mut stocks = own_stocks(store, cells).into_iter();
-    stocks.all(|(name, units)| {
-        successor.is_some_and(|site| give_stock(store, &name, units, site.as_str()))
-    })
 }
 
 #[cfg(test)]

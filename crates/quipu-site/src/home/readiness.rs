@@ -302,9 +302,11 @@ impl Readiness {
         }
     }
 
-    /// Returns true if a member can become a home now: it is linked, and has a correct clock.
+    /// Returns true if a member can become a home now: it is linked, stays, and has a correct clock.
     pub(crate) fn can_take_over(name: NodeName, replica: &Replica, peers: &Peers) -> bool {
-        peers.get_linked(name).is_some_and(|peer| peer.time() > 0) && replica.clock().is_right(name)
+        peers.get_linked(name).is_some_and(|peer| peer.time() > 0)
+            && !peers.intents.of(name).is_departure()
+            && replica.clock().is_right(name)
     }
 
     /// Moves this site's homes to a [successor](Peers::choose_successor), and returns that member. Returns `None` if

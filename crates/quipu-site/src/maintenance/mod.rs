@@ -2,13 +2,16 @@
 //!
 //! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
 //! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
+//! `lost_stock.rs` counts the units of stocks that nobody can sell, and `reclaim.rs` takes them over.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
 
 mod edits;
 pub(crate) mod expiry;
+mod lost_stock;
 mod membership;
+mod reclaim;
 mod retention;
 mod values;
 
@@ -18,7 +21,11 @@ use quipu_store::Version;
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
+pub use lost_stock::LostStock;
+pub(crate) use lost_stock::StockCensus;
 pub(crate) use membership::Membership;
+pub(crate) use reclaim::Reclaim;
+pub use reclaim::{ReclaimError, ReclaimOptions};
 pub use retention::WalRetention;
 pub(crate) use values::ValueRequests;
 

@@ -49,7 +49,8 @@ pub enum Effect {
     Snapshot(SnapshotStep),
     /// The WAL before this position may be deleted: no member needs it, and a snapshot covers it.
     DropWalBefore(WalOffset),
-    /// A peer or the shared log has confirmed more of the WAL. Wake the clients that wait for that, as in `WAIT`.
+    /// A peer or the shared log has confirmed more of the WAL, or a count or reclaim of lost stock has ended. Wake the
+    /// clients that wait for that, as in `WAIT`.
     Confirmed,
     /// Publish the message of a forwarded command at all sites.
     Publish {

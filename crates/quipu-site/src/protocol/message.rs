@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use super::heartbeat::DeltaHeartbeat;
+use super::inquiry::{Inquiry, InquiryAnswer};
 use super::offset::WalOffset;
 use super::raft::RaftMessage;
 use super::task::Task;
@@ -175,6 +176,10 @@ pub enum Message<'a> {
     SnapshotPart(#[serde(borrow)] SnapshotPart<'a>),
     /// A report about the snapshot transfer with this number. Since format 9.
     Transfer(u64, TransferStatus),
+    /// The sender announces its intent. It repeats this until it has the answer. Since format 9.
+    Inquiry(Inquiry),
+    /// The answer to each [`Message::Inquiry`]. Since format 9.
+    InquiryAnswer(InquiryAnswer),
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.

@@ -2,11 +2,12 @@
 //!
 //! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`, `heartbeat.rs`: messages between sites. `task.rs`: commands for a home. `topic.rs`: channels.
-//! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL.
+//! - `raft.rs`: the messages of an elected home. `offset.rs`: positions in the WAL. `inquiry.rs`: intents.
 //! - `transfer.rs`: the messages that carry a snapshot.
 
 mod event;
 mod heartbeat;
+mod inquiry;
 mod message;
 mod offset;
 mod raft;
@@ -21,6 +22,8 @@ pub use event::{
 };
 pub use heartbeat::DeltaHeartbeat;
 pub(crate) use heartbeat::{Base, CatchUp, DELTA_HEARTBEATS, LinkStatus};
+pub(crate) use inquiry::{INQUIRIES, Intent};
+pub use inquiry::{Inquiry, InquiryAnswer};
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};
 pub use offset::WalOffset;

@@ -4,9 +4,11 @@
 //! `heartbeats.rs` encodes and schedules heartbeats. `sync_source.rs` chooses the peer to catch up from.
 //! `syncs.rs` asks peers for an fsync. `audience.rs` has the numbers of subscribers.
 //! `vote_links.rs` has the links of witnesses. `transfer.rs` sends a snapshot.
+//! `intents.rs` announces departures and reclaims.
 
 mod audience;
 mod heartbeats;
+mod intents;
 mod peer;
 mod peers;
 mod progress;

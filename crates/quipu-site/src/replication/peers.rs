@@ -10,11 +10,12 @@ use serde_bytes::Bytes;
 
 use super::audience::Audience;
 use super::heartbeats::Heartbeat;
+use super::intents::Intents;
 use super::peer::Peer;
 use super::sync_source::SyncSource;
 use crate::protocol::{
-    CatchUp, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello, Message, MonotonicTime, Reason,
-    TransferId, TransferStatus, WalOffset,
+    CatchUp, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello, INQUIRIES, Intent, Message,
+    MonotonicTime, Reason, TransferId, TransferStatus, WalOffset,
 };
 use crate::replica::{Cx, Replica, members};
 use crate::settings::ON_SHARED_LOG;
@@ -44,6 +45,7 @@ pub type Absences = BTreeMap<NodeName, u64>;
 #[derive(Default)]
 pub(crate) struct Peers {
     pub(crate) audience: Audience,
+    pub(crate) intents: Intents,
     /// The sites that should take over this site's homes and stocks, if they can.
     pub(crate) successors: Vec<NodeName>,
     all: BTreeMap<NodeName, Peer>,
@@ -160,6 +162,9 @@ impl Peers {
         let is_on_shared_log =
             replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
         self.audience.link(name, newest);
+        if newest.min(replica.settings().format) >= INQUIRIES {
+            self.intents.link(name);
+        }
         self.all
             .entry(name)
             .or_default()
@@ -170,6 +175,7 @@ impl Peers {
     /// Records the end of a link at a time of the wall clock.
     pub(crate) fn unlink(&mut self, name: NodeName, time: u64) {
         self.audience.unlink(name);
+        self.intents.unlink(name);
         self.source.end(name);
         self.update(name, |peer| peer.unlink(time));
     }
@@ -214,6 +220,13 @@ impl Peers {
         if let Some(peer) = self.all.get_mut(&name) {
             peer.send_heartbeat(name, self.source.request_to(name), self.awaited, cx);
         }
+    }
+
+    /// Announces this site's intent to all peers without delay.
+    pub(crate) fn announce(&mut self, intent: Intent) {
+        self.intents.announce(intent);
+        let linked: Vec<_> = self.linked_names().collect();
+        self.links_to_wake.extend(linked);
     }
 
     /// Asks the peers to confirm the WAL up to a position without delay.

@@ -71,6 +71,17 @@ impl Syncs {
             .count()
     }
 
+    /// Returns true if a peer has the WAL on its disk up to a position. A release that cannot be asked for an fsync only
+    /// has to confirm the frames.
+    pub(crate) fn has_synced(&self, name: NodeName, peer: &Peer, position: WalOffset) -> bool {
+        if peer.newest_format() < SYNCS {
+            return peer.confirmed_offset() >= position;
+        }
+        self.links
+            .get(&name)
+            .is_some_and(|link| link.synced >= position)
+    }
+
     /// Asks a peer for an fsync if clients wait for one, and answers the peer's request once the WAL is synced.
     pub(crate) fn send(&mut self, name: NodeName, peer: &Peer, cx: &mut Cx<'_>) {
         if !peer.is_linked()

@@ -14,7 +14,6 @@
 //! A *relay* is a follower that forwards requests to an elected leader which this site cannot reach.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
@@ -28,7 +27,7 @@ use crate::home::readiness::{HomeState, Readiness, Sources};
 use crate::home::requests::Withdrawal;
 use crate::home::routing::{self, CommandCall, Placement, WrongHome};
 use crate::home::script_reads::{self, UndeclaredRead};
-use crate::home::{Homes, escrow, watch};
+use crate::home::{Homes, watch};
 use crate::protocol::{Effect, Now, Task, TopicKind};
 use crate::replica::{Cx, Rejection, members};
 use crate::replication::Audience;
@@ -486,14 +485,9 @@ impl Site {
 
     /// Stops running the requests of other sites, and all requests as the leader. Their results could not be replicated
     /// before the shutdown.
-    pub const fn close_to_requests(&mut self) {
+    pub(crate) const fn close_to_requests(&mut self) {
         self.homes.close();
         self.election.close();
-    }
-
-    /// Returns the number of cells in the key table: the upper bound of the ranges for [`Site::give_stocks_away`].
-    pub fn cell_count(&self) -> u32 {
-        self.store.keys.end()
     }
 
     /// Names the members that should get this site's homes, leadership and stocks when it hands them over. If none of
@@ -504,12 +498,6 @@ impl Site {
             .any(|name| Readiness::can_take_over(*name, &self.replica, &self.peers));
         self.peers.successors = names;
         is_ready
-    }
-
-    /// Transfers this site's units of the bounded counters in a part of the key table to a linked site, so that they
-    /// stay available after the shutdown. Returns false if some units could not be transferred.
-    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
-        escrow::give_stocks_away(cells, &mut self.store, &self.peers)
     }
 
     /// Moves all fixed homes of this site to a linked [successor](Self::prefer_successors), and returns that
@@ -526,6 +514,12 @@ impl Site {
         self.homes
             .readiness
             .hand_over(&mut self.store, sources, now)
+    }
+
+    /// Returns true if a member is not a home, as far as this site knows. [Forgetting](Site::forget) a member that has left
+    /// in order must wait for that, or its homes would move both to its successor and to this site.
+    pub fn has_handed_over(&self, name: NodeName) -> bool {
+        members::prefixes_of(&self.store, name.as_str()).is_empty()
     }
 
     /// Encodes the *orphans*: sent requests that may have popped elements, and still have no result. The runtime saves
@@ -572,7 +566,14 @@ impl Site {
             now,
             out,
         };
-        self.election.hand_over(&self.peers.successors, cx)
+
+        let stays = |name: &NodeName| !self.peers.intents.of(*name).is_departure();
+        let mut preferred = self.peers.successors.clone();
+        if !self.peers.linked_names().all(|name| stays(&name)) {
+            preferred.extend(self.peers.linked_names());
+            preferred.retain(stays);
+        }
+        self.election.hand_over(&preferred, cx)
     }
 
     /// Frees the keys that the leader has copied into its draft, the speculative store for uncommitted commands. Later

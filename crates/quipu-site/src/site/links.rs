@@ -227,6 +227,9 @@ impl Site {
         let has_requests = peers
             .get(name)
             .is_none_or(|peer| peer.backlog().has_requests);
+        if !has_requests {
+            peers.intents.send(name, cx);
+        }
         let may_send_requests = !has_requests && peers.audience.send(name, cx.out);
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else {
             return Ok(());
@@ -354,6 +357,8 @@ impl Site {
                 self.syncs.receive_answer(name, position);
                 cx.out.push(Effect::Confirmed);
             }
+            Message::Inquiry(it) => peers.intents.answer(name, it, election.counts_on(name), cx),
+            Message::InquiryAnswer(it) => peers.intents.receive_answer(name, it, cx.store)?,
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
             Message::ReadKeys(keys) => cx.store.keys.record_remote_reads(&keys),

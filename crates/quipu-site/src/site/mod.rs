@@ -5,7 +5,7 @@
 //!
 //! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
 //! - `clients.rs`: routing commands to their homes, blocked clients, shutdown, and the elected home.
-//! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction.
+//! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction. `stocks.rs`: lost stock.
 //! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics. `error.rs`: errors.
 
 mod clients;
@@ -18,6 +18,7 @@ mod metadata;
 mod notifications;
 mod scripts;
 mod stats;
+mod stocks;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -70,6 +71,7 @@ pub struct Site {
     membership: Membership,
     missing_values: ValueRequests,
     retention: WalRetention,
+    stocks: stocks::StockJobs,
 }
 
 /// The state recovered from a data directory.
@@ -183,6 +185,7 @@ impl Site {
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
             retention: WalRetention::default(),
+            stocks: stocks::StockJobs::default(),
             replica,
             store,
         }
@@ -247,6 +250,7 @@ impl Site {
             &mut io.cx(&mut self.store, &mut self.replica),
         );
         self.request_sync(io.wal);
+        self.update_caught_up();
     }
 
     /// Returns true if the host should step [`Input::Poll`] after a commit: the leader has work.
@@ -474,6 +478,7 @@ impl Site {
         let others = members::others(cx.store);
         self.tick_clock(&others);
         self.maintain(&others, io);
+        self.tick_stocks(&others, io);
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         election::start::tick(&self.election.links, &self.homes, &self.peers, cx);

@@ -47,6 +47,11 @@ pub struct ScriptStats {
 }
 
 impl Site {
+    /// Returns the number of cells in the key table.
+    pub fn cell_count(&self) -> u32 {
+        self.store.keys.end()
+    }
+
     /// Returns the statistics of the whole keyspace.
     pub fn keyspace_stats(&self) -> KeyspaceStats {
         let keys = self.store.len();

@@ -163,6 +163,7 @@ fn check_new_home(store: &Store, site: &str) -> Result {
             format!("ERR {site} is not linked to the home: start it, or check its links").into(),
         );
     }
+    store.peers.check_staying(site)?;
     store.peers.check_clock(site)
 }
 

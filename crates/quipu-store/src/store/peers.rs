@@ -11,6 +11,8 @@ use crate::types::raft_group::Voter;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PeerStatus {
     linked: BTreeSet<String>,
+    /// The linked sites that have announced their departure.
+    leaving: BTreeSet<String>,
     /// The sites that may not become a home because of their clocks.
     wrong_clocks: Vec<NodeName>,
     /// The sites that could be the first voters of an elected home, the best first.
@@ -24,6 +26,17 @@ impl PeerStatus {
             self.linked.insert(site.to_owned());
         } else {
             self.linked.remove(site);
+            self.leaving.remove(site);
+        }
+    }
+
+    /// Sets whether a linked site is leaving. It then gets no home, no units of stocks, and no place among first voters.
+    pub fn set_leaving(&mut self, site: &str, is_leaving: bool) {
+        if is_leaving {
+            self.leaving.insert(site.to_owned());
+            self.candidates.retain(|voter| voter.name.as_str() != site);
+        } else {
+            self.leaving.remove(site);
         }
     }
 
@@ -45,10 +58,19 @@ impl PeerStatus {
     /// Takes over the links of a store that this one replaces.
     pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.linked = std::mem::take(&mut old.linked);
+        self.leaving = std::mem::take(&mut old.leaving);
     }
 
     pub(crate) const fn linked(&self) -> &BTreeSet<String> {
         &self.linked
+    }
+
+    /// Fails if a site is leaving.
+    pub(crate) fn check_staying(&self, site: &str) -> Result {
+        if self.leaving.contains(site) {
+            return Err(format!("ERR {site} is stopping or leaving: name another site").into());
+        }
+        Ok(())
     }
 
     /// Fails if a site cannot become a home because its clock is wrong or has not been compared yet.

@@ -24,7 +24,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     (
         "Operate a cluster",
         &[
-            "members", "doctor", "forget", "home", "move", "drain", "split",
+            "members", "doctor", "forget", "reclaim", "home", "move", "drain", "split",
         ],
     ),
 ];

@@ -117,10 +117,9 @@ fn check_leader(cluster: &mut Cluster) -> Result<(), String> {
     }
 
     let candidates = cluster
-        .profile
-        .roles
+        .machines
         .iter()
-        .filter(|role| **role != Role::NonVoter)
+        .filter(|machine| machine.role == Role::Voter && !machine.is_read_only)
         .count();
     let exist = group.voters.iter().all(|voter| {
         cluster.machine_of(voter.name).is_some_and(|at| {

@@ -22,6 +22,7 @@ mod response;
 mod script;
 mod sentinel;
 pub(super) mod sites;
+mod stocks;
 mod table;
 mod tracking;
 mod transaction;

@@ -18,8 +18,8 @@ use quipu_store::{
 
 use super::{
     Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory,
-    migration, observe, preflight, pubsub, races, replay, script, sentinel, sites, tracking,
-    transaction,
+    migration, observe, preflight, pubsub, races, replay, script, sentinel, sites, stocks,
+    tracking, transaction,
 };
 use crate::acl::Catalog;
 use crate::client::fan_out::Routed;
@@ -354,6 +354,8 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.read-after", 3, ANY_STATE).routing(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), InRange(sites::read_after)),
     (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), InRange(sites::members)),
     (Spec::new("quipu.races", -1, OPERATOR | ANY_STATE).doc("[RESET]", "Lists races between sites"), OnServer(races::races)),
+    (Spec::new("quipu.lost", 1, OPERATOR | ANY_STATE | NO_SCRIPT).doc("", "Lists the lost units of stocks"), InRange(stocks::lost)),
+    (Spec::new("quipu.reclaim", -1, ADMIN | ANY_STATE | NO_MULTI | NO_SCRIPT).doc("[DISCARD] [KEYS key ...]", "Takes over the lost units of stocks"), InRange(stocks::reclaim)),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
     (Spec::new("quipu.successor", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range address", "Names the server that takes over a range"), OnServer(sites::successor)),
     (Spec::new("quipu.rangesize", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range cursor", "Measures a range before a move"), OnServer(preflight::range_size)),

@@ -132,7 +132,7 @@ impl OwnershipDriver {
                     )
                 });
             }
-            OwnershipEffect::Resume(_) => {}
+            OwnershipEffect::Resume(range) => super::departure::cancel(&shard(range)),
             OwnershipEffect::Close(range) => {
                 let task = self.tasks.borrow_mut().remove(&range);
                 spawn(essential(shards::close(shard(range), task)));

@@ -1,25 +1,21 @@
 //! Opening, handing over and closing the shards of a running server.
 
 use std::path::Path;
-use std::time::Duration;
 
-use quipu_site::Wal;
+use quipu_site::Departure;
 use quipu_site::ownership::RECORDS_RANGES;
 use tokio::task::JoinHandle;
 
 use crate::config::Config;
 use crate::config::network::SharedLog;
 use crate::error::StartError;
+use crate::lifecycle::departure;
 use crate::lifecycle::start::{self, OpenedShard};
-use crate::lifecycle::stop;
 use crate::replication::{discovery, shared_log};
 use crate::server::Server;
-use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
-use crate::shard::{Global, Shard};
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
+use crate::shard::Global;
 use crate::storage::ranges::{ASSIGNED, DataRoot, remove_range};
-
-/// The time in which another site must confirm all changes of a released range.
-const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Removes the members that have given up a range, so that its WAL is no longer kept for them.
 pub(super) fn remove_departed_members(server: &mut Server) {
@@ -32,8 +28,12 @@ pub(super) fn remove_departed_members(server: &mut Server) {
         for (name, address) in shard.host.site.members() {
             let is_gone = name != shard.host.site.name().as_str()
                 && view.has_left(SharedLog::direct(&address), shard.range());
+            // The shared log has the member's hand-over, without which this site would take its homes by force.
+            let is_informed = || {
+                shard.follows_shared_log() || shard.host.site.has_handed_over(name.as_str().into())
+            };
             // It fails while the site is still linked, and is tried again.
-            if is_gone && shard.host.site.forget(&name) == Ok(true) {
+            if is_gone && is_informed() && shard.host.site.forget(&name) == Ok(true) {
                 shard.request_commit();
             }
         }
@@ -92,33 +92,19 @@ pub(super) fn finish_acquisition(shard: &ShardHandle) {
 
 /// Returns true if a preferred successor can take over a shard. The error says why the shard cannot leave at all.
 pub(super) fn find_successor(shard: &ShardHandle) -> Result<bool, String> {
-    shard.get().map_err(|_| "it is closed")?;
-    Ok(stop::prefer_successors(shard))
+    let obstacle = Departure::obstacle(&shard.get().map_err(|_| "it is closed")?.host.site, 0);
+    match obstacle {
+        Some(obstacle) => Err(obstacle.to_string()),
+        None => Ok(departure::prefer_successors(shard)),
+    }
 }
 
 /// Passes everything that only this shard has to other sites. The inner error says what is missing.
 pub(super) async fn hand_over(shard: &ShardHandle) -> Result<Result<(), String>, ShardMoved> {
     discovery::announce_now(shard.server()).await;
-    let is_drained = stop::drain(shard, true).await?;
-    wait_for_script(shard.server()).await;
-    stop::transfer_leadership(shard).await?;
-    if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_over(shard).await?) {
-        return Ok(Err("no site has taken over".to_owned()));
-    }
-
-    // Wait for a site to confirm the changes. The shared log is not enough, because it can lose its latest messages.
-    let end = shard.get()?.host.wal.end();
-    let mut is_taken_over = |shard: &Shard, _: &Global| {
-        shard
-            .host
-            .site
-            .peers()
-            .any(|(_, peer)| peer.is_linked() && peer.confirmed_offset() >= end)
-    };
-    if !shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
-        return Ok(Err("no site has confirmed its changes".to_owned()));
-    }
-    Ok(Ok(()))
+    Ok(departure::leave(shard)
+        .await?
+        .map_err(|obstacle| obstacle.to_string()))
 }
 
 /// Deletes the data of a stopped process, if it was drained.

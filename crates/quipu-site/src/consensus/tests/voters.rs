@@ -83,6 +83,17 @@ fn a_site_that_must_not_vote_is_replaced_even_if_it_leads() {
 }
 
 #[test]
+fn a_retiring_voter_is_replaced_while_another_is_down() {
+    let mut cluster = TestCluster::led("vvvs");
+    cluster.sites[B].host.may_vote = false;
+    cluster.kill(C);
+    cluster.start(B);
+    cluster.run(5000);
+    assert_eq!(cluster.voters(A), "acd");
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
 fn a_site_that_is_behind_does_not_become_a_voter() {
     let mut cluster = TestCluster::led("vvvs");
     cluster

@@ -47,13 +47,12 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                 ));
             }
 
-            let left = stock
-                .left()
-                .checked_add(count)
-                .ok_or(ErrorReply::OVERFLOW)?;
+            if stock.left().checked_add(count).is_none() {
+                return Err(ErrorReply::OVERFLOW);
+            }
             add_stock(store, key, count);
             store.raise(HASH, "hincrby", key);
-            out.integer(left);
+            out.integer(stock_at(store, key)?.left());
         }
         [action, _, count, options @ ..] if is(action, "take") => {
             take(store, key, units(count)?, options)?
@@ -71,11 +70,15 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             if stock.here < count {
                 return Err(format!("ERR this site has only {} to give", stock.here).into());
             }
-            if linked_directory(store, site).is_none() {
+            // A site that is still joining may never become a member.
+            let is_member = |site: &str| store.reserved_field(site.as_bytes()).is_some();
+            let is_joining = is_member(store.id().node.as_str()) && !is_member(site);
+            if is_joining || linked_directory(store, site).is_none() {
                 return Err(
                     "ERR no linked site has this name: QUIPU.MEMBERS lists the sites".into(),
                 );
             }
+            store.peers.check_staying(site)?;
             if !give_stock(store, key, count, site) {
                 return Err(
                     "TRYAGAIN the stock was just created at a site whose clock is ahead".into(),

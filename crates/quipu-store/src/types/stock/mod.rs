@@ -18,9 +18,13 @@
 //! duplicate, which returns its units to the site that took them. That needs no further change, and no site
 //! can do it twice.
 //!
-//! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
+//! An operator can *reclaim* the share of a lost directory. If that directory returns with further sales, its share is
+//! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.
+//!
+//! `writes.rs` reads, sells and moves units, `recovery.rs` finds and reclaims them, and `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;
+pub(crate) mod recovery;
 pub(crate) mod writes;
 
 use std::collections::BTreeMap;
@@ -35,6 +39,12 @@ pub const SOLD_SUFFIX: &[u8] = b":sold";
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
 
+/// The directory id of *parked* units. A site without a disk leaves them to the next start under its name.
+const PARKED: u64 = u64::MAX;
+
+/// A directory id that no site has.
+const ABANDONED: u64 = u64::MAX - 1;
+
 /// The ids of the data directories that own shares: this site's, and those of the other sites.
 #[derive(Clone, Debug, Default)]
 pub struct Directories {
@@ -44,6 +54,10 @@ pub struct Directories {
     others: BTreeMap<String, u64>,
     /// True if units were sold or given away since the last call of `take_traded`.
     has_traded: bool,
+    /// True while the store has all sales that are in the shared log, so that it may sell parked units.
+    is_caught_up: bool,
+    /// The number of changes that can have given a share another owner.
+    revision: u64,
 }
 
 /// A stock, as this site knows it.
@@ -102,9 +116,17 @@ struct StockFields {
     generations: Vec<String>,
     /// The shares that can be sold.
     valid: Vec<StockShare>,
-    /// The sum of the shares that cannot be sold, because their generation was removed. The two halves of a
-    /// transfer cancel out in it.
-    removed: i64,
+    /// The shares that cannot be sold, because their generation was removed.
+    removed: Vec<StockShare>,
+    /// The units by which valid shares are overdrawn.
+    debt: i64,
+}
+
+impl StockFields {
+    /// Returns the units that were added to removed generations. The two halves of a transfer cancel out.
+    fn removed_units(&self) -> i64 {
+        StockShare::sum(&self.removed).max(0)
+    }
 }
 
 /// The units of one generation that may be sold with one directory.
@@ -118,6 +140,17 @@ struct StockShare {
 }
 
 impl StockShare {
+    fn sum<'a>(shares: impl IntoIterator<Item = &'a Self>) -> i64 {
+        let counts = shares.into_iter().map(|share| share.count);
+        counts.fold(0, i64::saturating_add)
+    }
+
+    /// Returns true if more was taken from the share than it had. Without a generation, a negative share only means that
+    /// a sale was concurrent with a removal of the key.
+    const fn is_overdrawn(&self) -> bool {
+        self.count < 0 && !self.generation.is_empty()
+    }
+
     /// Returns the name of the share's field.
     fn name(&self) -> String {
         share_field_name(&self.site, self.directory, &self.generation)
@@ -147,7 +180,28 @@ impl Directories {
 
     /// Records the id of a linked site's data directory.
     pub fn set_other(&mut self, site: &str, id: u64) {
-        self.others.insert(site.to_owned(), id);
+        self.revision += u64::from(self.others.insert(site.to_owned(), id) != Some(id));
+    }
+
+    /// Returns all ids from [`Self::set_own`].
+    pub fn all_own(&self) -> &[u64] {
+        &self.own
+    }
+
+    /// Sets whether the store has all sales that are in the shared log, if it uses one.
+    pub fn set_caught_up(&mut self, is_caught_up: bool) {
+        self.revision += u64::from(is_caught_up && !self.is_caught_up);
+        self.is_caught_up = is_caught_up;
+    }
+
+    /// Returns the value from [`Self::set_caught_up`].
+    pub const fn is_caught_up(&self) -> bool {
+        self.is_caught_up
+    }
+
+    /// Returns a number that grows whenever a share may have got another owner.
+    pub const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// Returns true if units were sold or given away since the last call. The WAL must be synced before
@@ -181,7 +235,7 @@ impl Directories {
         match owner {
             Some((owner, _)) => Some(owner),
             // The site now runs with another directory.
-            None if self.others.contains_key(site) => None,
+            None if directory != PARKED && self.others.contains_key(site) => None,
             None => Some(site),
         }
     }

@@ -4,15 +4,13 @@
 //! shares cannot be sold. *Legacy* shares have no generation. If two sites have made the same sale, one of them gets
 //! its units back as a *refund*.
 
-use std::ops::Range;
-
 use serde_bytes::Bytes;
 
 use super::{
-    DIGITS, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
+    DIGITS, PARKED, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
 };
 use crate::causal::{Dot, interval};
-use crate::format::{GENERATIONS, REFUNDS};
+use crate::format::{GENERATIONS, REFUNDS, STOCK_RECOVERY};
 use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
@@ -27,29 +25,29 @@ const MAX_WAIT: u64 = 20_000;
 
 /// Returns the stock under a key. A missing key is an empty stock. Fails if the key holds anything else.
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
-    let StockFields { valid, removed, .. } = read_stock_fields(store, name)?;
+    let fields = read_stock_fields(store, name)?;
     let others = other_sites(store).map(|site| (site, 0)).collect();
     let mut stock = Stock {
         here: 0,
         others,
-        lost: removed.max(0),
+        lost: fields.removed_units(),
     };
 
-    for StockShare {
-        site,
-        directory,
-        count,
-        ..
-    } in valid
-    {
-        let owner = store.directories.owner_of(&site, directory);
+    for share in &fields.valid {
+        let owner = store.directories.owner_of(&share.site, share.directory);
         let sum = match owner.and_then(|owner| stock.others.get_mut(owner)) {
-            _ if store.directories.is_own(directory) => &mut stock.here,
+            _ if is_own(store, share) => &mut stock.here,
             Some(others) => others,
             None => &mut stock.lost,
         };
-        // Without generations, a sale at the same time as a removal of the key leaves a negative share.
-        *sum = sum.saturating_add(count.max(0));
+        *sum = sum.saturating_add(share.count.max(0));
+    }
+
+    let mut debt = fields.debt;
+    for units in std::iter::once(&mut stock.here).chain(stock.others.values_mut()) {
+        let deducted = debt.min(*units);
+        *units -= deducted;
+        debt -= deducted;
     }
     Ok(stock)
 }
@@ -59,18 +57,14 @@ pub fn stock_of(store: &Store, name: &[u8]) -> Stock {
     stock_at(store, name).unwrap_or_default()
 }
 
-/// Returns the stored name of each stock in a range of cells of which this site has units, and their number.
-pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
-    let names = cells.filter_map(|cell| Some(store.keys.at(cell)?.0));
-    let stocks = names.map(|name| (name.to_vec(), stock_of(store, name).here));
-    stocks.filter(|(_, units)| *units > 0).collect()
-}
-
 /// Adds units to this site's share. Begins a generation if the stock needs one.
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.open_for_write(name);
     let StockFields {
-        generations, valid, ..
+        generations,
+        valid,
+        debt,
+        ..
     } = read_stock_fields(store, name).unwrap_or_default();
     let generation = match generations
         .into_iter()
@@ -90,10 +84,10 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         store.directories.own(),
         &generation,
     );
-    // A negative share comes from sales that were concurrent with a removal of the stock.
+    // Unless it is a debt, a negative share comes from sales that were concurrent with a removal of the stock.
     let missing = valid
         .iter()
-        .find(|share| share.name() == field)
+        .find(|share| debt == 0 && share.name() == field)
         .map_or(0, |share| share.count.min(0));
     let by = Number::from(count.saturating_sub(missing));
     increment_field(store, name, field.as_bytes(), by);
@@ -101,25 +95,63 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
 
 /// Takes `count` units from this site's shares, and returns each generation with the number taken from it. Returns
 /// `None` and changes nothing if there are too few.
-pub(crate) fn take_stock(
+pub(crate) fn take_stock(store: &mut Store, name: &[u8], count: i64) -> Option<Vec<(String, i64)>> {
+    let StockFields { valid, debt, .. } = read_stock_fields(store, name).ok()?;
+    let mut own = sellable_shares(store, valid);
+    if StockShare::sum(&own) - debt < count {
+        return None;
+    }
+
+    if debt > 0 {
+        repay_debts(store, name);
+        own = sellable_shares(store, read_stock_fields(store, name).ok()?.valid);
+    }
+    Some(withdraw(store, name, own, count))
+}
+
+/// Moves this site's units to the overdrawn shares, as far as they suffice.
+pub(super) fn repay_debts(store: &mut Store, name: &[u8]) {
+    let StockFields { valid, debt, .. } = read_stock_fields(store, name).unwrap_or_default();
+    let (overdrawn, rest): (Vec<_>, _) = valid.into_iter().partition(StockShare::is_overdrawn);
+    let own = sellable_shares(store, rest);
+    let mut units = debt.min(StockShare::sum(&own));
+    if units == 0 {
+        return;
+    }
+
+    withdraw(store, name, own, units);
+    for share in overdrawn {
+        let repaid = units.min(share.count.saturating_neg());
+        change_share(store, name, &share, repaid);
+        units -= repaid;
+    }
+}
+
+/// Takes `count` units from some shares, and returns each generation with the number taken from it.
+fn withdraw(
     store: &mut Store,
     name: &[u8],
+    shares: Vec<StockShare>,
     mut count: i64,
-) -> Option<Vec<(String, i64)>> {
-    let own = sellable_shares(store, name, count)?;
-
+) -> Vec<(String, i64)> {
     store.refresh(name);
     let mut all = Vec::new();
-    for share in own {
+    for share in shares {
         let taken = share.count.min(count);
         if taken > 0 {
-            increment_field(store, name, share.name().as_bytes(), Number::from(-taken));
+            change_share(store, name, &share, -taken);
             all.push((share.generation, taken));
             count -= taken;
         }
     }
     store.directories.record_trade();
-    Some(all)
+    all
+}
+
+pub(super) fn change_share(store: &mut Store, name: &[u8], share: &StockShare, by: i64) {
+    if by != 0 {
+        increment_field(store, name, share.name().as_bytes(), Number::from(by));
+    }
 }
 
 /// Records the id of the sale that has just taken `count` units, so that they are refunded if another site has made
@@ -151,12 +183,15 @@ pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64
     }
 }
 
-/// Moves units to another site's share. Returns false and changes nothing if that site is not linked, or if this
-/// site cannot sell that many now.
+/// Moves units to another site's share. Returns false and changes nothing if that site is not linked or is leaving,
+/// or if this site cannot sell that many now.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else {
         return false;
     };
+    if store.peers.check_staying(site).is_err() {
+        return false;
+    }
     let Some(taken) = take_stock(store, name, count) else {
         return false;
     };
@@ -190,8 +225,7 @@ pub(crate) fn check_stock_rename(store: &Store, name: &[u8]) -> Result {
     let is_share = |share: &StockShare| {
         !share.generation.is_empty() || other_sites(store).any(|site| site == share.site)
     };
-    let is_elsewhere =
-        |share: &StockShare| share.count > 0 && !store.directories.is_own(share.directory);
+    let is_elsewhere = |share: &StockShare| share.count > 0 && !is_own(store, share);
     let mut valid = shares.valid.iter();
     let Some(share) = valid.find(|share| is_elsewhere(share) && is_share(share)) else {
         return Ok(());
@@ -233,25 +267,30 @@ pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
 
 /// Returns true if this site can sell units now.
 pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
-    sellable_shares(store, name, count).is_some()
+    read_stock_fields(store, name).is_ok_and(|StockFields { valid, debt, .. }| {
+        StockShare::sum(&sellable_shares(store, valid)) - debt >= count
+    })
 }
 
-/// Returns the shares from which this site can sell now, or `None` if they have fewer than `count` units.
-fn sellable_shares(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
-    let mut own = read_stock_fields(store, name).ok()?.valid;
-    own.retain(|share| {
+/// Returns those of the valid `shares` from which this site can sell now.
+pub(super) fn sellable_shares(store: &Store, mut shares: Vec<StockShare>) -> Vec<StockShare> {
+    shares.retain(|share| {
         share.count > 0
-            && store.directories.is_own(share.directory)
+            && is_own(store, share)
+            && (share.directory != PARKED || store.directories.is_caught_up())
             && has_reached(store, &share.generation)
     });
-    let total = own
-        .iter()
-        .fold(0, |sum: i64, share| sum.saturating_add(share.count));
-    (total >= count).then_some(own)
+    shares
+}
+
+/// Returns true if a share belongs to this site's directory, or is parked under its name.
+pub(super) fn is_own(store: &Store, share: &StockShare) -> bool {
+    store.directories.is_own(share.directory)
+        || share.directory == PARKED && share.site == store.id().node.as_str()
 }
 
 /// Reads the fields of a stock. Without the key there are none.
-fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
+pub(super) fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
     let mut generations = Vec::new();
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {
@@ -276,13 +315,17 @@ fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
         !(generations.contains(&share.generation)
             || are_legacy_valid && share.generation.is_empty())
     };
-    let removed = valid
-        .extract_if(.., is_removed)
-        .fold(0, |sum: i64, share| sum.saturating_add(share.count));
+    let removed = valid.extract_if(.., is_removed).collect();
+    let has_debts = store.format() >= STOCK_RECOVERY;
+    let overdrawn = valid
+        .iter()
+        .filter(|share| has_debts && share.is_overdrawn());
+    let debt = StockShare::sum(overdrawn).saturating_neg();
     Ok(StockFields {
         generations,
         valid,
         removed,
+        debt,
     })
 }
 
@@ -326,7 +369,7 @@ fn has_reached(store: &Store, generation: &str) -> bool {
 }
 
 /// Returns the names of the other members and of all linked sites.
-fn other_sites(store: &Store) -> impl Iterator<Item = String> {
+pub(super) fn other_sites(store: &Store) -> impl Iterator<Item = String> {
     let members = store
         .reserved_pairs()
         .filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));

@@ -1,0 +1,65 @@
+//! `quipu reclaim`.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use quipu_admin::sites::reclaim;
+
+use super::connection::AccessFlags;
+use crate::exit::Exit;
+use crate::terminal::print_line;
+
+/// Put lost units of stocks on sale again.
+///
+/// Units are lost with the data directory that owns them, and `quipu doctor` lists them. This command moves them to
+/// running sites, in all ranges and databases. All members must be linked. Each unit returns once, even if the command
+/// runs twice or at several sites.
+///
+/// Sales that had reached no other site are not deducted. Make sure that a forgotten site no longer runs.
+#[derive(Args, Debug)]
+pub struct ReclaimCommand {
+    /// Stocks to reclaim; all by default
+    #[arg(value_name = "KEY")]
+    keys: Vec<String>,
+    /// Write the units off instead, as after a refill with QUIPU.STOCK ADD
+    #[arg(long)]
+    discard: bool,
+    #[command(flatten)]
+    server: AccessFlags,
+}
+
+impl ReclaimCommand {
+    pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        let mut total: u64 = 0;
+        reclaim(
+            &self.server.access(),
+            &self.keys,
+            self.discard,
+            &mut |found| {
+                total = total.saturating_add(found.units);
+                for (database, key, units) in &found.listed {
+                    let key = key.escape_debug();
+                    print_line(match database {
+                        0 => format!("{key}: {units}"),
+                        _ => format!("{key} in database {database}: {units}"),
+                    });
+                }
+                if let more @ 1.. = found.keys.saturating_sub(found.listed.len() as u64) {
+                    print_line(format!("and {more} more"));
+                }
+            },
+        )?;
+
+        let state = if self.discard {
+            "written off"
+        } else {
+            "on sale again"
+        };
+        print_line(match total {
+            0 => "no lost units were found".to_owned(),
+            1 => format!("1 unit is {state}"),
+            _ => format!("{total} units are {state}"),
+        });
+        Ok(ExitCode::SUCCESS)
+    }
+}

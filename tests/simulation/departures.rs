@@ -1,0 +1,304 @@
+//! Sites that stop or leave for good, and the reclaim of the stock of those that were lost.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use quipu_site::Role::{Voter, Witness};
+use quipu_site::{Durability, Obstacle, ReclaimError, ReclaimOptions};
+use quipu_store::{Reply, stock_of};
+
+use crate::class::FIXED;
+use crate::cluster::Cluster;
+use crate::failover::USUAL;
+use crate::faults::Fault::*;
+use crate::profile::{Profile, Scenario};
+use crate::run::ensure;
+use crate::search::{sample, search};
+use crate::workloads::Workload;
+
+const SEEDS: u64 = 60;
+
+const LEAVING: Profile = Profile {
+    name: "sites that leave, partitions and power cuts",
+    latencies: &[2, 30],
+    faults: &[
+        Depart, Depart, Replace, Stop, Kill, PowerCut, CutOff, Heal, Congest, Stall,
+    ],
+    ..FIXED
+};
+
+const VOTERS: Profile = Profile {
+    name: "voters that leave",
+    faults: &[Depart, Depart, Replace, Replace, Stop, Kill, Isolate, Heal],
+    downtimes: &[300, 5000],
+    recovery: 60_000,
+    ..USUAL
+};
+
+const STOCKS: Profile = Profile {
+    name: "stocks of sites that stop and leave",
+    faults: &[Depart, Replace, Stop],
+    workload: Workload::Stocks,
+    ..LEAVING
+};
+
+const RECLAIMS: Profile = Profile {
+    name: "reclaims at several sites",
+    scenario: reclaim_during_faults,
+    duration: 2000,
+    pause: (20, 300),
+    faults: &[Reclaim, Reclaim, Reclaim, PowerCut, Reset, Congest],
+    ..STOCKS
+};
+
+const fn on_shared_log(profile: &Profile) -> Profile {
+    Profile {
+        uses_shared_log: true,
+        latencies: &[1, 10],
+        ..*profile
+    }
+}
+
+#[test]
+fn a_few_seeds() {
+    sample(&[LEAVING, VOTERS, STOCKS]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn changes() {
+    let homes = Profile {
+        name: "homes that leave",
+        faults: &[Depart, Depart, Replace, Stop, CutOff, Heal],
+        workload: Workload::Homes,
+        ..LEAVING
+    };
+    search(SEEDS, &[LEAVING, on_shared_log(&LEAVING), homes]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn votes() {
+    let with_roles = |roles| Profile { roles, ..VOTERS };
+    search(
+        SEEDS / 2,
+        &[
+            VOTERS,
+            on_shared_log(&VOTERS),
+            with_roles(&[Voter; 5]),
+            with_roles(&[Voter, Voter, Witness]),
+        ],
+    );
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn stocks() {
+    let with_faults = Profile {
+        faults: LEAVING.faults,
+        ..STOCKS
+    };
+    search(SEEDS, &[STOCKS, on_shared_log(&STOCKS), with_faults]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn reclaims() {
+    search(SEEDS / 2, &[RECLAIMS, on_shared_log(&RECLAIMS)]);
+}
+
+#[test]
+fn with_a_voter_down_another_leaves_only_for_a_replacement() {
+    play(&VOTERS, |cluster| {
+        cluster.crash(2, true, None);
+        let absent = vec!["s2".into()];
+        assert_eq!(
+            leave(cluster, &[0])?,
+            [Err(Obstacle::NoMajority { absent })]
+        );
+        assert_eq!(voters(cluster)?, ["s0", "s1", "s2"]);
+
+        cluster.inject(Join, 0);
+        cluster.await_links()?;
+        assert_eq!(leave(cluster, &[0])?, [Ok(())]);
+        assert_eq!(voters(cluster)?, ["s1", "s2", "s3"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn two_of_three_voters_leave_at_once() {
+    play(&VOTERS, |cluster| {
+        assert_eq!(leave(cluster, &[0, 1])?, [Ok(()), Ok(())]);
+        cluster.run_until_goal(|cluster| {
+            ensure(cluster.site(2).home_map().has_own(), || {
+                "the last site is no home".to_owned()
+            })
+        })
+    });
+}
+
+#[test]
+fn one_site_stays_if_all_leave_at_once() {
+    play(&STOCKS, |cluster| {
+        add_tickets(cluster, 1)?;
+        assert!(leave(cluster, &[0, 1, 2])?.contains(&Err(Obstacle::NoSuccessor)));
+        cluster.recover()?;
+        expect_tickets(cluster, 300, 0)
+    });
+}
+
+#[test]
+fn sites_that_stop_at_once_give_their_stock_to_the_one_that_stays() {
+    play(&STOCKS, |cluster| {
+        add_tickets(cluster, 1)?;
+        add_tickets(cluster, 2)?;
+        stop(cluster, &[1, 2])?;
+        assert_eq!(take(cluster, 0, 600), Reply::Integer(0));
+        Ok(())
+    });
+}
+
+#[test]
+fn sites_without_disks_keep_their_stock_if_all_restart() {
+    let diskless = Profile {
+        durabilities: &[Durability::SharedLog],
+        ..on_shared_log(&STOCKS)
+    };
+    play(&diskless, |cluster| {
+        add_tickets(cluster, 1)?;
+        stop(cluster, &[0, 1, 2])?;
+        (0..3).for_each(|at| cluster.inject(KillDiskless, at));
+        cluster.recover()?;
+        expect_tickets(cluster, 300, 0)?;
+        assert_eq!(take(cluster, 1, 300), Reply::Integer(0));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_sales_of_a_forgotten_site_are_deducted_if_it_returns_after_a_reclaim() {
+    play(&STOCKS, |cluster| {
+        add_tickets(cluster, 2)?;
+        cluster.disconnect(&[2]);
+        assert_eq!(take(cluster, 2, 5), Reply::Integer(295));
+        assert_eq!(
+            reclaim(cluster, 0)?,
+            Err(ReclaimError::Unreachable("s2".into()))
+        );
+
+        assert_eq!(cluster.site(0).forget("s2"), Ok(true));
+        assert_eq!(reclaim(cluster, 0)?, Ok(300));
+        cluster.heal();
+        expect_tickets(cluster, 295, 0)?;
+        assert_eq!(take(cluster, 2, 1), Reply::Null);
+        assert_eq!(take(cluster, 0, 296), Reply::Null);
+        assert_eq!(take(cluster, 0, 295), Reply::Integer(0));
+        Ok(())
+    });
+}
+
+/// A site loses its directory, and all sites then reclaim its units again and again.
+fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.begin_work();
+    cluster.run(1000)?;
+    cluster.end_work();
+    cluster.run(500)?;
+    add_tickets(cluster, 2)?;
+
+    cluster.escrow.may_have_lost = true;
+    cluster.inject(Wipe, 2);
+    cluster.start(2);
+    expect_tickets(cluster, 0, 300)?;
+
+    (0..3).for_each(|at| cluster.inject(Reclaim, at));
+    cluster.run_random_faults()?;
+    cluster.recover()?;
+    cluster
+        .run_until_goal(|cluster| reclaim(cluster, 0)?.map(drop).map_err(|it| it.to_string()))?;
+    expect_tickets(cluster, 300, 0)
+}
+
+/// Runs a script without random faults.
+fn play(profile: &Profile, scenario: Scenario) {
+    sample(&[Profile {
+        scenario,
+        latencies: &[10],
+        syncs: &[2],
+        ..*profile
+    }]);
+}
+
+/// Lets some sites leave at once, and returns the results.
+fn leave(cluster: &mut Cluster, sites: &[usize]) -> Result<Vec<Result<(), Obstacle>>, String> {
+    let results = Rc::new(RefCell::new(Vec::new()));
+    for &at in sites {
+        let results = Rc::clone(&results);
+        cluster.begin_leave(at, move |cluster, result| {
+            match result {
+                Ok(()) => cluster.delete_directory(at),
+                Err(_) => cluster.cancel_leave(at),
+            }
+            results.borrow_mut().push(result);
+        });
+    }
+    cluster.run_until(60_000, &|_| results.borrow().len() == sites.len())?;
+    Ok(results.take())
+}
+
+fn stop(cluster: &mut Cluster, sites: &[usize]) -> Result<(), String> {
+    for at in sites {
+        cluster.begin_stop(*at, None);
+    }
+    let have_stopped = |cluster: &Cluster| sites.iter().all(|at| !cluster.is_awake(*at));
+    ensure(cluster.run_until(2000, &have_stopped)?, || {
+        "a stop is slow".to_owned()
+    })
+}
+
+/// Returns the sorted voters of the leader, after the time in which one without a majority steps down.
+fn voters(cluster: &mut Cluster) -> Result<Vec<String>, String> {
+    cluster.run(2500)?;
+    let status = cluster.leader().and_then(|at| cluster.site(at).election());
+    let voters = status.ok_or("there is no leader")?.voters;
+    let mut names: Vec<_> = voters.iter().map(|it| it.name.to_string()).collect();
+    names.sort();
+    Ok(names)
+}
+
+fn add_tickets(cluster: &mut Cluster, at: usize) -> Result<(), String> {
+    cluster.call_and_commit(at, "QUIPU.STOCK ADD xt 300");
+    cluster.await_links()?;
+    cluster.converge()
+}
+
+fn take(cluster: &mut Cluster, at: usize, count: i64) -> Reply {
+    cluster.call_and_commit(at, &format!("QUIPU.STOCK TAKE xt {count}"))
+}
+
+/// Checks the units that all sites show, and that their counts of lost stock agree.
+fn expect_tickets(cluster: &mut Cluster, left: i64, lost: i64) -> Result<(), String> {
+    cluster.await_links()?;
+    cluster.converge()?;
+    cluster.run(1500)?;
+    cluster.running().into_iter().try_for_each(|at| {
+        let site = cluster.site(at);
+        let stock = stock_of(site.inspect(), b"xt");
+        let listed = site.lost_stock().listed.iter().find(|it| it.1 == b"xt");
+        let found = (stock.left(), stock.lost, listed.map_or(0, |it| it.2));
+        ensure(found == (left, lost, lost), || {
+            format!("s{at} has {stock:?}, and lists {listed:?}")
+        })
+    })
+}
+
+/// Runs a reclaim, and returns its units.
+fn reclaim(cluster: &mut Cluster, at: usize) -> Result<Result<i64, ReclaimError>, String> {
+    if let Err(error) = cluster.site(at).begin_reclaim(ReclaimOptions::default()) {
+        return Ok(Err(error));
+    }
+    let result = |cluster: &Cluster| cluster.machines[at].site()?.reclaimed().cloned();
+    cluster.run_until(60_000, &|cluster| result(cluster).is_some())?;
+    let result = result(cluster).ok_or("the reclaim never ends")?;
+    Ok(result.map(|reclaimed| reclaimed.units))
+}
