@@ -25,12 +25,13 @@ fn a_server_with_memory_for_one_copy_resumes_its_download_and_evicts_nothing() {
     let proxy = Proxy::start();
     proxy.set_target(nats.port);
     let options = |port| {
-        let limits = "--maxmemory 19mb --maxmemory-policy volatile-lru --shared-log-max-bytes 32mb";
+        let limits = "--maxmemory 19mb --maxmemory-policy volatile-lru";
         format!("{} {limits}", Nats::option_at(port))
     };
 
     let paris = Site::start("paris", &options(nats.port));
     write_pages(&paris);
+    nats.limit("shop-0", 32 << 20);
     let mut tokyo = Site::start("tokyo", &options(proxy.port));
     until_all(&[&tokyo], "DBSIZE", &format!(":{PAGES}"));
     tokyo.stop();
