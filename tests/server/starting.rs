@@ -106,6 +106,26 @@ fn a_failed_transfer_of_a_snapshot_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
+fn a_site_joins_over_a_link_that_keeps_breaking() {
+    let paris = Site::start("paris", "");
+    fill(&paris, 100);
+    let proxy = Proxy::slow(paris.port, 0, 2_000_000);
+    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", proxy.port));
+
+    let has_joined = || tokyo.log().contains("(keys: 100)");
+    for _ in 0..20 {
+        let limit = proxy.traffic() + 2_000_000;
+        wait_for("progress", || {
+            (has_joined() || proxy.traffic() > limit).then_some(())
+        });
+        proxy.cut();
+        proxy.heal();
+    }
+    assert!(has_joined(), "{}", tokyo.log());
+}
+
+#[test]
 #[ignore = "slow: waits in real time"]
 fn a_site_that_replaces_a_dead_machine_is_not_taken_for_a_second_site() {
     let paris = Site::start("paris", "");

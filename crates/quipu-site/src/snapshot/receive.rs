@@ -300,7 +300,7 @@ impl Snapshots {
         let is_wanted = !self.rejoin.has_joined_since(name, peers, cx);
         match &incoming.staged {
             Some(staged) if is_wanted => self.make_room(&staged.store, incoming.size, peers, cx),
-            _ => self.stall.record_size(incoming.size, cx),
+            _ => self.stall.record_size(incoming.size, self.can_reload),
         }
         self.incoming.insert(name, incoming);
         self.use_if_complete(name, peers, cx)

@@ -52,10 +52,11 @@ impl Stall {
         }
     }
 
-    /// Records the size of the arriving snapshot. An unloaded site does not wait for one that keeps starting over.
-    pub(super) const fn record_size(&mut self, size: usize, cx: &Cx<'_>) {
+    /// Records the size of the arriving snapshot. A site that has stopped serving does not wait for one that keeps
+    /// starting over.
+    pub(super) const fn record_size(&mut self, size: usize, has_stopped: bool) {
         self.idle_with_link = 0;
-        if size > self.size || !cx.replica.is_unloaded() {
+        if size > self.size || !has_stopped {
             self.size = size;
             self.idle = 0;
         }
@@ -72,6 +73,7 @@ impl Stall {
     }
 
     pub(super) const fn record_retreat(&mut self) {
+        self.size = 0;
         self.retreats = self.retreats.saturating_add(1);
     }
 

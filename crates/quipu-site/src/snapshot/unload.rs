@@ -25,7 +25,7 @@ impl Snapshots {
         peers: &Peers,
         cx: &mut Cx<'_>,
     ) {
-        self.stall.record_size(size, cx);
+        self.stall.record_size(size, self.can_reload);
 
         let is_large = size / LARGE_SNAPSHOT > cx.replica.settings().chunk;
         let is_needed = is_large && cx.replica.lacks_memory();
