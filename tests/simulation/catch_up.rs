@@ -221,6 +221,7 @@ fn cut_in_any_phase(cluster: &mut Cluster) -> Result<(), String> {
         cluster.call_and_commit(0, "INCR theirs");
         increments += count(cluster, at);
     }
+
     for _ in 0..cluster.draw(&[0, 0, 2, 10]) {
         increments += count(cluster, at);
         cluster.run(20)?;

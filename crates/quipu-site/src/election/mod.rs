@@ -597,9 +597,13 @@ impl Joined {
         if host.cx.replica.is_incomplete(store) {
             return false;
         }
-        let Some((group, position)) =
-            RaftGroupReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)
-        else {
+
+        let latest = RaftGroupReport::latest(store, self.group);
+        debug_assert!(
+            latest.as_ref().is_none_or(|(_, at)| *at >= self.applied),
+            "the store has lost entries that Raft has applied"
+        );
+        let Some((group, position)) = latest.filter(|(_, at)| *at > self.applied) else {
             return false;
         };
 

@@ -27,15 +27,24 @@ struct Joining {
 }
 
 impl Joining {
-    /// Runs a transfer until its first keys have arrived. The new site's release has this format.
+    /// Runs a transfer until its first keys have arrived. The release of both sites has this format.
     fn begin(format: u8) -> Self {
         let settings = Settings {
             cluster: None,
             format,
             ..Settings::new("oslo")
         };
+        let mut paris = TestSite::open(
+            store("paris", 1),
+            Settings {
+                format,
+                ..Settings::new("paris")
+            },
+            7,
+        );
+        (0..20).for_each(|key| _ = paris.call(&format!("SET paris{key} value")));
         let mut sites = Self {
-            paris: TestSite::new("paris"),
+            paris,
             oslo: TestSite::open(store("oslo", 1), settings, 8),
         };
         sites.paris.connect(&mut sites.oslo);
@@ -145,6 +154,7 @@ fn both_ends_free_a_transfer_that_does_not_resume() {
 #[test]
 fn a_sender_pauses_without_acknowledgements() {
     let mut paris = TestSite::new("paris");
+    paris.store.recent.set_max_bytes(0);
     (0..1000).for_each(|key| _ = paris.call(&format!("SET k{key} {:050}", 0)));
     paris.link_to("oslo", 0);
     let sent = (0..1000)
