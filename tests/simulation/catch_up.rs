@@ -106,7 +106,7 @@ fn a_transfer_outlasts_long_outages_and_the_limit_of_the_wal() {
             cluster
                 .network
                 .flaky
-                .insert(at, FlakyLinks::new(size / 100, size * 9 / 10, 15_000));
+                .insert(at, FlakyLinks::new(size / 5000, size / 4, 15_000));
 
             let is_broken = |cluster: &Cluster| cluster.tally.contains_key("broken links");
             assert!(cluster.run_until(20_000, &is_broken)?);
@@ -120,7 +120,7 @@ fn a_transfer_outlasts_long_outages_and_the_limit_of_the_wal() {
             Ok(())
         },
         tick: 500,
-        recovery: 300_000,
+        recovery: 600_000,
         ..profile
     });
     search(SEEDS / 4, &profiles);

@@ -1,11 +1,11 @@
 //! Tests of sending and receiving snapshots.
 
-use quipu_store::{FORMAT, RESERVED};
+use quipu_store::{Database, FORMAT, RESERVED};
 use serde_bytes::Bytes;
 
 use super::*;
 use crate::protocol::{RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, SnapshotPart};
-use crate::testing::{TestSite, store};
+use crate::testing::{TestSite, call, store};
 use crate::{Input, Message, Settings, Wal};
 
 /// The format of a release that cannot resume a transfer.
@@ -34,15 +34,25 @@ impl Joining {
             format,
             ..Settings::new("oslo")
         };
-        let mut paris = TestSite::open(
-            store("paris", 1),
+        // The reserved key comes after these, and a flush moves it.
+        let mut keys = store("paris", 1);
+        keys.upgrade_format(format);
+        for key in 0..20 {
+            call(
+                &mut keys,
+                Database::STORED,
+                &format!("SET paris{key} value"),
+            );
+        }
+        let paris = TestSite::open(
+            keys,
             Settings {
                 format,
                 ..Settings::new("paris")
             },
             7,
         );
-        (0..20).for_each(|key| _ = paris.call(&format!("SET paris{key} value")));
+
         let mut sites = Self {
             paris,
             oslo: TestSite::open(store("oslo", 1), settings, 8),
