@@ -284,3 +284,15 @@ tests:
             exp_annotations:
               summary: paris knows no server for 4096 hash slots
               description: Their keys fail with CLUSTERDOWN. quipu doctor names the ranges, and the machine to start or replace.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_stock_lost_units{instance="paris"}', values: "0 300x10" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: QuipuStockLost }
+      - eval_time: 8m
+        alertname: QuipuStockLost
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: paris knows 300 units of stocks that no site can sell
+              description: quipu doctor lists the keys, and quipu reclaim puts the units on sale again.

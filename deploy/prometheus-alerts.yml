@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "The shared log of {{ $labels.instance }} is at risk"
           description: NATS has too few replicas, too little space, or a release that loses streams. Run quipu doctor.
+      - alert: QuipuStockLost
+        expr: quipu_stock_lost_units > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} knows {{ $value }} units of stocks that no site can sell"
+          description: quipu doctor lists the keys, and quipu reclaim puts the units on sale again.
       - alert: QuipuSlotsUnserved
         expr: quipu_slots_unserved > 0
         for: 1m

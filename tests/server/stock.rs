@@ -5,7 +5,11 @@ use std::process::Command;
 
 #[cfg(target_os = "linux")]
 use quipu_testkit::Run;
-use quipu_testkit::Site;
+use quipu_testkit::{Site, wait_for};
+
+use crate::nats::Nats;
+use crate::ranges::{Machine, cluster_call};
+use crate::{run_quipu, run_quipu_at};
 
 /// Lets many clients of several sites buy one unit at a time until they are refused. Returns the number of sales.
 fn sell_out(sites: &[&Site]) -> usize {
@@ -61,6 +65,114 @@ fn each_unit_is_sold_once_and_at_every_site() {
 
     tokyo.restart();
     client.until("QUIPU.STOCK TAKE tickets 4", |reply| reply == ":0");
+}
+
+#[test]
+fn a_site_that_is_removed_in_order_leaves_its_units_on_sale() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
+
+    assert_eq!(tokyo.stop(), Some(0));
+    assert_eq!(run_quipu_at(&paris, "forget tokyo").0, Some(0));
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 5", ":0")]);
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn lost_units_are_reported_until_they_are_reclaimed_or_written_off() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo.client().expect(&[
+        ("QUIPU.STOCK ADD tickets 300", ":300"),
+        // This hash only looks like a stock.
+        ("HINCRBY visits user:0123456789abcdef 9", ":9"),
+        ("SELECT 2", "+OK"),
+        ("QUIPU.STOCK ADD seats 7", ":7"),
+        ("WAIT 1 0", ":1"),
+    ]);
+    tokyo.kill();
+
+    let expect = |line: &str, succeeds: bool, part: &str| {
+        let (code, output) = run_quipu_at(&paris, line);
+        assert!(
+            (code == Some(0)) == succeeds && output.contains(part),
+            "{line}: {code:?} {output}"
+        );
+    };
+    expect("reclaim", false, "tokyo may know of further sales");
+    expect("forget tokyo", true, "");
+    expect("doctor", false, "tickets (300), seats in database 2 (7)");
+    assert_eq!(paris.metric("quipu_stock_lost_units"), 307);
+
+    expect("reclaim --discard seats", true, "7 units are written off");
+    expect("reclaim", true, "300 units are on sale again");
+    expect("reclaim", true, "no lost units");
+    assert_eq!(paris.metric("quipu_stock_lost_units"), 0);
+    paris.client().expect(&[
+        (
+            "QUIPU.STOCK SHOW tickets",
+            r#"*["left" :300 "here" :300 "others" *[] "lost" :0]"#,
+        ),
+        ("HVALS visits", r#"*["9"]"#),
+        ("SELECT 2", "+OK"),
+        ("QUIPU.STOCK TAKE seats 1", "-SOLDOUT 0 left"),
+    ]);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn servers_without_disks_keep_their_units_in_a_stop_and_one_reclaim_covers_all_ranges() {
+    // Each key is in another range.
+    const KEYS: [&str; 3] = ["b", "c", "foo"];
+
+    let nats = Nats::start();
+    let start = || {
+        [("ann", "0,2"), ("bob", "1")]
+            .map(|(name, hold)| Machine::holding(&nats, name, &format!("{hold} --fsync log")))
+    };
+    let expect = |machine: &Machine, action: &str, count: u8, reply: &str| {
+        for key in KEYS {
+            wait_for("the range", || {
+                let shown = cluster_call(machine.port, &format!("QUIPU.STOCK SHOW {key}"));
+                shown.starts_with('*').then_some(())
+            });
+            let line = format!("QUIPU.STOCK {action} {key} {count}");
+            assert_eq!(cluster_call(machine.port, &line), reply, "{line}");
+        }
+    };
+
+    let mut machines = start();
+    expect(&machines[0], "ADD", 5, ":5");
+    for machine in &mut machines {
+        machine.stop();
+    }
+    machines = start();
+    expect(&machines[0], "TAKE", 1, ":4");
+    // The count also moves the parked units to the new directories.
+    for machine in &machines {
+        assert!(
+            machine
+                .client(0)
+                .call("QUIPU.LOST")
+                .starts_with(r#"*["units" :0"#)
+        );
+    }
+    expect(&machines[0], "TAKE", 1, ":3");
+
+    drop(machines);
+    let [ann, _bob] = start();
+    expect(&ann, "TAKE", 1, "-SOLDOUT 0 left");
+    let (code, output) = run_quipu(
+        &ann.dir,
+        &format!("reclaim --server 127.0.0.1:{}", ann.port),
+    );
+    assert!(code == Some(0) && output.contains("9 units"), "{output}");
+    expect(&ann, "TAKE", 3, ":0");
 }
 
 /// Stops a site, and replaces its data directory by a copy of it.
