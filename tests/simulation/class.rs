@@ -28,6 +28,7 @@ pub(crate) const FIXED: Profile = Profile {
     elects: false,
     uses_shared_log: false,
     has_read_replica: false,
+    ranges: 0,
     format: FORMAT,
     durabilities: &[Durability::Written, Durability::Written, Durability::Synced],
     timeouts: &[1000],

@@ -121,6 +121,7 @@ pub(crate) const USUAL: Profile = Profile {
     elects: true,
     uses_shared_log: false,
     has_read_replica: false,
+    ranges: 0,
     format: FORMAT,
     durabilities: &[Durability::Written],
     chunk: 500,

@@ -27,6 +27,8 @@ pub(crate) struct Profile {
     pub(crate) elects: bool,
     pub(crate) uses_shared_log: bool,
     pub(crate) has_read_replica: bool,
+    /// The number of ranges, or 0 without sharding. Ranges need a shared log.
+    pub(crate) ranges: u16,
     /// The newest format of the release with which the sites begin.
     pub(crate) format: u8,
     /// The promise to clients, as `--fsync` sets it.
@@ -98,6 +100,6 @@ impl Profile {
 
     /// Returns true if a site can leave for good.
     pub(crate) fn has_departures(&self) -> bool {
-        self.has_any(&[Fault::Depart, Fault::Replace])
+        self.has_any(&[Fault::Depart, Fault::Replace]) || self.ranges > 0
     }
 }

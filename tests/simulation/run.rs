@@ -18,12 +18,18 @@ impl Cluster {
     ) -> Result<(), String> {
         let phases = AssertUnwindSafe(|| {
             self.bootstrap()?;
+            self.begin_sharding()?;
             scenario(self)?;
-            self.recover()?;
-            self.check_workload()?;
-            self.check_shared_log()
+            self.finish()
         });
         catch_unwind(phases).unwrap_or_else(|_| Err("a panic".to_owned()))
+    }
+
+    /// Recovers, and runs the final checks.
+    pub(crate) fn finish(&mut self) -> Result<(), String> {
+        self.recover()?;
+        self.check_workload()?;
+        self.check_shared_log()
     }
 
     /// The usual scenario: clients work while random faults happen.
@@ -33,13 +39,19 @@ impl Cluster {
         self.run(self.profile.duration)
     }
 
-    /// Ends the faults and the work, and waits until all sites serve again.
-    pub(crate) fn recover(&mut self) -> Result<(), String> {
+    /// Ends the faults and the work.
+    pub(crate) fn end_faults(&mut self) {
         self.trace(|| "all faults end".to_owned());
         self.nemesis.end();
         self.end_work();
         self.timing.sync = 2;
         self.heal();
+    }
+
+    /// Ends the faults and the work, and waits until all sites serve again.
+    pub(crate) fn recover(&mut self) -> Result<(), String> {
+        self.end_faults();
+        self.end_sharding()?;
 
         let began = self.now;
         self.run_until_goal(|cluster| {
@@ -158,7 +170,7 @@ impl Cluster {
     }
 
     /// Starts all sites with empty directories, and lets the workload prepare its keys. Disks are fast meanwhile.
-    fn bootstrap(&mut self) -> Result<(), String> {
+    pub(crate) fn bootstrap(&mut self) -> Result<(), String> {
         let sync = std::mem::replace(&mut self.timing.sync, 2);
         self.start(0);
         // Otherwise any site could bootstrap the cluster of a shared log.

@@ -50,6 +50,37 @@ fn a_drain_that_would_overfill_its_target_changes_nothing() {
 
 #[test]
 #[ignore = "needs nats-server"]
+fn a_drain_keeps_the_majority_or_is_refused() {
+    let nats = Nats::start();
+    let start = |name: &str| {
+        let options = "--ranges 2 --failover --consistency strong";
+        Machine::start(&format!("--site {name} {options} {}", nats.option()))
+    };
+    let [ann, bob, cem] = ["ann", "bob", "cem"].map(start);
+    let until_spare = |count: u8| {
+        let part = format!("voters=ann|bob|cem,witnesses=,spare_voters={count}");
+        bob.client(0)
+            .until("INFO replication", |info| info.matches(&part).count() == 2);
+    };
+    let until_decided = || {
+        for command in ["INCR bar", "INCR foo"] {
+            until_reply(ann.port, command, |reply| reply.starts_with(':'));
+        }
+    };
+
+    until_spare(1);
+    drop(cem);
+    until_spare(0);
+    until_decided();
+    expect_refusal(&bob, "no majority without cem");
+
+    let dan = start("dan --hold 0");
+    drain(&bob, &format!("--to 127.0.0.1:{}", dan.port));
+    until_decided();
+}
+
+#[test]
+#[ignore = "needs nats-server"]
 fn no_range_moves_and_no_log_is_created_while_the_layout_fails() {
     let nats = Nats::start();
     let [ann, bob] = ["ann", "bob"].map(|name| Machine::holding(&nats, name, "0-1"));

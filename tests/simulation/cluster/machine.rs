@@ -17,6 +17,8 @@ pub(crate) struct Machine {
     pub(crate) is_on_shared_log: bool,
     /// True if the site only reads the shared log.
     pub(crate) is_read_only: bool,
+    /// True while its server does not hold this range. The site does not start then.
+    pub(super) is_released: bool,
 
     pub(crate) disk: Disk,
     pub(crate) has_power: bool,
@@ -56,6 +58,7 @@ impl Machine {
             format,
             is_on_shared_log: false,
             is_read_only: false,
+            is_released: false,
             disk,
             has_power: true,
             stalled_until: 0,

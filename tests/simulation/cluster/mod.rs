@@ -4,6 +4,7 @@
 //! - `storage.rs`: its WAL and snapshots. `disk.rs`: the files beneath them. `memory.rs`: its memory limit.
 //! - `network.rs`: the connections between sites.
 //! - `shared_log.rs`: a model of NATS. `engine.rs`: the connections to it.
+//! - `ranges/`: several clusters as the ranges of a sharded one.
 //! - `consensus.rs`: the invariants of elections, which are checked after each step.
 //! - `availability.rs`: the invariant that a site with data serves.
 
@@ -15,6 +16,7 @@ mod machine;
 pub(crate) mod memory;
 mod network;
 mod process;
+mod ranges;
 mod shared_log;
 mod storage;
 
@@ -69,6 +71,7 @@ pub(crate) struct Cluster {
     pub(crate) machines: Vec<Machine>,
     pub(crate) network: Network,
     pub(crate) nats: Nats,
+    sharding: ranges::Sharding,
     pub(crate) nemesis: Nemesis,
     /// The newest format of the release that new machines get.
     pub(crate) format: u8,
@@ -146,6 +149,7 @@ impl Cluster {
             machines: Vec::new(),
             network: Network::default(),
             nats: Nats::default(),
+            sharding: ranges::Sharding::default(),
             nemesis: Nemesis::default(),
             format: profile.format,
             is_working: false,

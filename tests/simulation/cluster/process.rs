@@ -55,7 +55,7 @@ pub(crate) enum Task {
 impl Cluster {
     /// Starts the site of a machine and runs its first tick, unless the site is already running.
     pub(crate) fn start(&mut self, at: usize) {
-        if self.machines[at].host.is_some() {
+        if self.machines[at].host.is_some() || self.machines[at].is_released {
             return;
         }
 

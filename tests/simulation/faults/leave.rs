@@ -85,7 +85,10 @@ impl Cluster {
         self.machines[at].disk = self.empty_disk();
         self.nemesis.lost.insert(number);
         self.nemesis.departed.insert(at);
-        self.forget_departed(at);
+        // With ranges, the announcements decide that.
+        if self.profile.ranges == 0 {
+            self.forget_departed(at);
+        }
     }
 
     /// Checks that a site has no vote, home or units, and that another one has its changes.

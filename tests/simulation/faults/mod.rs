@@ -114,6 +114,16 @@ pub(crate) enum Fault {
     Replace,
     /// The operator reclaims the lost units of stocks. With `Stocks`, no fault may hide a sale from all members.
     Reclaim,
+    /// The operator moves one range of the site's server to another server.
+    MoveRange,
+    /// The operator moves all its ranges.
+    Drain,
+    /// The operator tells this server and another one at the same moment to give up all their ranges.
+    DrainTwo,
+    /// Requests for the layout fail, arrive late or lose their replies for a while.
+    FailLayout,
+    /// No announcement of ranges arrives for a while.
+    LoseAnnouncements,
     /// The operator asks for another leader.
     HandOver,
     /// The operator switches all keys between a fixed and an elected home.
@@ -347,6 +357,15 @@ impl Cluster {
                 self.machines[at].is_on_shared_log ^= true;
             }
             Fault::SwitchRelease => self.switch_release(at),
+            Fault::MoveRange
+            | Fault::Drain
+            | Fault::DrainTwo
+            | Fault::FailLayout
+            | Fault::LoseAnnouncements => self.inject_into_ranges(fault, at),
+            // With ranges, only the ownership lets a site leave.
+            Fault::Depart | Fault::Replace if self.profile.ranges > 0 => {
+                self.inject_into_ranges(Fault::MoveRange, at);
+            }
             Fault::Stop => self.begin_stop(at, Some(downtime)),
             Fault::Depart => self.leave(at),
             Fault::Replace => self.replace(at),

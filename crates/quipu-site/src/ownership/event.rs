@@ -69,14 +69,6 @@ pub struct ProcessView {
 }
 
 impl ProcessView {
-    /// Returns true if the process at an address is alive and no longer has a range. It can then be removed from the
-    /// range's members.
-    pub fn has_left(&self, address: &str, range: u16) -> bool {
-        self.others
-            .iter()
-            .any(|other| other.is_at(address) && !other.held.contains(&range))
-    }
-
     /// Returns true if some shard reaches the shared log.
     pub fn follows_log(&self) -> bool {
         self.shards.values().any(|shard| shard.follows_log)

@@ -16,11 +16,13 @@
 //! # Files
 //! - `layout/`: the document and its rules. `record.rs`: the requests that keep a share in it.
 //! - `moves.rs`: acquiring and releasing ranges. `start.rs`: the ranges of a start.
+//! - `members.rs`: the removal of former holders from a range.
 //! - `event.rs`, `error.rs`: the interface to the runtime.
 
 mod error;
 mod event;
 mod layout;
+mod members;
 mod moves;
 mod record;
 mod start;

@@ -92,9 +92,11 @@ impl RangeHolder {
         target: &ProcessState,
     ) -> Result<Option<Shortfall>, AdminError> {
         let reason = if self.has_preflight() {
-            let adds_voter =
-                !target.held.contains(&range) && target.field("site_role") == Some("voter");
-            let joining = if adds_voter { "1" } else { "0" };
+            let joining = match target.field("site_role") {
+                _ if target.held.contains(&range) => "none",
+                Some("voter") => "voter",
+                _ => "non-voter",
+            };
             self.access
                 .execute(&["QUIPU.OBSTACLES", &range.to_string(), joining])?
                 .pop()

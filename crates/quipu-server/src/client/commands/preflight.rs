@@ -1,6 +1,8 @@
 //! The questions of `quipu move` and `quipu drain` before they change anything. A process that does not hold the range
 //! replies with an empty array.
 
+use quipu_site::{Departure, Obstacle};
+
 use super::{Response, Result, array, integer};
 use crate::client::session::Session;
 use crate::server::Server;
@@ -28,12 +30,20 @@ pub(super) fn range_size(server: &mut Server, _: &mut Session, args: &[&[u8]]) -
     ])
 }
 
-/// `QUIPU.OBSTACLES range joining`: lists what would keep this process from leaving a range, after `joining` sites that
-/// can vote have joined it.
+/// `QUIPU.OBSTACLES range role`: lists what would keep this process from leaving a range, after a site with this role
+/// has joined it. The role is `none` if no site joins.
 pub(super) fn obstacles(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    let _joining = u8::try_from(integer(args[1])?).map_err(|_| "ERR invalid number of sites")?;
-    let obstacle = shard_of(server, args[0])?.and(None::<String>);
-    Ok(Response::array(obstacle))
+    let (is_joining, voters) = match args[1] {
+        b"none" => (false, 0),
+        b"non-voter" => (true, 0),
+        b"voter" => (true, 1),
+        _ => return Err("ERR the role must be voter, non-voter or none".into()),
+    };
+
+    let obstacle = shard_of(server, args[0])?
+        .and_then(|shard| Departure::obstacle(&shard.host.site, voters))
+        .filter(|obstacle| !is_joining || *obstacle != Obstacle::NoSuccessor);
+    Ok(Response::array(obstacle.as_ref().map(Obstacle::to_string)))
 }
 
 fn shard_of<'a>(server: &'a Server, range: &[u8]) -> Result<Option<&'a Shard>> {

@@ -20,22 +20,10 @@ use crate::storage::ranges::{ASSIGNED, DataRoot, remove_range};
 /// Removes the members that have given up a range, so that its WAL is no longer kept for them.
 pub(super) fn remove_departed_members(server: &mut Server) {
     let view = server.process_view();
-    for shard in server
-        .shards
-        .iter_mut()
-        .filter(|shard| shard.has_caught_up())
-    {
-        for (name, address) in shard.host.site.members() {
-            let is_gone = name != shard.host.site.name().as_str()
-                && view.has_left(SharedLog::direct(&address), shard.range());
-            // The shared log has the member's hand-over, without which this site would take its homes by force.
-            let is_informed = || {
-                shard.follows_shared_log() || shard.host.site.has_handed_over(name.as_str().into())
-            };
-            // It fails while the site is still linked, and is tried again.
-            if is_gone && is_informed() && shard.host.site.forget(&name) == Ok(true) {
-                shard.request_commit();
-            }
+    let announced = |address: &str| SharedLog::direct(address).to_owned();
+    for shard in server.shards.iter_mut() {
+        if view.remove_departed(shard.range(), &mut shard.host.site, announced) {
+            shard.request_commit();
         }
     }
 }

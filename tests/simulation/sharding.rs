@@ -1,0 +1,122 @@
+//! The classes of faults for a sharded cluster, whose operator moves ranges and drains servers.
+
+use quipu_site::Durability;
+use quipu_site::Role::Voter;
+
+use crate::class::FIXED;
+use crate::cluster::Cluster;
+use crate::failover::USUAL;
+use crate::faults::Fault::{self, *};
+use crate::profile::Profile;
+use crate::run::ensure;
+use crate::search::{sample, search};
+use crate::workloads::Workload;
+
+/// The number of seeds in an ordinary run of a class.
+const SEEDS: u64 = 40;
+
+const MOVES_AND_KILLS: &[Fault] = &[
+    MoveRange,
+    MoveRange,
+    MoveRange,
+    Drain,
+    DrainTwo,
+    FailLayout,
+    LoseAnnouncements,
+    Kill,
+    Kill,
+    PowerCut,
+    Stop,
+    Isolate,
+    Heal,
+    Heal,
+];
+
+const MOVES: Profile = Profile {
+    name: "moves, drains and kills",
+    ranges: 2,
+    uses_shared_log: true,
+    latencies: &[2, 30],
+    duration: 10_000,
+    faults: MOVES_AND_KILLS,
+    after_replies: 1,
+    interval: 150,
+    ..FIXED
+};
+
+#[test]
+fn a_drain_completes_after_a_failure_of_the_layout() {
+    let scenario = |cluster: &mut Cluster| {
+        cluster.begin_work();
+        cluster.inject(FailLayout, 0);
+        cluster.inject(Drain, 0);
+        cluster.run_until_goal(|cluster| {
+            ensure(cluster.count_ranges(0) == 0, || {
+                "s0 keeps a range".to_owned()
+            })
+        })
+    };
+    sample(&[Profile {
+        name: "one drain",
+        faults: &[],
+        scenario,
+        ..MOVES
+    }]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn moves() {
+    let stocks = Profile {
+        name: "stocks that move",
+        workload: Workload::Stocks,
+        ..MOVES
+    };
+    // The decisions of a fixed home survive a power cut only with `--fsync always`.
+    let homes = Profile {
+        name: "fixed homes that move",
+        durabilities: &[Durability::Synced],
+        workload: Workload::Homes,
+        ..MOVES
+    };
+    search(SEEDS, &[MOVES, stocks, homes]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn simultaneous_drains() {
+    let profile = Profile {
+        name: "two holders that are drained while the layout fails",
+        ranges: 3,
+        roles: &[Voter; 2],
+        duration: 6000,
+        faults: &[
+            DrainTwo,
+            DrainTwo,
+            MoveRange,
+            MoveRange,
+            FailLayout,
+            FailLayout,
+            LoseAnnouncements,
+            Kill,
+        ],
+        ..MOVES
+    };
+    search(SEEDS, &[profile]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn moves_of_voters() {
+    let profile = Profile {
+        name: "moves and drains with an elected home",
+        ranges: 2,
+        roles: &[Voter; 4],
+        uses_shared_log: true,
+        latencies: &[1, 10],
+        duration: 10_000,
+        faults: MOVES_AND_KILLS,
+        ..USUAL
+    };
+    search(SEEDS / 2, &[profile]);
+}
