@@ -426,7 +426,13 @@ fn upgrades() {
         faults: &[SwitchRelease],
         ..FIXED
     };
-    search(SEEDS, &[profile]);
+    let latest = Profile {
+        name: "the two latest formats, with counts that are taken",
+        format: FORMAT - 1,
+        workload: Workload::Counts,
+        ..profile
+    };
+    search(SEEDS, &[profile, latest]);
 }
 
 #[test]

@@ -115,6 +115,7 @@ pub(super) fn fill_log(site: &Site) {
 fn record_linked_sites(set: &Path) -> u8 {
     let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
     fill(&paris, 0);
+    leave_tombstone(&paris);
 
     let (port, link) = record_link(paris.port);
     let mut tokyo = Site::start(
@@ -175,6 +176,18 @@ fn record_linked_sites(set: &Path) -> u8 {
     let mut head = [0; 9];
     tokyo.open_newest("copy-").read_exact(&mut head).unwrap();
     head[8]
+}
+
+/// Removes the counter of a forgotten site. That site may return, so later snapshots have a tombstone.
+fn leave_tombstone(site: &Site) {
+    let mut oslo = Site::join("oslo", site);
+    oslo.client().expect(&[("INCR taken", ":1")]);
+    until_equal([site, &oslo]);
+    oslo.kill();
+
+    let mut client = site.client();
+    client.until("QUIPU.FORGET oslo", |reply| reply == ":1");
+    client.expect(&[("DEL taken", ":1")]);
 }
 
 /// Waits until each site has all changes of the other one.

@@ -1,6 +1,6 @@
 //! Upgrades and downgrades. A release is simulated by the newest format that its sites read and write.
 
-use quipu_store::{FORMAT, OLDEST};
+use quipu_store::FORMAT;
 
 use crate::cluster::Cluster;
 use crate::run::ensure;
@@ -45,7 +45,7 @@ impl Cluster {
         if self.machines[at].format != FORMAT {
             self.install(at, FORMAT);
         } else if self.machines.iter().any(|machine| machine.format != FORMAT) {
-            self.install(at, OLDEST);
+            self.install(at, self.profile.format);
         }
     }
 

@@ -1,11 +1,14 @@
 //! The disk space and the memory that a command needs. It checks both before it changes a directory.
 
+use std::cell::Cell;
+use std::hint::black_box;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
 use quipu_site::data_dir::OpenError;
 use rustix::fs::statvfs;
+use rustix::process::{Resource, getrlimit};
 
 use super::error::OfflineError;
 use crate::error::StartError;
@@ -15,6 +18,9 @@ use crate::storage::loading::MeteredDirectory;
 
 /// The disk space for the directory of a shard with its small files, in bytes.
 pub(crate) const SHARD_OVERHEAD: u64 = 64 << 10;
+
+/// The address space that a load must leave free, in bytes.
+const SPARE_ADDRESS_SPACE: usize = 32 << 20;
 
 /// Fails unless the disk of `dir` has `needed` bytes free, or reports no size. `purpose` is for the message.
 pub(crate) fn check_disk(
@@ -61,8 +67,10 @@ impl MemoryLimit {
         origin: &Path,
         load: impl FnOnce(&MeteredDirectory<'_>) -> Result<T, OpenError>,
     ) -> Result<T, OfflineError> {
+        let used = Cell::new(0);
         let on_read = |_| {
-            if allocated(None) > self.0 {
+            used.set(allocated(None));
+            if used.get() > self.0 || lacks_address_space() {
                 return Err(io::ErrorKind::OutOfMemory.into());
             }
             Ok(())
@@ -76,12 +84,21 @@ impl MemoryLimit {
             OpenError::File(_, error) if error.kind() == io::ErrorKind::OutOfMemory => {
                 OfflineError::NoMemory {
                     path: origin.to_owned(),
-                    limit: self.0,
+                    limit: used.get(),
                 }
             }
             error => StartError::Directory(origin.to_owned(), error).into(),
         })
     }
+}
+
+/// Returns true if the process is close to a `ulimit`. That also counts the program, and memory that is only reserved.
+fn lacks_address_space() -> bool {
+    let is_limited = |resource| getrlimit(resource).current.is_some();
+    (is_limited(Resource::As) || is_limited(Resource::Data))
+        && black_box(&mut Vec::<u8>::new())
+            .try_reserve_exact(SPARE_ADDRESS_SPACE)
+            .is_err()
 }
 
 #[cfg(test)]

@@ -95,6 +95,8 @@ impl<F: Files> SplitParent<F> {
         }
         // Every later flush has seen these frames, which have the keys of all children.
         store.recent.forget(|_, _| true, false);
+        // All members have all removals, and each child would get a copy of every tombstone.
+        store.clear_tombstones();
     }
 
     /// Writes a child into an empty directory. Call [`Self::seal`] first.
