@@ -212,11 +212,27 @@ fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
     expect_tickets(cluster, 0, 300)?;
 
     (0..3).for_each(|at| cluster.inject(Reclaim, at));
+    cluster.later(0, check_never_overdrawn);
     cluster.run_random_faults()?;
     cluster.recover()?;
     cluster
         .run_until_goal(|cluster| reclaim(cluster, 0)?.map(drop).map_err(|it| it.to_string()))?;
     expect_tickets(cluster, 300, 0)
+}
+
+/// Checks during the faults that no share is reclaimed twice. The repayment of that debt would hide it afterwards.
+fn check_never_overdrawn(cluster: &mut Cluster) {
+    let running = cluster.running();
+    let is_holder = |at: &usize| stock_of(cluster.site(*at).inspect(), b"xt").here > 0;
+    let holders: Vec<_> = running.into_iter().filter(is_holder).collect();
+    if holders.len() > 1 {
+        cluster.fail(format!(
+            "the sites {holders:?} have reclaimed the same units"
+        ));
+    }
+    if cluster.nemesis.is_active() {
+        cluster.later(5, check_never_overdrawn);
+    }
 }
 
 /// Runs a script without random faults.
