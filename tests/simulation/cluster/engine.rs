@@ -131,7 +131,9 @@ impl Cluster {
                 self.fail_session(at);
             }
             // Like its links, a site does not read the shared log while it cannot write its WAL.
-            Transit::Answer(Answer::Read(_)) if !self.host(at).accepts_frames() => {
+            Transit::Answer(Answer::Read(_))
+                if !self.host(at).accepts_frames() || self.host(at).delays_shared_log() =>
+            {
                 self.schedule(self.profile.tick, Event::Engine(event));
             }
             Transit::Answer(answer) => {

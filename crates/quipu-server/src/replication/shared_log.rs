@@ -20,7 +20,7 @@ use crate::nats::error::{FailureKind, NatsError};
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
-use crate::tasks::{Boxed, TICK, spawn};
+use crate::tasks::{Boxed, POLL_INTERVAL, TICK, spawn};
 
 /// The interval at which a session checks the connection, and the settings of the streams.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -201,6 +201,10 @@ async fn execute(
     request: EngineRequest,
 ) -> Result<(), NatsError> {
     let is_append = matches!(request, EngineRequest::Append(..));
+    while matches!(request, EngineRequest::Read(_)) && shard.get()?.host.delays_shared_log() {
+        sleep(POLL_INTERVAL).await;
+    }
+
     let answer = session.engine.execute(request).await?;
     // Other sites would consider frames durable that are only in memory. Appends continue, so that a home can move.
     while !shard.get()?.host.accepts_frames() && !is_append {

@@ -110,6 +110,13 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
 
     shard.free_lazily();
     let was_full = shard.is_full();
+    if global.config.max_memory > 0 && shard.excess_memory(global) > 0 {
+        // The disk threads of other ranges may have enlarged their buffers.
+        for shard in shards.iter_mut() {
+            shard.share_excluded_memory(global);
+        }
+    }
+
     let mut cycle = EvictionCycle {
         shards,
         global,

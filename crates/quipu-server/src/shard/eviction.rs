@@ -76,7 +76,7 @@ impl Shard {
     }
 
     /// Publishes this range's excluded memory to the other ranges. They share one limit, and must not evict keys for it.
-    pub(super) fn share_excluded_memory(&mut self, global: &Global) {
+    pub(crate) fn share_excluded_memory(&mut self, global: &Global) {
         if global.config.ranges.is_some() {
             let bytes = self.excluded_memory();
             self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded_total));

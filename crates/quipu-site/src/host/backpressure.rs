@@ -19,6 +19,22 @@ impl<D: Disk, C> Host<D, C> {
         self.is_backlogged
     }
 
+    /// Returns true while the next messages of the shared log must wait for the disk. A peer waits for confirmations, but
+    /// the shared log delivers as fast as the site reads.
+    pub fn delays_shared_log(&self) -> bool {
+        self.wal.synced() < self.resume_reading_at
+    }
+
+    /// Begins that wait if too much of the WAL is unsynced. All ranges catch up at once, so the limit is then lower.
+    pub(super) fn pace_shared_log(&mut self, cx: HostContext) {
+        let limit = max_unsynced(cx.max_memory) / if self.is_catching_up() { 4 } else { 1 };
+        let end = self.wal.end();
+        if end.since(self.wal.synced()) > limit {
+            self.resume_reading_at = end;
+            self.site.syncs.request_here(end);
+        }
+    }
+
     /// Returns true if the changes of a running transaction or script are so large that it must [spill](Self::spill).
     #[inline]
     pub fn must_spill(&self, max_memory: u64) -> bool {

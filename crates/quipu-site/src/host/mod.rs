@@ -37,7 +37,9 @@ use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{Effect, Input, Message, MonotonicTime, Now, SnapshotStep, WalOffset};
+use crate::protocol::{
+    Effect, EngineReply, Input, Message, MonotonicTime, Now, SnapshotStep, WalOffset,
+};
 use crate::replication::Backlog;
 use crate::site::Site;
 use absences::AbsenceRecord;
@@ -64,6 +66,8 @@ pub struct Host<D, C> {
     sealed_bytes: usize,
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
+    /// The position up to which the WAL must be synced before the site reads on in the shared log.
+    resume_reading_at: WalOffset,
     behind_mark: BehindMark,
     absences: AbsenceRecord,
     due_sync: Option<DueSync>,
@@ -122,6 +126,7 @@ impl<D: Disk, C> Host<D, C> {
             last_commit: MonotonicTime::ZERO,
             sealed_bytes: 0,
             is_backlogged: false,
+            resume_reading_at: WalOffset::ZERO,
             behind_mark: BehindMark::Inherited,
             due_sync: None,
             catching_up_until: None,
@@ -167,6 +172,10 @@ impl<D: Disk, C> Host<D, C> {
         self.run_step(input, cx);
         self.update_catching_up(cx.now.monotonic);
         self.assert_invariants();
+
+        if matches!(input, Input::SharedLog(EngineReply::Read(_))) {
+            self.pace_shared_log(cx);
+        }
         self.check_space_after_growth(cx);
         if self.site.syncs.is_due(&self.wal) {
             self.actions.push_back(Action::Commit);

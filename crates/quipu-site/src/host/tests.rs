@@ -7,8 +7,8 @@ use super::{
     MemoryStatus, Process, SpaceLevel,
 };
 use crate::protocol::{MonotonicTime, Now, WalOffset, WallTime};
-use crate::testing::{call, store};
-use crate::{Entry, Message, Rejection, Settings, Site, Wal};
+use crate::testing::{call, store, write};
+use crate::{EngineReply, Entry, Input, Message, Rejection, Settings, Site, Wal};
 
 const IDLE: HostContext = HostContext {
     now: Now {
@@ -348,7 +348,7 @@ fn early_frames_wait_only_while_the_disk_can_take_them_all_at_once() {
         let frame = crate::testing::write(&mut tokyo, &line).remove(0);
         let message = Message::encode_frame(&frame.bytes);
         if host.intake(&message) == Intake::Deliver {
-            host.step(crate::Input::Received("tokyo".into(), &message), IDLE);
+            host.step(Input::Received("tokyo".into(), &message), IDLE);
         }
     }
     assert_eq!(host.site.replica.buffer().len(), 9);
@@ -378,6 +378,24 @@ fn only_a_single_entry_may_use_the_room_for_the_snapshot() {
     );
 }
 
+#[test]
+fn a_backlog_is_read_no_faster_than_the_disk_syncs() {
+    let mut host = host();
+    let cx = HostContext {
+        max_memory: 1,
+        ..IDLE
+    };
+    host.catching_up_until = Some(MonotonicTime::MAX);
+    set(&mut host, 5 << 20);
+    host.commit(cx);
+
+    host.step(Input::SharedLog(EngineReply::Read(&[])), cx);
+    host.commit(cx);
+    assert!(host.delays_shared_log() && host.wal.has_sync_request);
+    host.wal.sync_blocking();
+    assert!(!host.delays_shared_log());
+}
+
 /// Two ranges, of which the first has ten keys. Each key takes one byte.
 struct TestProcess {
     hosts: [TestHost; 2],
@@ -389,7 +407,7 @@ impl TestProcess {
         let mut hosts = [host(), host()];
         hosts[0].site.store.set_policy(policy, 5);
         for key in 0..10 {
-            call(&mut hosts[0].site.store, &format!("SET {key} v"));
+            write(&mut hosts[0].site.store, &format!("SET {key} v"));
         }
         Self { hosts, limit }
     }
