@@ -89,7 +89,8 @@ fn simultaneous_drains() {
         name: "two holders that are drained while the layout fails",
         ranges: 3,
         roles: &[Voter; 2],
-        duration: 6000,
+        scenario: drain_during_outage,
+        duration: 4000,
         faults: &[
             DrainTwo,
             DrainTwo,
@@ -119,4 +120,17 @@ fn moves_of_voters() {
         ..USUAL
     };
     search(SEEDS / 2, &[profile]);
+}
+
+/// A scenario: NATS begins to fail at about the time at which two servers are drained. Random faults follow.
+fn drain_during_outage(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.begin_work();
+    cluster.run(1000)?;
+    for fault in [FailLayout, LoseAnnouncements, DrainTwo] {
+        let delay = cluster.rng.u64(..300);
+        cluster.later(delay, move |cluster| cluster.inject(fault, 0));
+    }
+
+    cluster.run(500)?;
+    cluster.run_random_faults()
 }
