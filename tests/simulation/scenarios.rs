@@ -273,7 +273,8 @@ fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_sour
         // The site is cut off again, and may be killed too. It then serves its old data.
         cluster.disconnect(&[2]);
         assert!(cluster.site(2).is_loading());
-        if cluster.rng.u8(..4) == 0 {
+        let is_killed = cluster.rng.u8(..4) == 0;
+        if is_killed {
             cluster.crash(2, false, Some(100));
         }
         cluster.run_until_goal(|cluster| {
@@ -281,6 +282,7 @@ fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_sour
                 "the site keeps loading".to_owned()
             })
         })?;
+        assert_eq!(cluster.site(2).has_reloaded(), !is_killed);
         assert_eq!(show(cluster.call(2, "EXISTS filled0 filled49 n")), "3");
         cluster.call_and_commit(2, "INCRBY n 100");
 

@@ -103,7 +103,11 @@ impl Shard {
         let (elapsed, loaded) = (join.status.elapsed(), join.status.loaded);
 
         if !site.is_loading() && !site.is_receiving_snapshot() {
-            if join.incarnation != site.id() {
+            let is_replaced = join.incarnation != site.id();
+            if is_replaced && site.has_reloaded() {
+                self.logger
+                    .warn("the snapshot has stalled, so this site serves its previous data again");
+            } else if is_replaced {
                 let keys = site.keyspace_stats().keys;
                 let seconds = elapsed as f64 / 1000.0;
                 self.logger.notice(format!(

@@ -409,6 +409,11 @@ impl Site {
         self.snapshots.is_receiving()
     }
 
+    /// Returns true if the site has given up its latest snapshot, and read its own data from the disk again.
+    pub fn has_reloaded(&self) -> bool {
+        self.snapshots.reloaded == Some(self.id())
+    }
+
     /// Returns the bytes that have arrived from a peer, while its snapshot is incomplete.
     pub fn snapshot_bytes_from(&self, name: NodeName) -> Option<usize> {
         self.snapshots.received_from(name)

@@ -43,6 +43,8 @@ pub(crate) struct Snapshots {
     replaced: Option<Version>,
     /// True if the data directory has that content.
     can_reload: bool,
+    /// The id of the latest store that was reloaded from there.
+    pub(crate) reloaded: Option<ReplicaId>,
     /// The time since which no linked site has the frames that complete that snapshot.
     stranded_since: Option<MonotonicTime>,
     /// The unfinished snapshot, and the cursor at which its next chunk begins.

@@ -75,6 +75,7 @@ impl Snapshots {
                 own.replace_store(self.replaced.clone().unwrap_or_default(), cx);
                 cx.apply_stuck_flushes();
                 self.awaited = None;
+                self.reloaded = Some(incarnation);
             }
             Err(error) => {
                 let problem = format!(
