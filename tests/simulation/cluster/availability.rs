@@ -65,6 +65,6 @@ impl Cluster {
             || has_old_release
             || has_patches
             || self.nemesis.has_merged
-            || self.machines[at].is_on_shared_log
+            || self.machines[at].is_read_only
     }
 }
