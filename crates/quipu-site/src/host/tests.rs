@@ -331,7 +331,7 @@ fn frames_stop_before_the_tick_that_begins_the_snapshot() {
     // Once there is space again, a frame behind a discarded one is discarded too.
     tick_with_free(&mut host, 100, 200);
     let mut tokyo = store("tokyo", 1);
-    let frames = ["INCR a", "INCR b"].map(|line| crate::testing::write(&mut tokyo, line).remove(0));
+    let frames = ["INCR a", "INCR b"].map(|line| write(&mut tokyo, line).remove(0));
     let intakes = frames.map(|frame| host.intake(&Message::encode_frame(&frame.bytes)));
     assert_eq!(intakes, [Intake::Deliver, Intake::Discard]);
 }
@@ -343,9 +343,9 @@ fn early_frames_wait_only_while_the_disk_can_take_them_all_at_once() {
 
     let mut tokyo = store("tokyo", 1);
     let line = format!("SET k {}", "v".repeat(1 << 20));
-    crate::testing::write(&mut tokyo, "SET lost v");
+    write(&mut tokyo, "SET lost v");
     for _ in 0..20 {
-        let frame = crate::testing::write(&mut tokyo, &line).remove(0);
+        let frame = write(&mut tokyo, &line).remove(0);
         let message = Message::encode_frame(&frame.bytes);
         if host.intake(&message) == Intake::Deliver {
             host.step(Input::Received("tokyo".into(), &message), IDLE);
