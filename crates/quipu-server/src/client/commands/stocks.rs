@@ -11,7 +11,7 @@ use crate::server::Server;
 /// The time after which `QUIPU.LOST` replies with an earlier count, in milliseconds.
 const COUNT_TIMEOUT: u64 = 5000;
 
-const USAGE: &str = "ERR syntax error: QUIPU.RECLAIM is called with [DISCARD] [KEYS key [key ...]]";
+const USAGE: &str = "ERR syntax error: QUIPU.RECLAIM is called with [DISCARD] [KEYS key...]";
 
 /// Counts and lists the lost units.
 pub(super) fn lost(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
