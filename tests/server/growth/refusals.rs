@@ -26,13 +26,12 @@ fn a_drain_that_would_overfill_its_target_changes_nothing() {
     until_field(&bob, "ranges_caught_up", "1,2");
 
     // Range 2 gets 12 MB, and range 1 stays empty.
-    let value = "x".repeat(30_000);
-    for number in 0..400 {
-        assert_eq!(
-            cluster_call(bob.port, &format!("SET {{foo}}{number} {value}")),
-            "+OK"
-        );
-    }
+    let fill =
+        "for n = 1, 400 do redis.call('SET', KEYS[1] .. n, string.rep('x', 30000)) end return 1";
+    assert_eq!(
+        cluster_call(bob.port, &format!("EVAL \"{fill}\" 1 {{foo}}")),
+        ":1"
+    );
     let used: u64 = ann
         .client(0)
         .info("memory", "used_memory")
