@@ -16,6 +16,7 @@
 //! - `catch_up.rs`: snapshots over links that fail.
 //! - `resources.rs`: the limits of memory and disk space.
 //! - `departures.rs`: sites that leave, and lost stock.
+//! - `swarm.rs`: the law of counts, with features and faults that each seed combines anew.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
 //! - `faults/`: what happens to the cluster. `workloads/`: what its clients do, and their checks.
@@ -42,4 +43,5 @@ mod run;
 mod scenarios;
 mod search;
 mod sharding;
+mod swarm;
 mod workloads;

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quipu_site::Role;
+use quipu_site::{Role, Wal as _};
 
 use crate::cluster::{Cluster, Event};
 use crate::faults::Fault;
@@ -215,6 +215,13 @@ impl Cluster {
                 site.election(),
             );
             self.trace(|| state);
+
+            let host = self.host(at);
+            let (space, confirmed) = (host.space_status(), host.site.shared_log_confirmed_offset());
+            let wal = host.wal.begin()..host.wal.end();
+            self.trace(|| {
+                format!("s{at} has {space:?}, the WAL {wal:?}, and {confirmed:?} in the shared log")
+            });
         }
     }
 }

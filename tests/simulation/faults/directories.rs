@@ -137,7 +137,8 @@ impl Cluster {
         self.trace(|| format!("s{at} merges the snapshot of {peer}"));
         self.nemesis.has_merged = true;
         self.count_event("merged snapshots");
-        if !self.profile.loses_directories() && !self.profile.has_any(&[Fault::Schism]) {
+        let may_drop_wal = self.profile.disk.is_some() || self.profile.has_any(&[Fault::Schism]);
+        if !self.profile.loses_directories() && !may_drop_wal {
             self.fail(format!("s{at} merges snapshots although no WAL was lost"));
         }
     }

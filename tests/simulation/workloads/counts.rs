@@ -33,6 +33,10 @@ const ALL: u64 = (1 << (2 * MAX_INCREMENTS)) / 3;
 /// The time around its expiry in which a counter gets no increment. The times of changes are rounded.
 const EXPIRY_MARGIN: u64 = 1000;
 
+/// The size of the other values that clients keep overwriting if memory or disk have a limit, and their number.
+pub(crate) const PADDING: usize = 64_000;
+const PADDING_KEYS: usize = 8;
+
 #[derive(Clone, Copy)]
 enum Kind {
     String,
@@ -168,6 +172,18 @@ impl Cluster {
     pub(crate) fn use_counter(&mut self, at: usize) {
         if self.rng.u8(..150) == 0 {
             return self.flush_counters(at);
+        }
+
+        let host = self.host(at);
+        if host.site.rejection(true).is_some() || host.is_backlogged() {
+            return self.count_event("refused or delayed counts");
+        }
+
+        if self.profile.memory.is_some() || self.profile.disk.is_some() {
+            let key = self.rng.usize(..PADDING_KEYS);
+            let value = "v".repeat(PADDING / PADDING_KEYS);
+            self.call(at, &format!("SET padding{key} {value}"));
+            self.finish_write(at);
         }
 
         let counter = self.choose_counter();

@@ -3,17 +3,19 @@
 //! A snapshot replaces the WAL for this site, but a member that is away still needs the frames. Beyond the limit they
 //! are dropped. When that member returns, it sends its own frames, loads a snapshot, and applies its WAL on top.
 //!
-//! That is exact as long as one side still has its frames. Otherwise the two must merge their snapshots. So only the
-//! majority side of a partition applies that limit. The other side retains frames while its disk has room.
+//! That works as long as one side still has its frames. Otherwise the two must merge their snapshots, which interrupts
+//! one of them. So only the majority side of a partition applies that limit. The other side retains frames while its disk
+//! has room. Where a merge would not be exact, it retains them even on a full disk, and the host then refuses writes.
 //!
 //! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
 //! at every site. Those that it has not confirmed are never dropped.
 
 use quipu_crdt::NodeName;
+use quipu_store::TOMBSTONES;
 
 use crate::protocol::{Effect, MonotonicTime, WalOffset};
 use crate::replica::{Cx, members};
-use crate::replication::Peers;
+use crate::replication::{Peer, Peers};
 use crate::shared_log::LogOffsets;
 
 /// The multiple of a snapshot's size up to which frames are retained. A snapshot is then much cheaper to send.
@@ -90,6 +92,9 @@ impl WalRetention {
         {
             needed = releasable;
         }
+        if log.is_none() && !can_merge_exactly(cx) {
+            needed = needed.min(confirmed_by_majority(cx.name(), others, peers));
+        }
 
         self.limit = limit;
         if let Some(log) = log {
@@ -121,7 +126,7 @@ fn absence_limit(
     peers: &Peers,
     cx: &Cx<'_>,
 ) -> u64 {
-    if !is_in_majority(cx.name(), others, peers) {
+    if !is_majority(cx.name(), others, |name| peers.is_linked(name)) {
         return u64::MAX;
     }
 
@@ -136,11 +141,34 @@ fn dataset_limit(snapshot_size: Option<u64>, cx: &Cx<'_>) -> u64 {
     settings.wal_limit.or(by_dataset).unwrap_or(u64::MAX)
 }
 
-/// Returns true if this site and its linked members are more than half of all, or half with the name that sorts first.
-fn is_in_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> bool {
+/// Returns true if all members keep tombstones, and merge snapshots.
+fn can_merge_exactly(cx: &Cx<'_>) -> bool {
+    cx.store.format() >= TOMBSTONES && members::on_shared_log(cx.store).is_empty()
+}
+
+/// Returns the WAL position before which a majority has every frame.
+fn confirmed_by_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> WalOffset {
+    let confirmed = |name| {
+        peers
+            .get(name)
+            .map_or(WalOffset::ZERO, Peer::confirmed_offset)
+    };
+    let positions = others
+        .iter()
+        .copied()
+        .map(confirmed)
+        .chain([WalOffset::MAX]);
+    positions
+        .filter(|position| is_majority(me, others, |name| confirmed(name) >= *position))
+        .max()
+        .unwrap_or(WalOffset::ZERO)
+}
+
+/// Returns true if this site and the members that pass a test are more than half of all, or half with the name that
+/// sorts first.
+fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> bool) -> bool {
     let members = others.iter().copied().chain([me]);
-    let (present, absent): (Vec<_>, Vec<_>) =
-        members.partition(|name| *name == me || peers.is_linked(*name));
+    let (present, absent): (Vec<_>, Vec<_>) = members.partition(|name| *name == me || test(*name));
     present.len() > absent.len()
         || present.len() == absent.len() && present.iter().min() < absent.iter().min()
 }
@@ -176,6 +204,21 @@ mod tests {
     fn a_full_disk_drops_the_wal_for_an_absent_site_unless_it_is_short() {
         assert!(retains(&mut full_site(10), 0));
         assert!(!retains(&mut full_site(500), 0));
+    }
+
+    #[test]
+    fn a_minority_keeps_the_only_copy_of_its_frames_unless_a_merge_is_exact() {
+        for (format, address, is_retained) in [
+            (TOMBSTONES, "oslo", false),
+            (TOMBSTONES - 1, "oslo", true),
+            (TOMBSTONES, crate::ON_SHARED_LOG, true),
+        ] {
+            let mut paris = full_site(500);
+            paris.store.write_reserved(b"oslo", address.as_bytes());
+            paris.store.upgrade_format(format);
+            assert_eq!(paris.store.format(), format);
+            assert_eq!(retains(&mut paris, 0), is_retained, "{format}, {address}");
+        }
     }
 
     #[test]

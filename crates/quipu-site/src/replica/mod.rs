@@ -38,7 +38,7 @@ const STUCK_INTERVAL: u64 = 2000;
 
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
-    refused: delete keys, free disk space, reconnect the shared log if it is down, or \
+    refused: delete keys, free disk space, reconnect the sites or the shared log that lack its writes, or \
     remove a lost site with `quipu forget`";
 
 /// The reason for which a command is refused at this site.
