@@ -132,7 +132,7 @@ impl Cluster {
             }
             // Like its links, a site does not read the shared log while it cannot write its WAL.
             Transit::Answer(Answer::Read(_))
-                if !self.host(at).accepts_frames() || self.host(at).delays_shared_log() =>
+                if !self.host(at).accepts_shared_log() || self.host(at).delays_shared_log() =>
             {
                 self.schedule(self.profile.tick, Event::Engine(event));
             }

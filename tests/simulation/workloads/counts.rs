@@ -33,6 +33,9 @@ const ALL: u64 = (1 << (2 * MAX_INCREMENTS)) / 3;
 /// The time around its expiry in which a counter gets no increment. The times of changes are rounded.
 const EXPIRY_MARGIN: u64 = 1000;
 
+/// The prefix of the counters with an expiry. Its mode is `local`, or a new home could take them for locks, and extend them.
+pub(super) const WINDOWS: &str = "window";
+
 /// The size of the other values that clients keep overwriting if memory or disk have a limit, and their number.
 pub(crate) const PADDING: usize = 64_000;
 const PADDING_KEYS: usize = 8;
@@ -57,7 +60,12 @@ struct Counter {
 
 impl Counter {
     fn key(self) -> String {
-        format!("count{}", self.number)
+        let prefix = if self.expiry.is_some() {
+            WINDOWS
+        } else {
+            "count"
+        };
+        format!("{prefix}{}", self.number)
     }
 
     fn read(self) -> String {

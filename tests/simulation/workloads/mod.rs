@@ -75,11 +75,13 @@ impl Cluster {
 
         self.converge()?;
         match self.profile.workload {
-            Workload::Counts if self.profile.elects => self.run_until_goal(|cluster| {
-                ensure(cluster.leader().is_some(), || {
-                    "no leader is elected".to_owned()
-                })
-            })?,
+            Workload::Counts => {
+                self.configure(&format!("QUIPU.CONSISTENCY {} LOCAL", counts::WINDOWS))?;
+                self.run_until_goal(|cluster| {
+                    let has_home = !cluster.profile.elects || cluster.leader().is_some();
+                    ensure(has_home, || "no leader is elected".to_owned())
+                })?;
+            }
             Workload::Expiry => self.prepare_expiry()?,
             Workload::Homes => self.configure("XGROUP CREATE xs g 0 MKSTREAM")?,
             Workload::Strong | Workload::Pipelines | Workload::MixedPipelines => {

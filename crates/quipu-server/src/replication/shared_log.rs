@@ -207,7 +207,7 @@ async fn execute(
 
     let answer = session.engine.execute(request).await?;
     // Other sites would consider frames durable that are only in memory. Appends continue, so that a home can move.
-    while !shard.get()?.host.accepts_frames() && !is_append {
+    while !shard.get()?.host.accepts_shared_log() && !is_append {
         sleep(TICK).await;
     }
     Ok(notify_site(&shard, answer.as_reply()).await?)

@@ -37,6 +37,12 @@ impl<D: Disk, C> Host<D, C> {
         !wal.has_error() && (!space.refuses_frames() || completes_snapshot())
     }
 
+    /// Returns true if the site may be given what it has requested from the shared log.
+    pub fn accepts_shared_log(&self) -> bool {
+        let log = self.site.shared_log.as_ref();
+        self.accepts_frames() || log.is_some_and(|log| log.appends_first() && !self.wal.has_error())
+    }
+
     /// Decides about an encoded message from a linked site.
     pub fn intake(&self, message: &[u8]) -> Intake {
         let size = message.len() as u64;

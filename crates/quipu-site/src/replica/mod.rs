@@ -216,6 +216,10 @@ impl Replica {
             .or((self.is_disk_full && grows).then_some(Rejection::DiskFull))
     }
 
+    pub(crate) const fn is_disk_full(&self) -> bool {
+        self.is_disk_full
+    }
+
     #[inline]
     pub(crate) fn is_loading(&self) -> bool {
         self.rejection == Some(Rejection::Loading)

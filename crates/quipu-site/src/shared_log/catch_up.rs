@@ -7,6 +7,9 @@
 //!
 //! At either limit it *skips* frames. If it lacks the snapshot, the next session loads that. Otherwise the site goes on to
 //! its fence, appends its own frames, and reads the messages after the snapshot again.
+//!
+//! A site whose own frames have filled its disk has no room for others, or for a snapshot. It skips all frames, and *appends
+//! first*.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::Frame;
@@ -36,6 +39,8 @@ pub(super) struct CatchUp {
     store: Option<ReplicaId>,
     /// The end of the WAL when this session began to read.
     wal_end: WalOffset,
+    /// True if this session only serves to append the frames that fill the disk.
+    pub(super) appends_first: bool,
 }
 
 /// A site's need for the newest snapshot.
@@ -109,7 +114,7 @@ impl SharedLog {
         if let Some(title) = title {
             self.record_title(&title, cx)?;
             let is_due = self.catch_up.need == SnapshotNeed::Due && self.lacks_snapshot(cx.store);
-            if is_due || members::cluster(cx.store) == 0 {
+            if is_due && !self.appends_first() || members::cluster(cx.store) == 0 {
                 self.begin_download(mark, cx);
                 return Ok(());
             }
@@ -149,6 +154,20 @@ impl SharedLog {
         }
     }
 
+    /// Notices that the disk is full of frames that only an append can free.
+    pub(super) fn check_disk(&mut self, cx: &Cx<'_>) {
+        let confirmed = self.content.offsets().confirmed.max(cx.wal.begin());
+        let is_pinned =
+            cx.wal.end().since(confirmed) > MIN_CHUNKS * cx.replica.settings().chunk as u64;
+        let can_append = !cx.replica.is_loading() && !cx.replica.is_read_replica();
+        self.catch_up.appends_first |= is_pinned && can_append && cx.replica.is_disk_full();
+    }
+
+    /// Returns true while the site reads up to its fence without writing anything to its disk.
+    pub(crate) fn appends_first(&self) -> bool {
+        self.catch_up.appends_first && !self.is_open() && !self.fence.is_refused()
+    }
+
     /// Returns true if the site has no room for a frame, and records that it must read the frame again.
     pub(super) fn skips(&mut self, frame: &Frame, cx: &Cx<'_>) -> bool {
         let lacks_memory = || {
@@ -157,7 +176,9 @@ impl SharedLog {
             self.catch_up.has_skipped
                 || cx.replica.buffer().is_full(cx.replica.settings()) && can_refetch()
         };
-        let skips = self.lacks_disk_space(cx) || lacks_memory() && is_early(frame, cx.store);
+        let skips = self.appends_first()
+            || self.lacks_disk_space(cx)
+            || lacks_memory() && is_early(frame, cx.store);
         self.catch_up.has_skipped |= skips;
         skips
     }
@@ -165,6 +186,7 @@ impl SharedLog {
     /// Returns true if the site should load the snapshot without reading on to its fence.
     pub(super) fn prefers_snapshot(&self, cx: &Cx<'_>) -> bool {
         self.catch_up.has_skipped
+            && !self.appends_first()
             && self.catch_up.need != SnapshotNeed::Refused
             && self.lacks_snapshot(cx.store)
     }

@@ -167,6 +167,7 @@ impl SharedLog {
     /// Begins a session, appends frames, and loads or saves a snapshot, as far as each is due.
     pub(crate) fn tick(&mut self, snapshots: &Snapshots, peers: &Peers, cx: &mut Cx<'_>) {
         self.check_store(cx);
+        self.check_disk(cx);
         self.assert_invariants(cx);
         if self
             .download

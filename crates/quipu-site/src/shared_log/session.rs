@@ -77,6 +77,8 @@ impl SharedLog {
             self.start_over(cx.now);
         }
 
+        self.catch_up.appends_first = false;
+        self.check_disk(cx);
         self.appender.last_own = own;
         self.loss.begin(first, last);
         self.incoming.refresh(cx.now.monotonic);
