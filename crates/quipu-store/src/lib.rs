@@ -153,7 +153,7 @@ pub use types::list::commands::return_elements;
 pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 pub use types::state::writes::settle_disputes;
 pub use types::stock::SOLD_SUFFIX;
-pub use types::stock::recovery::{
+pub use types::stock::writes::recovery::{
     StockScan, abandon_parked_stocks, park_stock, reclaim_stock, scan_stocks, settle_stock,
 };
 pub use types::stock::writes::{give_stock, stock_of};

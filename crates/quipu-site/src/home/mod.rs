@@ -255,7 +255,7 @@ impl Homes {
             self.blocked.remove_if(cx.store, |client, store| {
                 is_elsewhere(&client.task, store, cx.replica)
             });
-            self.requests.reschedule(cx.store, cx.replica);
+            self.requests.reschedule(&mut self.blocked, cx);
         }
     }
 

@@ -75,6 +75,8 @@ pub(crate) struct Requests {
     incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest recall.
     last_recalled: u64,
+    /// The number of forced moves when the requests were last assigned to homes.
+    forced_moves: u64,
 }
 
 /// A request of this site.
@@ -209,9 +211,24 @@ impl Requests {
     }
 
     /// Puts all requests into the queues of their present homes.
-    pub(super) fn reschedule(&mut self, store: &Store, replica: &Replica) {
+    ///
+    /// After a forced move, the new home cannot know whether the previous one has run a request. Such a request ends with
+    /// an unknown outcome, unless its client is blocked.
+    pub(super) fn reschedule(&mut self, blocked: &mut Blocked, cx: &mut Cx<'_>) {
+        let forced_moves = cx.store.homes.forced_moves();
+        let is_forced = std::mem::replace(&mut self.forced_moves, forced_moves) != forced_moves;
+
         for number in self.open.keys().copied().collect::<Vec<_>>() {
-            self.schedule(number, store, replica);
+            let previous_home = self.open[&number].home;
+            self.schedule(number, cx.store, cx.replica);
+
+            let request = &self.open[&number];
+            let may_run_twice =
+                is_forced && request.serial.is_some() && request.home != previous_home;
+            if may_run_twice && self.timed.contains(&number) {
+                self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
+                cx.out.push(Effect::Answer(number, Outcome::Unknown));
+            }
         }
     }
 

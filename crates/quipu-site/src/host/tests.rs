@@ -398,13 +398,13 @@ fn a_backlog_is_read_no_faster_than_the_disk_syncs() {
 
 /// Two ranges, of which the first has ten keys. Each key takes one byte.
 struct TestProcess {
-    hosts: [TestHost; 2],
+    hosts: Vec<TestHost>,
     limit: u64,
 }
 
 impl TestProcess {
     fn new(limit: u64, policy: Policy) -> Self {
-        let mut hosts = [host(), host()];
+        let mut hosts: Vec<_> = (0..2).map(|_| host()).collect();
         hosts[0].site.store.set_policy(policy, 5);
         for key in 0..10 {
             write(&mut hosts[0].site.store, &format!("SET {key} v"));

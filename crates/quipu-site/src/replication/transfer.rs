@@ -23,7 +23,7 @@ const MIN_PART: usize = 512;
 
 /// A snapshot that is being sent to one peer.
 pub(super) struct Transfer {
-    stage: Stage,
+    stage: TransferStage,
     /// The incarnation of the store that the snapshot comes from.
     source: ReplicaId,
     /// The version of the head, and the end of the WAL at that version.
@@ -33,7 +33,7 @@ pub(super) struct Transfer {
 }
 
 /// The content of the next record.
-enum Stage {
+enum TransferStage {
     Head,
     /// The cursor of the next chunk, and the store's flush count at the head.
     Chunks(Cursor, u64),
@@ -61,7 +61,7 @@ struct Window {
 impl Transfer {
     pub(super) fn new(is_resumable: bool, cx: &mut Cx<'_>) -> Self {
         Self {
-            stage: Stage::Head,
+            stage: TransferStage::Head,
             source: cx.store.id(),
             head: (cx.store.version(), cx.wal.end()),
             window: is_resumable.then(|| Window {
@@ -94,9 +94,9 @@ impl Transfer {
 
         let Some(window) = &mut self.window else {
             cx.out.extend(record.map(|record| Effect::Send(to, record)));
-            if let Stage::Frames { target, .. } = &self.stage {
+            if let TransferStage::Frames { target, .. } = &self.stage {
                 cx.send(to, &Message::SnapshotEnd(Bytes::new(&target.encode())));
-                self.stage = Stage::Done;
+                self.stage = TransferStage::Done;
             }
             return Ok(true);
         };
@@ -142,21 +142,21 @@ impl Transfer {
     pub(super) const fn is_open(&self) -> bool {
         match &self.window {
             Some(window) => !window.is_paused,
-            None => !matches!(self.stage, Stage::Done),
+            None => !matches!(self.stage, TransferStage::Done),
         }
     }
 
     /// Returns true if the transfer is open, and has more to send.
     pub(super) fn is_sending(&self) -> bool {
         let has_unsent = self.window.as_ref().is_some_and(|it| it.sent < it.end);
-        self.is_open() && (has_unsent || !matches!(self.stage, Stage::Done))
+        self.is_open() && (has_unsent || !matches!(self.stage, TransferStage::Done))
     }
 
     /// Returns the first WAL position that the remaining records need.
     pub(super) const fn needed_offset(&self) -> WalOffset {
         match self.stage {
-            Stage::Chunks(..) if self.window.is_some() => self.head.1,
-            Stage::Frames { next, .. } => next,
+            TransferStage::Chunks(..) if self.window.is_some() => self.head.1,
+            TransferStage::Frames { next, .. } => next,
             _ => WalOffset::MAX,
         }
     }
@@ -177,23 +177,24 @@ impl Transfer {
             return Err(lacks_frames());
         }
         // After a flush, the remaining chunks would belong to a different data set.
-        if matches!(self.stage, Stage::Chunks(_, flushes) if flushes != cx.store.flushes()) {
-            self.stage = Stage::Head;
+        if matches!(self.stage, TransferStage::Chunks(_, flushes) if flushes != cx.store.flushes())
+        {
+            self.stage = TransferStage::Head;
         }
 
         match &mut self.stage {
-            Stage::Head => {
+            TransferStage::Head => {
                 self.head = (cx.store.version(), cx.wal.end());
-                self.stage = Stage::Chunks(Cursor::default(), cx.store.flushes());
+                self.stage = TransferStage::Chunks(Cursor::default(), cx.store.flushes());
                 let head = Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())).encode();
                 Ok(Some(head.into()))
             }
-            Stage::Chunks(cursor, _) => {
+            TransferStage::Chunks(cursor, _) => {
                 let (chunk, next) = cx.store.snapshot_chunk(*cursor, room);
                 if let Some(next) = next {
                     *cursor = next;
                 } else {
-                    self.stage = Stage::Frames {
+                    self.stage = TransferStage::Frames {
                         next: self.head.1,
                         end: cx.wal.end(),
                         target: cx.store.version(),
@@ -202,8 +203,8 @@ impl Transfer {
                 Ok(Some(Message::encode_chunk(&chunk)))
             }
             // The snapshot must not become usable before its results and sales are durable here.
-            Stage::Frames { end, .. } if cx.sendable_offset() < *end => Ok(None),
-            Stage::Frames { next, end, target } => {
+            TransferStage::Frames { end, .. } if cx.sendable_offset() < *end => Ok(None),
+            TransferStage::Frames { next, end, target } => {
                 let mut record = Rope::default();
                 while next < end && record.len() < room {
                     let entry = cx.wal.read(*next).ok_or_else(lacks_frames)?;
@@ -216,11 +217,11 @@ impl Transfer {
 
                 if next >= end {
                     record.push(&Message::SnapshotEnd(Bytes::new(&target.encode())).encode());
-                    self.stage = Stage::Done;
+                    self.stage = TransferStage::Done;
                 }
                 Ok(Some(record))
             }
-            Stage::Done => Ok(None),
+            TransferStage::Done => Ok(None),
         }
     }
 }

@@ -29,7 +29,7 @@ const MIN_CHUNKS: u64 = 4;
 
 /// The changes that a site lacks, although it has read past them.
 #[derive(Default)]
-pub(super) struct CatchUp {
+pub(super) struct LogCatchUp {
     need: SnapshotNeed,
     /// True if frames before the read position are neither applied nor buffered.
     has_skipped: bool,
@@ -56,7 +56,7 @@ enum SnapshotNeed {
     Refused,
 }
 
-impl CatchUp {
+impl LogCatchUp {
     pub(super) const fn has_skipped(&self) -> bool {
         self.has_skipped
     }

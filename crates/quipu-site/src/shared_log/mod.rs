@@ -58,7 +58,7 @@ use crate::replica::{Cx, members};
 use crate::replication::{JOIN_TIMEOUT, Peers};
 use crate::snapshot::Snapshots;
 use append::Appender;
-use catch_up::CatchUp;
+use catch_up::LogCatchUp;
 use content::Content;
 use download::Download;
 use keepalive::Keepalives;
@@ -97,7 +97,7 @@ pub(crate) struct SharedLog {
     saver: Saver,
     space: LogSpace,
     snapshot: KnownSnapshot,
-    catch_up: CatchUp,
+    catch_up: LogCatchUp,
     download: Option<Download>,
 }
 

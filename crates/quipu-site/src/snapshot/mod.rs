@@ -25,7 +25,7 @@ use crate::protocol::{Effect, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use install::Replacement;
-use receive::Incoming;
+use receive::IncomingSnapshot;
 use rejoin::Rejoin;
 use stall::Stall;
 
@@ -34,7 +34,7 @@ use stall::Stall;
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
     /// The transfers from peers. Only older releases send several at once.
-    incoming: BTreeMap<NodeName, Incoming>,
+    incoming: BTreeMap<NodeName, IncomingSnapshot>,
     replacement: Option<Replacement>,
     stall: Stall,
     /// The id of an arriving store that lacks changes which this site's WAL no longer has. The site then needs its keys.

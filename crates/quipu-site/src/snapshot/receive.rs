@@ -18,7 +18,7 @@ const MAX_RESERVED_KEYS: usize = 1 << 25;
 
 /// A snapshot that is arriving from one peer.
 #[derive(Default)]
-pub(super) struct Incoming {
+pub(super) struct IncomingSnapshot {
     /// `None` for an older release, which sends single messages.
     pub(super) transfer: Option<TransferId>,
     /// The bytes that have arrived.
@@ -102,7 +102,7 @@ impl Snapshots {
     ) -> Result<(), Reason> {
         if matches!(message, Message::SnapshotHead(_)) && peers.get(name).is_some() {
             self.drop_transfers(|incoming| incoming.is_paused, peers, cx);
-            self.incoming.insert(name, Incoming::default());
+            self.incoming.insert(name, IncomingSnapshot::default());
         }
         let Some(incoming) = self.incoming.get_mut(&name) else {
             return Ok(());
@@ -121,7 +121,8 @@ impl Snapshots {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) {
-        let is_cancelled = |it: &Incoming| it.transfer == Some(transfer) && it.target.is_none();
+        let is_cancelled =
+            |it: &IncomingSnapshot| it.transfer == Some(transfer) && it.target.is_none();
         if self.incoming.get(&name).is_some_and(is_cancelled) {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
         }
@@ -206,7 +207,7 @@ impl Snapshots {
 
     pub(super) fn drop_transfers(
         &mut self,
-        test: fn(&Incoming) -> bool,
+        test: fn(&IncomingSnapshot) -> bool,
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) {
@@ -223,7 +224,7 @@ impl Snapshots {
     /// Returns true while the site counts on a snapshot that has begun, and wants no other.
     pub(crate) fn has_source(&self) -> bool {
         let is_awaited =
-            |it: &Incoming| it.transfer.is_none() || !self.stall.may_switch(it.is_paused);
+            |it: &IncomingSnapshot| it.transfer.is_none() || !self.stall.may_switch(it.is_paused);
         self.is_installing() || self.incoming.values().any(is_awaited)
     }
 
@@ -248,7 +249,7 @@ impl Snapshots {
 
     /// Estimates the size of an arriving snapshot from its keys so far, in bytes.
     pub(crate) fn estimated_size(&self) -> Option<u64> {
-        let Incoming {
+        let IncomingSnapshot {
             staged,
             size,
             record,
@@ -276,9 +277,9 @@ impl Snapshots {
             self.drop_transfers(|_| true, peers, cx);
         }
 
-        let incoming = Incoming {
+        let incoming = IncomingSnapshot {
             transfer: Some(transfer),
-            ..Incoming::default()
+            ..IncomingSnapshot::default()
         };
         self.incoming.insert(name, incoming);
     }
@@ -307,7 +308,7 @@ impl Snapshots {
     }
 }
 
-impl Incoming {
+impl IncomingSnapshot {
     fn add_record(&mut self, cx: &mut Cx<'_>) -> Result<(), Reason> {
         let record = std::mem::take(&mut self.record);
         let mut rest = &record[..];

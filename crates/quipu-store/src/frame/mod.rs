@@ -150,6 +150,19 @@ impl Frame {
         };
         changes.iter().filter_map(key).collect()
     }
+
+    /// Returns false if the frame changes only metadata and TTLs, or frees expired values, as a server does without any
+    /// client. Such a frame adds no value to a store that lacks its keys.
+    pub fn writes_values(&self) -> bool {
+        let writes = |change: &Change<'_>| match change {
+            Change::Expiry { .. } | Change::Free { .. } => false,
+            Change::Flush => true,
+            _ => change.key() != RESERVED,
+        };
+        Parsed::parse(&self.bytes).map_or(true, |parsed| {
+            parsed.header.increments > 0 || parsed.changes.iter().any(writes)
+        })
+    }
 }
 
 /// Returns the stored name of the key of each change in a frame, and true if the frame contains a flush. Names may

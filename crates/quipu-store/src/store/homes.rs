@@ -55,6 +55,8 @@ pub struct HomeMap {
     modes: ModeTable,
     /// The number of times that a home or a mode has changed, since the store was created.
     revision: u64,
+    /// The number of those changes that were forced moves.
+    forced_moves: u64,
     fences: Fences,
     /// The site at which an operator has forced a move to this site, until [`Self::take_forced`].
     forced: Option<Forced>,
@@ -190,6 +192,11 @@ impl HomeMap {
 
     pub(crate) const fn set_successor(&mut self, site: NodeName) {
         self.successor = Some(site);
+    }
+
+    /// Returns the number of forced moves to any site, since the store was created.
+    pub const fn forced_moves(&self) -> u64 {
+        self.forced_moves
     }
 
     /// Returns true if this site has become a home by force, until [`Self::take_forced`].
@@ -385,6 +392,7 @@ impl HomeMap {
             self.retired = self.group.as_ref().map(|group| group.id);
         }
         if is_forced {
+            self.forced_moves += 1;
             self.record_forced(prefix, me, Forced::Elsewhere);
         }
     }

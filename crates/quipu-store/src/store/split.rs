@@ -2,9 +2,7 @@
 
 use super::Store;
 use crate::database::{RESERVED, key_at};
-use crate::frame::{Frame, Parsed};
 use crate::keyspace::Content;
-use crate::types::Change;
 use crate::types::stock::{SOLD_SUFFIX, is_stock};
 
 /// A stored key other than the reserved one.
@@ -43,21 +41,6 @@ impl Store {
             .content(name)
             .and_then(Content::part)
             .is_some_and(is_stock)
-    }
-}
-
-impl Frame {
-    /// Returns false if the frame changes only metadata and TTLs, or frees expired values, as a server does without any
-    /// client. Such a frame adds no value to a store that lacks its keys.
-    pub fn writes_values(&self) -> bool {
-        let writes = |change: &Change<'_>| match change {
-            Change::Expiry { .. } | Change::Free { .. } => false,
-            Change::Flush => true,
-            _ => change.key() != RESERVED,
-        };
-        Parsed::parse(&self.bytes).map_or(true, |parsed| {
-            parsed.header.increments > 0 || parsed.changes.iter().any(writes)
-        })
     }
 }
 

@@ -29,12 +29,12 @@ use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
 const BATCH_BYTES: usize = 4096;
 
 /// The hash of a stored name. With the name itself, evicting a counter would free almost no memory.
-type KeyHash = [u8; 16];
+type NameDigest = [u8; 16];
 
 /// A removed prefix of one sum.
 #[derive(Serialize, Deserialize)]
 struct Tombstone<'a> {
-    key: KeyHash,
+    key: NameDigest,
     #[serde(borrow)]
     sum: RemovedSum<'a>,
 }
@@ -289,6 +289,6 @@ impl Store {
     }
 }
 
-fn hash(key: &[u8]) -> KeyHash {
+fn hash(key: &[u8]) -> NameDigest {
     xxh3_128(key).to_le_bytes()
 }

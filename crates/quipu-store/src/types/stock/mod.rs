@@ -21,10 +21,9 @@
 //! An operator can *reclaim* the share of a lost directory. If that directory returns with further sales, its share is
 //! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.
 //!
-//! `writes.rs` reads, sells and moves units, `recovery.rs` finds and reclaims them, and `commands.rs` has `QUIPU.STOCK`.
+//! `writes.rs` reads, sells and moves units, `writes/recovery.rs` finds and reclaims them, and `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;
-pub(crate) mod recovery;
 pub(crate) mod writes;
 
 use std::collections::BTreeMap;

@@ -4,6 +4,8 @@
 //! shares cannot be sold. *Legacy* shares have no generation. If two sites have made the same sale, one of them gets
 //! its units back as a *refund*.
 
+pub(crate) mod recovery;
+
 use serde_bytes::Bytes;
 
 use super::{

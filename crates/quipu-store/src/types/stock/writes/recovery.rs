@@ -3,16 +3,16 @@
 //! Every move is a transfer within one stock, so the sum of its shares stays exact even if two sites make it. A share
 //! is then overdrawn, and its *debt* is deducted from the others.
 
-use super::writes::{
+use super::{
     add_stock, change_share, is_own, other_sites, read_stock_fields, repay_debts, sellable_shares,
     stock_of,
 };
-use super::{ABANDONED, PARKED, Stock, StockShare, generation_start, parse_share};
 use crate::causal::Dot;
 use crate::format::STOCK_RECOVERY;
 use crate::store::Store;
 use crate::store::class::HASH;
 use crate::types::Fields;
+use crate::types::stock::{ABANDONED, PARKED, Stock, StockShare, generation_start, parse_share};
 
 /// The most cells of the key table, and the most stocks, that one call of [`scan_stocks`] reads.
 const CELLS_PER_SCAN: u32 = 10_000;
