@@ -587,7 +587,7 @@ impl Departure {
                 debug_assert!(!successors::is_voter(site), "a voter is deleted");
                 debug_assert!(!successors::is_home(site), "a home is deleted");
                 debug_assert!(
-                    host.count_replicated(self.end) > 0,
+                    self.end == WalOffset::ZERO || host.count_replicated(self.end) > 0,
                     "the only copy is deleted"
                 );
             }

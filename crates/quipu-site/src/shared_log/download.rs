@@ -173,10 +173,15 @@ impl SharedLog {
             snapshots.make_room(store, download.size, peers, cx);
         }
 
-        let after_snapshot = || LogReader::after(download.mark.position, self.owner);
+        // An engine that has lost messages reuses their positions.
+        let covered = if self.snapshot.is_ahead {
+            self.loss.until()
+        } else {
+            download.mark.position
+        };
+        let after_snapshot = || LogReader::after(covered, self.owner);
         let position = download.reader.get_or_insert_with(after_snapshot).position;
-        let has_next = (self.loss.until()..self.fence.position() - 1).contains(&position)
-            && !self.snapshot.is_ahead;
+        let has_next = (self.loss.until()..self.fence.position() - 1).contains(&position);
         if has_next && members::cluster(cx.store) != 0 && !download.is_complete(cx) {
             request(EngineRequest::Read(position), cx);
         } else if let Err(error) = self.install(snapshots, peers, cx) {
@@ -267,10 +272,10 @@ impl SharedLog {
         else {
             return Err(LoadError::Corrupt);
         };
-        if !snapshots.install(*store, target, peers, cx) {
+        if let Err(error) = snapshots.install(*store, target, peers, cx) {
             self.catch_up.on_refused();
             self.seek(Mark::default(), cx.now);
-            return Err(LoadError::Diverged);
+            return Err(LoadError::Install(error));
         }
         if snapshots.is_installing() {
             // The next session begins when the stores are swapped.

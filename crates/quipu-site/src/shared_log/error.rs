@@ -7,6 +7,7 @@ use std::fmt;
 use quipu_store::FrameError;
 
 use crate::protocol::Reason;
+use crate::snapshot::InstallError;
 
 /// The reason why a site does not take the shared log's snapshot. It is shown to the operator.
 #[derive(Debug)]
@@ -17,8 +18,8 @@ pub(super) enum LoadError {
     Content(FrameError),
     /// The snapshot belongs to another cluster.
     OtherCluster(Reason),
-    /// Both the site and the snapshot have changes that the other lacks.
-    Diverged,
+    /// The snapshot cannot replace the data of the site.
+    Install(InstallError),
 }
 
 impl fmt::Display for LoadError {
@@ -27,7 +28,11 @@ impl fmt::Display for LoadError {
             Self::Corrupt => f.write_str("a damaged snapshot"),
             Self::Content(error) => error.fmt(f),
             Self::OtherCluster(reason) => f.write_str(&reason.text),
-            Self::Diverged => f.write_str(
+            Self::Install(InstallError::Incomplete) => f.write_str(
+                "the shared log has lost messages that its snapshot needs: start all other sites, which append \
+                them again",
+            ),
+            Self::Install(InstallError::Diverged) => f.write_str(
                 "this site and the shared log's snapshot each lack changes of the other: keep this data \
                 directory, which has writes that the log lacks, and start the site with a new one",
             ),

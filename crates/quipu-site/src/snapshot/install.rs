@@ -38,6 +38,15 @@ pub(super) struct Replacement {
     pub(super) position: Option<WalOffset>,
 }
 
+/// The reason for which a site keeps its data instead of a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum InstallError {
+    /// The snapshot lacks changes of the site.
+    Diverged,
+    /// The frames that make it consistent are missing, so the site would have to stop serving until they arrive.
+    Incomplete,
+}
+
 impl Staged {
     pub(super) fn new(store: Store) -> Self {
         Self {
@@ -75,7 +84,7 @@ impl Staged {
 
 impl Snapshots {
     /// Applies the WAL on top of a snapshot, and replaces the store with the result. The data is consistent once it
-    /// reaches the version `target`. Returns false, and keeps the site's data, if the replacement would lose changes.
+    /// reaches the version `target`.
     ///
     /// A site that can keep serving replaces its store only at the end of [`Self::is_installing`], or not at all if the
     /// snapshot cannot be saved.
@@ -85,13 +94,17 @@ impl Snapshots {
         target: Version,
         peers: &mut Peers,
         cx: &mut Cx<'_>,
-    ) -> bool {
+    ) -> Result<(), InstallError> {
         let mut staged = Staged::new(snapshot);
-        let is_usable = self.prepare(&mut staged, cx);
-        if is_usable {
-            self.replace(staged, target, None, peers, cx);
+        if !self.prepare(&mut staged, cx) {
+            return Err(InstallError::Diverged);
         }
-        is_usable
+        if is_on_disk(cx) && !cx.replica.is_read_replica() && !staged.store.knows(&target) {
+            return Err(InstallError::Incomplete);
+        }
+
+        self.replace(staged, target, None, peers, cx);
+        Ok(())
     }
 
     /// Returns true while a complete snapshot is being saved, and the old store serves.

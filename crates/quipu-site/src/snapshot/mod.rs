@@ -24,6 +24,7 @@ use quipu_store::{Cursor, Store, Version};
 use crate::protocol::{Effect, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
+pub(crate) use install::InstallError;
 use install::Replacement;
 use receive::IncomingSnapshot;
 use rejoin::Rejoin;
