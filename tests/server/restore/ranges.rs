@@ -114,8 +114,14 @@ fn machines_with_a_common_range_are_restored_as_one_cluster() {
     );
 
     let nats = Nats::start();
+    // The skipped range must wait for its data.
+    bob.restart_with(&format!(
+        "--site bob --ranges 3 --hold 1,2 {}",
+        nats.option()
+    ));
+    bob.process.until_logged("range 1 was skipped");
     start(&mut ann, &nats, "ann", "0,1");
-    start(&mut bob, &nats, "bob", "1,2");
+    until_field(&bob, "ranges_caught_up", "1,2");
     for machine in [&ann, &bob] {
         expect_counts(machine);
         assert!(!doctor(machine).1.contains(PARTIAL));

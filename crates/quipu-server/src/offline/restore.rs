@@ -20,6 +20,7 @@ use crate::clock;
 use crate::error::StartError;
 use crate::metrics::process::allocated;
 use crate::storage::files::Directory;
+use crate::storage::ranges::SKIPPED;
 use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock, save_name};
 use crate::storage::start_flags;
 
@@ -202,6 +203,7 @@ impl PendingRestore {
         for name in &self.empty_ranges {
             let dir = self.root.join(name);
             fs::create_dir_all(&dir).map_err(unusable(&dir))?;
+            File::create(dir.join(SKIPPED)).map_err(unusable(&dir))?;
             save_name(&dir, &restored.site)?;
         }
         Ok(restored)

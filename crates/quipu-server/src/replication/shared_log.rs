@@ -20,6 +20,7 @@ use crate::nats::error::{FailureKind, NatsError};
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
+use crate::storage::ranges::SKIPPED;
 use crate::tasks::{Boxed, POLL_INTERVAL, TICK, spawn};
 
 /// The interval at which a session checks the connection, and the settings of the streams.
@@ -123,6 +124,15 @@ async fn begin_session(
         let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
         let state = engine.positions().await?;
         if is_new && range.is_some() && state.1 == 0 {
+            let directory = shard.global().config.directory(shard.range());
+            if directory.join(SKIPPED).exists() {
+                return Err(NatsError::new(format!(
+                    "range {} was skipped in the restore: start the machine that has restored it, or delete {} to start \
+                     the range empty",
+                    shard.range(),
+                    directory.join(SKIPPED).display()
+                )));
+            }
             engine.layout_store(shared_log).check_can_found().await?;
         }
         let (_, news) = engine.check_log().await?;

@@ -14,6 +14,9 @@ use crate::slots::numbers;
 /// they count instead of `--hold`.
 pub(crate) const ASSIGNED: &str = "assigned";
 
+/// The empty file in the directory of a range which says that another machine has restored it. It must not start empty.
+pub(crate) const SKIPPED: &str = "skipped";
+
 /// The prefix of the directory in which a split prepares the new ranges. Their number follows.
 pub(crate) const SPLIT_PREFIX: &str = "split-to-";
 

@@ -31,7 +31,7 @@ pub struct ReclaimCommand {
 impl ReclaimCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut total: u64 = 0;
-        reclaim(
+        let result = reclaim(
             &self.server.access(),
             &self.keys,
             self.discard,
@@ -48,14 +48,22 @@ impl ReclaimCommand {
                     print_line(format!("and {more} more"));
                 }
             },
-        )?;
+        );
 
         let state = if self.discard {
             "written off"
         } else {
             "on sale again"
         };
+        if result.is_err() && total > 0 {
+            print_line(format!(
+                "only the units above are {state}: fix the error at the server that it names, and run the command again"
+            ));
+        }
+        result?;
+
         print_line(match total {
+            0 if !self.keys.is_empty() => "no lost units were found under these keys".to_owned(),
             0 => "no lost units were found".to_owned(),
             1 => format!("1 unit is {state}"),
             _ => format!("{total} units are {state}"),

@@ -47,8 +47,8 @@ pub struct RestoreCommand {
     /// site keeps its vote, and its share of each stock (a bounded, escrow counter)
     #[arg(long, group = "work")]
     moved: bool,
-    /// Ranges that another machine has restored, such as 2,3 or 2-5. This server fetches them from the shared log, so
-    /// start it after that machine
+    /// Ranges that another machine has restored, such as 2,3 or 2-5. This server fetches them from the shared log, and
+    /// waits until that machine has started
     #[arg(long, value_name = "RANGES", requires = "backup", conflicts_with = "moved", value_parser = range_list)]
     skip_ranges: Option<Box<[u16]>>,
     /// Refuse if the data needs more memory than this, such as 2gb
@@ -126,7 +126,8 @@ impl RestoreCommand {
         }
         print_line(match (self.new_cluster, coverage.is_partial()) {
             (true, true) => {
-                "It is part of a new cluster. Restore each missing range at one other machine, or it will start empty."
+                "It is part of a new cluster, whose shared log needs a new name. Each range must be restored at exactly one \
+                 machine, or it will start empty."
             }
             (true, false) => {
                 "It is the only member of a new cluster. Other sites join it with empty directories."
