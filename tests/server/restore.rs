@@ -203,7 +203,6 @@ fn the_flags_of_a_start_are_refused_like_a_restore_and_change_nothing() {
         ("--site site129 --beside", "already has a site named"),
         ("--site site376 --rename", "the same stream IDs"),
         ("--site site376 --beside", "the same stream IDs"),
-        ("--site site376", "the same stream IDs"),
     ] {
         let error = startup_error(&paris.dir, &format!("--data saved {options}"));
         assert!(error.contains(cause), "{options}: {error}");

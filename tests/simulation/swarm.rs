@@ -17,7 +17,7 @@ use crate::search::search_with;
 use crate::workloads::Workload;
 use crate::workloads::counts::PADDING;
 
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 160;
 
 /// A disk whose space beyond the reserve lasts for a few seconds of writes.
 const SMALL_DISK: usize = 1600 << 10;
@@ -90,6 +90,11 @@ fn faults(profile: &Profile, rng: &mut Rng) -> Vec<Fault> {
     let mut commands = COMMANDS.to_vec();
     if !profile.elects && !profile.uses_shared_log {
         commands.extend([Absence, Schism]);
+    }
+
+    if profile.roles.len() == 2 && !profile.uses_shared_log {
+        // Both sites would soon be empty, and nothing would be left to check.
+        commands.retain(|command| *command != Wipe);
     }
 
     let mut faults = vec![Heal];

@@ -109,7 +109,7 @@ pub(super) struct PendingRestore {
 }
 
 /// A range, or all keys of an unsharded server.
-pub(super) struct LoadedShard {
+struct LoadedShard {
     /// The directory that errors name: `files`, or the one from which it was copied.
     origin: PathBuf,
     files: Directory,
@@ -258,11 +258,7 @@ impl PendingRestore {
 }
 
 impl LoadedShard {
-    pub(super) fn load(
-        origin: PathBuf,
-        dir: PathBuf,
-        plan: &RestorePlan,
-    ) -> Result<Self, OfflineError> {
+    fn load(origin: PathBuf, dir: PathBuf, plan: &RestorePlan) -> Result<Self, OfflineError> {
         let files = Directory(dir);
         let restore = MemoryLimit::of_machine().load(&files, &origin, |reader| {
             Restore::load(files.clone(), reader, plan.clone(), fastrand::u64(1..))
@@ -275,7 +271,7 @@ impl LoadedShard {
     }
 
     /// Fails if the site's new name would generate the stream IDs of another site.
-    pub(super) fn check_stream_ids(&self) -> Result<(), OfflineError> {
+    fn check_stream_ids(&self) -> Result<(), OfflineError> {
         match self.restore.colliding_site() {
             Some(other) => Err(OfflineError::NamesCollide(
                 self.restore.name().to_owned(),

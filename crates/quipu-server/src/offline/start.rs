@@ -3,7 +3,7 @@
 use quipu_site::data_dir::{RestorePlan, RestoredSite, read_name};
 
 use super::error::OfflineError;
-use super::restore::{LoadedShard, PendingRestore, RestoreRequest};
+use super::restore::{PendingRestore, RestoreRequest};
 use super::source::SourceDir;
 use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
@@ -65,14 +65,10 @@ fn apply_flags(
         new_name(config, source).filter(|_| is_member),
         config.previous_site,
     ) {
-        (None, _) => RestoredSite::Same,
         (Some(name), _) if is_new_cluster => RestoredSite::Renamed(name),
         (Some(name), PreviousSite::Leaves) => RestoredSite::Renamed(name),
         (Some(name), PreviousSite::Stays) => RestoredSite::New(name),
-        (Some(name), PreviousSite::StaysWithWarning) => {
-            check_stream_ids(source, name)?;
-            RestoredSite::Same
-        }
+        (None, _) | (_, PreviousSite::StaysWithWarning) => RestoredSite::Same,
     };
 
     let changes_site = has_moved || site != RestoredSite::Same;
@@ -112,20 +108,6 @@ fn new_name(config: &Config, source: &SourceDir<'_>) -> Option<String> {
         .site
         .clone()
         .filter(|name| stored.any(|stored| stored != *name))
-}
-
-/// Checks the name that a directory gets without any flag. The start itself reports a damaged directory.
-fn check_stream_ids(source: &SourceDir<'_>, name: String) -> Result<(), OfflineError> {
-    let _locks = source.lock()?;
-    let plan = RestorePlan {
-        site: RestoredSite::New(name),
-        ..RestorePlan::default()
-    };
-    source
-        .shards()
-        .into_iter()
-        .filter_map(|dir| LoadedShard::load(dir.clone(), dir, &plan).ok())
-        .try_for_each(|shard| shard.check_stream_ids())
 }
 
 /// Returns false if `--alone` has no effect, because the site is known to be alone.

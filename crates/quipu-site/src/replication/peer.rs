@@ -96,6 +96,8 @@ pub struct Peer {
     snapshot_until: Option<WalOffset>,
     /// The time since which the site lacks changes that the WAL no longer has. 0 skips the wait for a snapshot.
     gap: Option<MonotonicTime>,
+    /// An end of the WAL, and this site's version then. It reveals a gap even if the peer never has the latest frame.
+    checkpoint: (WalOffset, Version),
     /// The number of the latest [`Message::ReadKeys`] that the site was sent.
     pub(super) read_keys: u64,
 }
@@ -715,7 +717,11 @@ impl Peer {
             self.restart_gap();
             return false;
         }
-        if !self.has_snapshot() || !self.lacks_trimmed_changes(cx) {
+        let is_committed = cx.store.pending_frames.uncommitted_bytes() == 0;
+        if is_committed && self.reported().includes(&self.checkpoint.1) {
+            self.checkpoint = (cx.wal.end(), cx.store.version());
+        }
+        if !self.has_snapshot() || !self.lacks_trimmed_changes(cx) && !self.lacks_checkpoint() {
             self.gap = None;
             return false;
         }
@@ -727,6 +733,12 @@ impl Peer {
     /// Lets the wait for a third site begin anew, unless it is to be skipped.
     fn restart_gap(&mut self) {
         self.gap.take_if(|since| *since != MonotonicTime::ZERO);
+    }
+
+    /// Returns true if the site has all frames before the checkpoint, and still lacks some of its changes.
+    fn lacks_checkpoint(&self) -> bool {
+        let (position, version) = &self.checkpoint;
+        self.progress.confirmed_offset() >= *position && !self.reported().includes(version)
     }
 
     fn lacks_trimmed_changes(&self, cx: &Cx<'_>) -> bool {

@@ -188,7 +188,12 @@ impl Snapshots {
             return false;
         };
         if replacement.position != Some(self.newest) {
-            if replacement.position.is_some() && self.stall.is_expired() {
+            // A site appends nothing to its shared log meanwhile, and only that may free its disk.
+            let is_over = match replacement.source {
+                Some(_) => self.stall.is_expired(),
+                None => self.stall.is_too_long(),
+            };
+            if replacement.position.is_some() && is_over {
                 self.drop_replacement(peers, cx);
             }
             return false;
@@ -242,6 +247,8 @@ impl Snapshots {
             return self.replace_now(staged, target, peers, cx);
         }
 
+        // These frames are part of the snapshot that is saved next.
+        staged.store.recent.set_max_bytes(cx.store.recent.max());
         self.replacement = Some(Replacement {
             staged,
             source,

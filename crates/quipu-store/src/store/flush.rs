@@ -94,7 +94,8 @@ impl RecentFrames {
         self.may_flush
     }
 
-    pub(super) const fn max(&self) -> usize {
+    /// Returns the limit for the size of the remembered frames, in bytes.
+    pub const fn max(&self) -> usize {
         self.max
     }
 
