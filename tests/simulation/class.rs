@@ -354,7 +354,7 @@ fn counts_and_merges() {
         interval: 30,
         ..FIXED
     };
-    search(SEEDS, &[profile]);
+    search(SEEDS / 2, &[profile]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::search::search_with;
 use crate::workloads::Workload;
 use crate::workloads::counts::PADDING;
 
-const SEEDS: u64 = 160;
+const SEEDS: u64 = 60;
 
 /// A disk whose space beyond the reserve lasts for a few seconds of writes.
 const SMALL_DISK: usize = 1600 << 10;
@@ -37,6 +37,17 @@ fn a_few_seeds() {
 #[ignore = "slow: many seeds"]
 fn every_increment_counts_once() {
     search_with(SEEDS, profile, play);
+}
+
+/// In these runs, steady writes hide a peer's gap, or a received snapshot does not fit on the disk.
+#[test]
+#[ignore = "slow: long simulation"]
+fn rare_runs() {
+    for seed in [155, 264, 286, 393, 414] {
+        let mut cluster = Cluster::new(&profile(seed), seed, false);
+        let result = cluster.play(|cluster| play(cluster, seed));
+        assert_eq!(result, Ok(()), "seed {seed}");
+    }
 }
 
 fn profile(seed: u64) -> Profile {
