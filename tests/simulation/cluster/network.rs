@@ -147,6 +147,13 @@ impl Cluster {
         self.later(millis, Self::release_packets);
     }
 
+    /// Returns true while a [delay](Self::delay) holds back messages from or to a site, and for a second afterwards.
+    pub(crate) fn is_delayed(&self, at: usize) -> bool {
+        let routes = &self.network.routes;
+        let mut own = routes[at].iter().chain(routes.iter().map(|from| &from[at]));
+        own.any(|route| self.now < route.delayed_until + 1000)
+    }
+
     /// Delivers the packets that nothing holds back any more.
     pub(crate) fn release_packets(&mut self) {
         for from in 0..self.machines.len() {

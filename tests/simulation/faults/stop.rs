@@ -104,7 +104,10 @@ impl Cluster {
                     ..
                 }
         );
-        if has_timed_out && self.profile.faults.iter().all(|it| *it == Fault::Stop) {
+        // Some workloads delay messages for longer than a stop waits.
+        let has_other_fault =
+            self.is_delayed(at) || self.profile.faults.iter().any(|it| *it != Fault::Stop);
+        if has_timed_out && !has_other_fault {
             self.fail(format!("s{at} stops although {obstacle}"));
         }
     }

@@ -90,6 +90,8 @@ struct Request {
     reachable_at: MonotonicTime,
     /// The site in whose queue the request is.
     home: NodeName,
+    /// The home to which it was sent last.
+    sent_to: Option<NodeName>,
     /// The number by which homes know the request, once it was sent.
     serial: Option<u64>,
     /// The time at which it is sent again.
@@ -157,6 +159,7 @@ impl Requests {
             since: now.monotonic,
             reachable_at: now.monotonic,
             home: store.id().node,
+            sent_to: None,
             serial: None,
             resend_at: MonotonicTime::ZERO,
             is_blocking: task.blocking_command().is_some(),
@@ -219,12 +222,11 @@ impl Requests {
         let is_forced = std::mem::replace(&mut self.forced_moves, forced_moves) != forced_moves;
 
         for number in self.open.keys().copied().collect::<Vec<_>>() {
-            let previous_home = self.open[&number].home;
             self.schedule(number, cx.store, cx.replica);
 
             let request = &self.open[&number];
             let may_run_twice =
-                is_forced && request.serial.is_some() && request.home != previous_home;
+                is_forced && request.sent_to.is_some_and(|home| home != request.home);
             if may_run_twice && self.timed.contains(&number) {
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
                 cx.out.push(Effect::Answer(number, Outcome::Unknown));
@@ -483,6 +485,7 @@ impl Requests {
             self.preview_bytes += request.previews.bytes();
         }
 
+        request.sent_to = Some(home);
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;
             self.sent.insert(self.last_serial, number);

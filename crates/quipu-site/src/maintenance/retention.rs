@@ -175,13 +175,19 @@ fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> boo
 
 #[cfg(test)]
 mod tests {
+    use quipu_crdt::ReplicaId;
+    use quipu_store::Store;
+
     use super::*;
     use crate::testing::TestSite;
-    use crate::{Input, Wal};
+    use crate::{Input, Settings, Wal};
 
     /// Returns a site with a full disk, and a snapshot that covers this many frames which tokyo lacks.
     fn full_site(frames: usize) -> TestSite {
-        let mut paris = TestSite::new("paris");
+        fill_disk(TestSite::new("paris"), frames)
+    }
+
+    fn fill_disk(mut paris: TestSite, frames: usize) -> TestSite {
         paris.add_member("tokyo");
         paris.wal.free_space = Some(0);
         for _ in 0..frames {
@@ -213,9 +219,13 @@ mod tests {
             (TOMBSTONES - 1, "oslo", true),
             (TOMBSTONES, crate::ON_SHARED_LOG, true),
         ] {
-            let mut paris = full_site(500);
+            let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
+            let settings = Settings {
+                format,
+                ..Settings::new("paris")
+            };
+            let mut paris = fill_disk(TestSite::open(store, settings, 7), 500);
             paris.store.write_reserved(b"oslo", address.as_bytes());
-            paris.store.upgrade_format(format);
             assert_eq!(paris.store.format(), format);
             assert_eq!(retains(&mut paris, 0), is_retained, "{format}, {address}");
         }
