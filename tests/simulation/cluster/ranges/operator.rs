@@ -9,7 +9,7 @@ use crate::faults::Fault;
 const MAX_OUTAGE: u64 = 4000;
 
 /// The time after which the operator abandons a move.
-const PATIENCE: u64 = 10_000;
+const MOVE_TIMEOUT: u64 = 10_000;
 
 /// A move whose source has not been told to release the range yet.
 pub(super) struct Move {
@@ -64,7 +64,7 @@ impl Ranges<'_> {
     }
 
     fn begin_moves(&mut self, ranges: impl IntoIterator<Item = u16>, from: usize, to: usize) {
-        let deadline = self.now() + PATIENCE;
+        let deadline = self.now() + MOVE_TIMEOUT;
         for range in ranges {
             self.first()
                 .trace(|| format!("range {range} should move from s{from} to s{to}"));

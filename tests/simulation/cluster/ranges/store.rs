@@ -17,7 +17,7 @@ pub(super) struct LayoutStore {
     pub(super) muted_until: u64,
 }
 
-/// What happens to a request.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Answered,

@@ -132,6 +132,7 @@ pub(super) async fn close(
     let range = shard.range();
     if let Some(tasks) = tasks {
         tasks.abort();
+        // The tasks must be dropped before their shard. The expected result is their cancellation.
         let _ = tasks.await;
     }
     let mut server = shard.server().borrow_mut();
