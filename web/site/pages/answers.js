@@ -20,6 +20,7 @@ import { countViewers, mergeInAnyOrder } from "./figures.js";
  * @property {(show: (words: string) => void) => Promise<void>} figure
  * @property {string[]} tasks
  * @property {string[]} lessons
+ * @property {string} [recipe] the section of the manual's page "Counting" that builds the answer
  */
 
 const SEEDS = 100;
@@ -65,7 +66,7 @@ export const QUESTIONS = [
       const [swap, counter] = [await timeOfAdd("cas"), await timeOfAdd("gossip")];
       show(`With one shared number, ${shared} of ${SEEDS} tests lost likes just now. With one number per server, ${own} did. With servers 100 ms apart, a like took ${swap} ms by compare-and-swap in one store, and ${counter} ms in a G-Counter.`);
     },
-    tasks: ["one-per-node", "heavy-load"], lessons: ["g-counter"],
+    tasks: ["one-per-node", "heavy-load"], lessons: ["g-counter"], recipe: "likes",
   },
   {
     id: "crdt",
@@ -111,7 +112,7 @@ export const QUESTIONS = [
       };
       show(`With 80 ms between two servers, a read at the first one showed the like after ${seen(0)} ms just now, and a read at the second one after ${seen(1)} ms.`);
     },
-    tasks: ["tick-only", "stale-reads"], lessons: ["read-your-writes"],
+    tasks: ["tick-only", "stale-reads"], lessons: ["read-your-writes"], recipe: "likes",
   },
   {
     id: "viewers",
@@ -128,7 +129,7 @@ export const QUESTIONS = [
       const error = Math.abs(estimate / seen - 1) * 100;
       show(`This page has counted ${(seen / 1e6).toFixed(0)} million distinct viewers in 2 kB. The estimate is ${(estimate / 1e6).toFixed(1)} million, which is ${error.toFixed(1)} % off.`);
     }),
-    tasks: [], lessons: ["unique-viewers", "total-views"],
+    tasks: [], lessons: ["unique-viewers", "total-views"], recipe: "views",
   },
   {
     id: "pn-counter",
@@ -144,7 +145,7 @@ export const QUESTIONS = [
       const [single, pair] = await failures("pn-counter", "gossip");
       show(`With one count per server, ${single} of ${SEEDS} tests ended with a wrong value just now. With two, ${pair} did.`);
     },
-    tasks: ["pn-counter", "half-merged"], lessons: ["pn-counter", "stock"],
+    tasks: ["pn-counter", "half-merged"], lessons: ["pn-counter", "stock"], recipe: "checkout",
   },
   {
     id: "lock",
@@ -161,6 +162,6 @@ export const QUESTIONS = [
       const [lock, swap, counter] = times;
       show(`With servers 100 ms apart, an add took ${lock} ms with a lock just now, ${swap} ms with compare-and-swap, and ${counter} ms with a CRDT.`);
     },
-    tasks: ["locks", "compare-and-swap"], lessons: ["fences", "stock"],
+    tasks: ["locks", "compare-and-swap"], lessons: ["fences", "stock"], recipe: "global-limit",
   },
 ];

@@ -20,7 +20,7 @@ function watch(name) {
 }
 
 /** @param {import("./answers.js").Question} question */
-function answer({ short, choices, more = [], figure, tasks, lessons }) {
+function answer({ short, choices, more = [], figure, tasks, lessons, recipe }) {
   const result = h("p", { class: "figure", "aria-live": "polite", "aria-busy": "true" }, "Measuring …");
   const words = (/** @type {string} */ text) => result.replaceChildren(text);
   figure(words).catch((error) => words(`This could not be measured: ${error.message}`)).finally(() => result.removeAttribute("aria-busy"));
@@ -30,6 +30,8 @@ function answer({ short, choices, more = [], figure, tasks, lessons }) {
     more.map(([question, text]) => [h("h3", {}, question), h("p", {}, text)]),
     tasks.length > 0 && watch(tasks[0]),
     tasks.length > 0 && h("p", {}, "Write it yourself: ", tasks.map((name, index) => [index > 0 && ", ", h("a", { href: taskAddress(name) }, known(name).title)]), "."),
+    // The course is one file that works offline, so the manual has no URL that it could link to.
+    recipe !== undefined && h("p", {}, "Build it on Quipu's server: the manual has a tested program, in ", h("code", {}, `docs/server/counting.md#${recipe}`), "."),
     lessonLinks(lessons));
 }
 
