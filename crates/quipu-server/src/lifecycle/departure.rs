@@ -60,7 +60,15 @@ async fn run(shard: &ShardHandle, kind: DepartureKind) -> Result<Result<(), Obst
     let mut departure = shard.drive(|host, cx| Departure::begin(kind, host, cx))?;
     loop {
         prefer_successors(shard);
-        match shard.drive(|host, cx| departure.poll(host, cx))? {
+        let step = shard.drive(|host, cx| departure.poll(host, cx))?;
+        // The process may end before the next tick would log the new leader.
+        shard.with(|shard, global| {
+            shard
+                .election
+                .update(&shard.host.site, global, &shard.logger);
+        })?;
+
+        match step {
             DepartureStep::Wait => sleep(POLL_INTERVAL).await,
             DepartureStep::Continue => yield_now().await,
             DepartureStep::Drained => send_replies(shard, kind).await?,

@@ -81,7 +81,7 @@ impl ElectionWatch {
     }
 
     /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.
-    pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
+    pub(crate) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
         let status = site.election();
         // A site that reaches the leader only through another site may not know its term.
         let direct = status.as_ref().filter(|status| !status.is_relayed);
