@@ -263,6 +263,30 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
 }
 
 #[test]
+fn the_user_of_the_manual_can_check_everything_and_change_nothing() {
+    let manual = include_str!("../../docs/server/monitoring.md");
+    let rules = manual
+        .split('`')
+        .find(|part| part.starts_with("+info"))
+        .unwrap();
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[(&format!("ACL SETUSER monitor on >pass {rules}"), "+OK")]);
+
+    let (code, findings) = doctor(&site, "--user monitor --requirepass pass");
+    assert_eq!(code, 0, "{findings:?}");
+
+    client.expect(&[("AUTH monitor pass", "+OK")]);
+    for line in [
+        "QUIPU.CONSISTENCY * LOCAL",
+        "QUIPU.RACES RESET",
+        "QUIPU.RECLAIM",
+    ] {
+        assert!(client.call(line).starts_with("-NOPERM"), "{line}");
+    }
+}
+
+#[test]
 fn the_doctor_logs_in_and_reports_checks_that_it_has_no_permission_for() {
     let site = Site::start("paris", "--fsync no");
     site.client()

@@ -3,9 +3,21 @@
 use quipu_store::category::{self, Categories};
 use quipu_store::{CommandSpec, flag};
 
+/// The *queries*: read-only forms of commands that can also write. Rules name them like subcommands. Each has the first
+/// argument that selects it, or `None` for the call without arguments.
+const QUERIES: [(&str, Option<&str>); 5] = [
+    ("quipu.consistency|list", None),
+    ("quipu.home|list", None),
+    ("quipu.races|list", None),
+    ("quipu.stock|show", Some("show")),
+    ("quipu.window|count", Some("count")),
+];
+
 /// All commands and subcommands, sorted by name. Permissions refer to a command by its index here.
 ///
-/// It includes the commands of Redis 7.0 that Quipu lacks (`commands.txt`), so that existing ACL files load.
+/// It includes the commands of Redis and Valkey that Quipu lacks (`commands.txt`), so that existing ACL files load. Those
+/// that are newer than Redis 7.0 have no category there. Stored rules then name them only if the operator did, and stay
+/// readable for earlier releases.
 pub(crate) struct Catalog {
     entries: Vec<CatalogEntry>,
     /// The index of each implemented command, by its id.
@@ -16,8 +28,10 @@ pub(crate) struct Catalog {
 pub(super) struct CatalogEntry {
     pub(super) name: &'static str,
     categories: Categories,
-    /// `None` if the command is not implemented.
+    /// `None` for a query, and if the command is not implemented.
     spec: Option<&'static CommandSpec>,
+    /// True for one of the [`QUERIES`].
+    pub(super) is_query: bool,
 }
 
 impl CatalogEntry {
@@ -27,9 +41,33 @@ impl CatalogEntry {
         let categories = categories.split(' ').filter_map(category::find).sum();
         Self {
             name,
-            categories: category::with_speed(categories),
+            categories: if categories == 0 {
+                0
+            } else {
+                category::with_speed(categories)
+            },
             spec: None,
+            is_query: false,
         }
+    }
+
+    /// Returns the query of this command, if it has one. It has the command's categories, with `read` for `write`.
+    fn query(&self) -> Option<Self> {
+        const WRITE: Categories = category::named(&["write"]);
+        const READ: Categories = category::named(&["read"]);
+
+        let (name, _) = query_of(self.name)?;
+        let read = if self.categories & WRITE == 0 {
+            0
+        } else {
+            READ
+        };
+        Some(Self {
+            name,
+            categories: (self.categories & !WRITE) | read,
+            spec: None,
+            is_query: true,
+        })
     }
 
     pub(super) fn is_container(&self) -> bool {
@@ -44,10 +82,13 @@ impl Catalog {
             name: spec.name,
             categories: spec.categories,
             spec: Some(spec),
+            is_query: false,
         };
         let mut entries: Vec<_> = specs.map(entry).collect();
         let implemented = entries.len();
 
+        let queries: Vec<_> = entries.iter().filter_map(CatalogEntry::query).collect();
+        entries.extend(queries);
         let missing = include_str!("commands.txt").lines();
         entries.extend(missing.map(CatalogEntry::parse));
         entries.sort_by_key(|entry| entry.name);
@@ -101,7 +142,7 @@ impl Catalog {
             .ok()
     }
 
-    /// Returns the index of a call's command, or that of its subcommand if `spec` is a container.
+    /// Returns the index of a call's command, or that of its subcommand or query.
     pub(super) fn index_of_call(&self, spec: &CommandSpec, call: &[&[u8]]) -> usize {
         if spec.has(flag::CONTAINER)
             && let Some(name) = call.get(1)
@@ -109,27 +150,41 @@ impl Catalog {
         {
             return subcommand;
         }
+        if let Some((name, selecting)) = query_of(spec.name)
+            && match (call.get(1), selecting) {
+                (Some(first), Some(selecting)) => first.eq_ignore_ascii_case(selecting.as_bytes()),
+                (first, selecting) => first.is_none() && selecting.is_none(),
+            }
+            && let Some(query) = self.index_of(name.as_bytes())
+        {
+            return query;
+        }
         self.indexes[spec.id]
     }
 
-    /// Returns the indexes of a command and of its subcommands.
+    /// Returns the indexes of a command, its subcommands and its query.
     pub(super) fn family(&self, index: usize) -> impl Iterator<Item = usize> {
-        let container = &self.entries[index];
-        let is_member = |at: &usize| {
-            self.entries[*at]
-                .name
-                .strip_prefix(container.name)
-                .is_some_and(|rest| rest.starts_with('|'))
-        };
+        let command = self.entries[index].name;
 
-        // The entries are sorted, so subcommands follow their container.
-        let end = if container.is_container() {
-            self.entries.len()
-        } else {
-            0
-        };
-        std::iter::once(index).chain((index + 1..end).filter(is_member))
+        // The entries are sorted, so the names that begin with the command's follow it.
+        let members = (index + 1..self.entries.len())
+            .take_while(move |at| self.entries[*at].name.starts_with(command))
+            .filter(move |at| belongs_to(self.entries[*at].name, command));
+        std::iter::once(index).chain(members)
     }
+}
+
+/// Returns the entry of [`QUERIES`] for a command.
+fn query_of(command: &str) -> Option<(&'static str, Option<&'static str>)> {
+    QUERIES
+        .into_iter()
+        .find(|(name, _)| belongs_to(name, command))
+}
+
+/// Returns true if a name has the form `command|...`.
+fn belongs_to(name: &str, command: &str) -> bool {
+    name.strip_prefix(command)
+        .is_some_and(|rest| rest.starts_with('|'))
 }
 
 #[cfg(test)]

@@ -376,6 +376,41 @@ mod tests {
     }
 
     #[test]
+    fn reading_and_writing_have_separate_permissions() {
+        let stock = ["QUIPU.STOCK show k", "QUIPU.STOCK ADD k 1"];
+        let window = ["QUIPU.WINDOW COUNT k", "QUIPU.WINDOW ADD k 1"];
+        let modes = ["QUIPU.CONSISTENCY", "QUIPU.CONSISTENCY list LOCAL"];
+        let races = ["QUIPU.RACES", "QUIPU.RACES RESET"];
+
+        for (rules, lines, expected) in [
+            ("%R~* +@read", stock, [true, false]),
+            ("%R~* +@all", window, [true, false]),
+            ("~* +@all -@write", window, [true, false]),
+            ("~* +@write", stock, [true, true]),
+            ("~* +quipu.stock", stock, [true, true]),
+            ("~* +quipu.stock|add", stock, [false, true]),
+            ("~* +@read -quipu.stock", stock, [false, false]),
+            ("%R~other +@read", stock, [false, false]),
+            ("+quipu.consistency|list", modes, [true, false]),
+            ("+@all -@admin", modes, [false, false]),
+            ("+quipu.races|list", races, [true, false]),
+        ] {
+            let given = guard(&rules.split(' ').collect::<Vec<_>>());
+            let stored = given.users.get("ada").unwrap().to_rules();
+            let reloaded = guard(&stored.split(' ').collect::<Vec<_>>());
+
+            for guard in [given, reloaded] {
+                let allowed = lines.map(|line| {
+                    let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+                    let spec = catalog().find(&call).unwrap();
+                    guard.users.denial("ada", spec, &call).is_none()
+                });
+                assert_eq!(allowed, expected, "{rules}, stored as {stored}");
+            }
+        }
+    }
+
+    #[test]
     fn forwarded_scripts_sort_by_pattern_only_with_access_to_all_keys() {
         let limited = guard(&["+@all", "~app:*"]);
         let reader = guard(&["+@all", "~app:*", "%R~*"]);

@@ -12,7 +12,26 @@ use super::Catalog;
 use super::error::RuleError;
 
 /// The bit that stands for commands of later releases: the last of a [`CommandSet`]. Only `+@all` sets it.
-const FUTURE: usize = 511;
+const FUTURE: usize = WORDS * 64 - 1;
+
+/// The size of a [`CommandSet`].
+const WORDS: usize = 10;
+
+/// The categories of the modules that come with Redis 8, and the prefixes of their commands. Quipu has no modules, so a
+/// rule for one has no effect.
+const MODULE_CATEGORIES: [&str; 8] = [
+    "@bloom",
+    "@cms",
+    "@cuckoo",
+    "@json",
+    "@search",
+    "@tdigest",
+    "@timeseries",
+    "@topk",
+];
+const MODULE_PREFIXES: [&str; 8] = [
+    "bf.", "cms.", "cf.", "json.", "ft.", "tdigest.", "ts.", "topk.",
+];
 
 /// The permissions for a key, as bits.
 const READ: u8 = 1;
@@ -20,31 +39,41 @@ const WRITE: u8 = 2;
 
 /// A set of commands, as bits for their indexes in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct CommandSet([u64; 8]);
+struct CommandSet([u64; WORDS]);
 
 impl CommandSet {
-    const NONE: Self = Self([0; 8]);
-    const ALL: Self = Self([u64::MAX; 8]);
+    const NONE: Self = Self([0; WORDS]);
+    const ALL: Self = Self([u64::MAX; WORDS]);
 
     const fn has(&self, index: usize) -> bool {
         self.0[index / 64] >> (index % 64) & 1 > 0
     }
 
-    /// Adds or removes a command with its subcommands.
-    fn set(&mut self, catalog: &Catalog, command: usize, is_allowed: bool) {
-        for index in catalog.family(command) {
-            let bit = 1 << (index % 64);
-            if is_allowed {
-                self.0[index / 64] |= bit;
-            } else {
-                self.0[index / 64] &= !bit;
-            }
+    const fn set_one(&mut self, index: usize, is_allowed: bool) {
+        let bit = 1 << (index % 64);
+        if is_allowed {
+            self.0[index / 64] |= bit;
+        } else {
+            self.0[index / 64] &= !bit;
         }
     }
 
+    /// Adds or removes a command with its subcommands and its query.
+    fn set(&mut self, catalog: &Catalog, command: usize, is_allowed: bool) {
+        for index in catalog.family(command) {
+            self.set_one(index, is_allowed);
+        }
+    }
+
+    /// Adds or removes the commands of a category. A query is added with its command, but removed only with one of its
+    /// own categories: `-@write` leaves `QUIPU.STOCK SHOW`.
     fn set_category(&mut self, catalog: &Catalog, category: Categories, is_allowed: bool) {
-        for index in catalog.indexes_in(category) {
-            self.set(catalog, index, is_allowed);
+        for command in catalog.indexes_in(category) {
+            for index in catalog.family(command) {
+                if is_allowed || index == command || !catalog.entries()[index].is_query {
+                    self.set_one(index, is_allowed);
+                }
+            }
         }
     }
 
@@ -97,8 +126,13 @@ impl Attempt<'_> {
             .accesses(&self.call[1..])
             .filter(|(_, access)| access & NOT_KEY == 0);
 
+        let write = if self.spec.only_reads(&self.call[1..]) {
+            0
+        } else {
+            WRITE
+        };
         keys.map(move |(at, access)| {
-            let permissions = needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE);
+            let permissions = needs(access, EXPOSES, READ) | needs(access, CHANGES, write);
             (at + 1, permissions)
         })
     }
@@ -262,6 +296,10 @@ impl Selector {
         name: &str,
         is_allowed: bool,
     ) -> Result<(), RuleError> {
+        if is_of_module(name) {
+            return Ok(());
+        }
+
         if let Some(name) = name.strip_prefix('@') {
             let category = category::find(name).ok_or(RuleError::UnknownName)?;
             self.commands.set_category(catalog, category, is_allowed);
@@ -411,6 +449,15 @@ impl Selector {
     }
 }
 
+/// Returns true for the name of a module's command or category.
+fn is_of_module(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    MODULE_CATEGORIES.contains(&name.as_str())
+        || MODULE_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+}
+
 fn check_pattern(pattern: &str) -> Result<(), RuleError> {
     let is_valid = !pattern.contains(|c: char| c.is_ascii_whitespace() || c == '\0');
     if is_valid {
@@ -423,7 +470,12 @@ fn check_pattern(pattern: &str) -> Result<(), RuleError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::commands::find;
+    use crate::client::commands::{catalog, find};
+
+    #[test]
+    fn every_command_has_a_bit() {
+        assert!(catalog().entries().len() <= FUTURE);
+    }
 
     #[test]
     fn keys_are_read_or_written() {
@@ -439,6 +491,8 @@ mod tests {
             ("MEMORY USAGE k", &[(2, 0)]),
             ("WATCH k l", &[(1, 0), (2, 0)]),
             ("QUIPU.HOME k paris", &[]),
+            ("QUIPU.STOCK SHOW k", &[(2, READ)]),
+            ("QUIPU.STOCK ADD k 1", &[(2, READ | WRITE)]),
             ("PING k", &[]),
         ] {
             let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();

@@ -317,6 +317,12 @@ mod tests {
                 "off resetchannels +@all -client +client|id",
             ),
             ("+@all -client|kill", "off resetchannels +@all -client|kill"),
+            ("+@all -commandlog", "off resetchannels +@all -commandlog"),
+            (
+                "+client|capa +@json +FT.SEARCH",
+                "off resetchannels -@all +client|capa",
+            ),
+            ("+client|setinfo -@connection", "off resetchannels -@all"),
             ("+memory|doctor +memory", "off resetchannels -@all +memory"),
             ("+acl +select|0", "off resetchannels -@all +acl +select|0"),
             ("+select|0 -@connection", "off resetchannels -@all"),
