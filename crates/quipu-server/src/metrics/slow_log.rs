@@ -54,8 +54,8 @@ impl SlowLog {
         self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK_THRESHOLD)
     }
 
-    /// Records a command if it was slow. `address` and `name` are those of its client. The arguments from the index
-    /// `secrets` on are redacted. `now` is the wall clock in milliseconds.
+    /// Records a command if it was slow. `address` and `name` are those of its client. `is_secret` selects the
+    /// positions to redact. `now` is the wall clock in milliseconds.
     pub(crate) fn record(
         &mut self,
         took: Duration,
@@ -63,7 +63,7 @@ impl SlowLog {
         address: &str,
         name: &[u8],
         args: &[&[u8]],
-        secrets: usize,
+        is_secret: impl Fn(usize) -> bool,
     ) {
         let micros = took.as_micros();
         if !u128::try_from(self.settings.slower_than).is_ok_and(|threshold| micros >= threshold) {
@@ -74,7 +74,7 @@ impl SlowLog {
             id: self.next,
             seconds: now / 1000,
             micros,
-            args: shortened(args, secrets),
+            args: shortened(args, is_secret),
             address: address.to_owned(),
             client: name.to_vec(),
         });
@@ -106,8 +106,8 @@ impl SlowLog {
     }
 }
 
-/// Returns the arguments as they are kept: limited in number and length, and redacted from `secrets` on.
-fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
+/// Returns the arguments as they are kept: limited in number and length, and without secrets.
+fn shortened(args: &[&[u8]], is_secret: impl Fn(usize) -> bool) -> Vec<Vec<u8>> {
     let shown = if args.len() > MAX_ARGS {
         MAX_ARGS - 1
     } else {
@@ -121,10 +121,10 @@ fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
     };
 
     let shown_arg = |(at, arg)| {
-        if at < secrets {
-            short(arg)
-        } else {
+        if is_secret(at) {
             b"(redacted)".to_vec()
+        } else {
+            short(arg)
         }
     };
     let mut short: Vec<_> = args[..shown].iter().enumerate().map(shown_arg).collect();

@@ -28,15 +28,14 @@ impl Monitors {
     }
 
     /// Sends a command to all monitors, and removes those that are gone or whose queue is full. `source` is the address
-    /// of the command's client, or `lua`. `now` is in milliseconds. The arguments from the position `secrets` on are
-    /// redacted.
+    /// of the command's client, or `lua`. `now` is in milliseconds. `is_secret` selects the positions to redact.
     pub(crate) fn show(
         &mut self,
         now: u64,
         database: usize,
         source: &str,
         args: &[&[u8]],
-        secrets: usize,
+        is_secret: impl Fn(usize) -> bool,
     ) {
         if self.0.is_empty() {
             return;
@@ -49,7 +48,7 @@ impl Monitors {
         );
 
         for (at, arg) in args.iter().enumerate() {
-            let arg = if at >= secrets {
+            let arg = if is_secret(at) {
                 "(redacted)".into()
             } else {
                 escape(arg)

@@ -71,8 +71,8 @@ pub struct CommandSpec {
     undo: Option<fn(Args<'_>) -> &'static str>,
     /// Returns the name of the command that only removes what a call moves out of its first key.
     source_removal: Option<fn(Args<'_>) -> &'static str>,
-    /// The position and the keyword after which the arguments may be passwords.
-    secrets: Option<(usize, &'static str)>,
+    /// Returns true if the argument that follows these ones may be a password.
+    precedes_secret: Option<ArgsPredicate>,
 }
 
 /// A predicate on the arguments of a call.
@@ -175,7 +175,7 @@ impl CommandSpec {
             hands_out: None,
             undo: None,
             source_removal: None,
-            secrets: None,
+            precedes_secret: None,
         }
     }
 
@@ -349,10 +349,10 @@ impl CommandSpec {
         Self { routing, ..self }
     }
 
-    /// Hides the arguments after a keyword at this position from `MONITOR` and the slow log.
-    pub const fn secrets_after(self, at: usize, keyword: &'static str) -> Self {
+    /// Hides an argument from `MONITOR` and the slow log if `test` is true for the arguments before it.
+    pub const fn secrets_after(self, test: ArgsPredicate) -> Self {
         Self {
-            secrets: Some((at, keyword)),
+            precedes_secret: Some(test),
             ..self
         }
     }
@@ -643,12 +643,10 @@ impl CommandSpec {
         self.has(flag::BEGINS_BATCH) && args.len() > 1
     }
 
-    /// Returns the position in a call from which the arguments may be passwords, or the call's length if none is.
-    pub fn secrets_from(&self, call: &[&[u8]]) -> usize {
-        match self.secrets {
-            Some((at, keyword)) if call.get(at).is_some_and(|arg| is(arg, keyword)) => at + 1,
-            _ => call.len(),
-        }
+    /// Returns true if the word at a position of a call may be a password.
+    pub fn is_secret(&self, call: &[&[u8]], at: usize) -> bool {
+        self.precedes_secret
+            .is_some_and(|test| call.get(1..at).is_some_and(test))
     }
 }
 

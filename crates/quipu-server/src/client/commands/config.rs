@@ -6,7 +6,7 @@ use crate::client::session::Session;
 use crate::metrics::counters::Counters;
 use crate::server::Server;
 use crate::settings::running::{self, read, write};
-use crate::settings::{SettingError, directives, file};
+use crate::settings::{self, Privacy, SettingError, directives, file};
 
 /// The reason why `CONFIG SET` changes nothing. The texts are those of Redis.
 #[derive(Debug, thiserror::Error)]
@@ -154,4 +154,14 @@ pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
         server.record_user_lines(users);
     }
     OK
+}
+
+/// Returns true if the next argument of `CONFIG SET` is the value of a private setting. An unknown name counts as
+/// private, because it may be a misspelled `requirepass`.
+pub(super) fn precedes_secret(args: &[&[u8]]) -> bool {
+    let is_private = |name: &&[u8]| {
+        let setting = settings::find(&String::from_utf8_lossy(name).to_ascii_lowercase());
+        setting.is_none_or(|setting| setting.privacy != Privacy::Public)
+    };
+    args.len().is_multiple_of(2) && args.last().is_some_and(is_private)
 }

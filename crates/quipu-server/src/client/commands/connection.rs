@@ -23,6 +23,11 @@ pub(super) fn ping(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
     }
 }
 
+/// Returns true if the next argument of `HELLO` is the user or the password of its option `AUTH`.
+pub(super) fn precedes_login(args: &[&[u8]]) -> bool {
+    args.iter().rev().take(2).any(|arg| is(arg, "auth"))
+}
+
 pub(super) fn echo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     // The argument can be too large to copy.
     session.out().bulk(args[0]);

@@ -185,8 +185,8 @@ const PUB_SUB: &[(Spec, Run)] = &[
 const CONNECTIONS: &[(Spec, Run)] = &[
     (PING, OnServer(connection::ping)),
     (ECHO, OnServer(connection::echo)),
-    (Spec::new("hello", -1, SESSION | NO_AUTH).secrets_after(2, "auth").doc("[protocol [AUTH user password] [SETNAME name]]", "Chooses the protocol"), OnServer(connection::hello)),
-    (Spec::new("auth", -2, SESSION | NO_AUTH).secrets_after(0, "auth").doc("[user] password", "Logs in"), OnServer(connection::auth)),
+    (Spec::new("hello", -1, SESSION | NO_AUTH).secrets_after(connection::precedes_login).doc("[protocol [AUTH user password] [SETNAME name]]", "Chooses the protocol"), OnServer(connection::hello)),
+    (Spec::new("auth", -2, SESSION | NO_AUTH).secrets_after(|_| true).doc("[user] password", "Logs in"), OnServer(connection::auth)),
     (SELECT, InRange(connection::select)),
     (Spec::new("reset", 1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Clears the connection's state"), OnServer(connection::reset)),
     (Spec::new("quit", -1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Disconnects"), OnServer(connection::quit)),
@@ -205,10 +205,10 @@ const CONNECTIONS: &[(Spec, Run)] = &[
         .doc("address | (ID id | TYPE type | USER user | ADDR address | LADDR address | MAXAGE seconds | SKIPME YES|NO)...", "Disconnects clients"), OnServer(client::kill)),
     (Spec::new("client|list", -2, OPERATOR | CLIENT).doc("[TYPE type] [ID id...]", "Describes all clients"), OnServer(client::list)),
     (Spec::new("client|no-evict", 3, OPERATOR | CLIENT).doc("ON|OFF", "Protects from client eviction"), OnServer(client::no_evict)),
-    (Spec::new("client|no-touch", 3, ANY_STATE | KEEPS_CACHING).only_in(&["read"]).doc("ON|OFF", "Hides uses of keys from eviction"), OnServer(client::no_touch)),
+    (Spec::new("client|no-touch", 3, ANY_STATE | KEEPS_CACHING).doc("ON|OFF", "Hides uses of keys from eviction"), OnServer(client::no_touch)),
     (Spec::new("client|pause", -3, OPERATOR | CLIENT).doc("ms [WRITE|ALL]", "Holds this site's clients"), OnServer(client::pause)),
     (Spec::new("client|reply", 3, CLIENT | NO_REPLY).doc("ON|OFF|SKIP", "Switches replies"), OnServer(client::reply)),
-    (Spec::new("client|setinfo", 4, ANY_STATE | KEEPS_CACHING).only_in(&["read"]).doc("LIB-NAME|LIB-VER value", "Names the client library"), OnServer(client::setinfo)),
+    (Spec::new("client|setinfo", 4, ANY_STATE | KEEPS_CACHING).doc("LIB-NAME|LIB-VER value", "Names the client library"), OnServer(client::setinfo)),
     (Spec::new("client|setname", 3, CLIENT).doc("name", "Sets the name"), OnServer(client::setname)),
     (Spec::new("client|tracking", -3, CLIENT)
         .doc("ON|OFF [REDIRECT id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", "Switches invalidations"), OnServer(tracking::tracking)),
@@ -230,7 +230,7 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("acl|load", 2, OPERATOR | CONTROL).routing(All).doc("", "Reads the ACL file"), InRange(acl::load)),
     (Spec::new("acl|log", -2, OPERATOR | CONTROL).doc("[count|RESET]", "Lists recent denials"), OnServer(acl::log)),
     (Spec::new("acl|save", 2, OPERATOR | CONTROL).doc("", "Writes the ACL file"), InRange(acl::save)),
-    (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).routing(All).secrets_after(1, "setuser").doc("user [rule]...", "Adds or changes a user"), InRange(acl::setuser)),
+    (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).routing(All).secrets_after(|args| !args.is_empty()).doc("user [rule]...", "Adds or changes a user"), InRange(acl::setuser)),
     (Spec::new("acl|users", 2, OPERATOR | CONTROL).doc("", "Lists the users"), OnServer(acl::users)),
     (Spec::new("acl|whoami", 2, CONTROL).doc("", "Names this client's user"), OnServer(acl::whoami)),
     (Spec::help("acl|help"), OnServer(|_, session, _| help("acl", session))),
@@ -247,7 +247,7 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("config|get", -3, OPERATOR | CONTROL).doc("pattern...", "Reads settings"), OnServer(config::get)),
     (Spec::new("config|resetstat", 2, OPERATOR | CONTROL).routing(All).doc("", "Resets the metrics"), InRange(config::resetstat)),
     (Spec::new("config|rewrite", 2, OPERATOR | CONTROL).doc("", "Saves the settings"), OnServer(config::rewrite)),
-    (Spec::new("config|set", -4, OPERATOR | CONTROL).routing(All).doc("(name value)...", "Changes settings"), OnServer(config::set)),
+    (Spec::new("config|set", -4, OPERATOR | CONTROL).routing(All).secrets_after(config::precedes_secret).doc("(name value)...", "Changes settings"), OnServer(config::set)),
     (Spec::help("config|help"), OnServer(|_, session, _| help("config", session))),
     (Spec::new("info", -1, ANY_STATE).also_in(&["dangerous"]).doc("[section]...", "Shows state and metrics"), OnServer(connection::info)),
     (Spec::container("latency").doc("", "The latency monitor"), OnServer(no_handler)),
@@ -400,14 +400,21 @@ mod tests {
 
     #[test]
     fn passwords_are_secret() {
-        for (line, first) in [
-            ("AUTH sesame", 1),
-            ("hello 3 AUTH default sesame", 3),
-            ("ACL SETUSER ann >sesame", 2),
-            ("get auth", 2),
+        for (line, secrets) in [
+            ("AUTH sesame", &[1][..]),
+            ("hello 3 AUTH default sesame", &[3, 4]),
+            ("hello 3 SETNAME web AUTH default sesame", &[5, 6]),
+            ("ACL SETUSER ann >sesame", &[2, 3]),
+            ("CONFIG SET maxmemory 1 MasterAuth sesame timeout 0", &[5]),
+            ("CONFIG SET requirpass sesame", &[3]),
+            ("get auth", &[]),
         ] {
             let call = call(line);
-            assert_eq!(find(&call).unwrap().secrets_from(&call), first, "{line}");
+            let spec = find(&call).unwrap();
+            let found: Vec<_> = (0..call.len())
+                .filter(|at| spec.is_secret(&call, *at))
+                .collect();
+            assert_eq!(found, secrets, "{line}");
         }
     }
 

@@ -70,7 +70,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
         session.database(),
         &session.client().address,
         &[b"exec"],
-        1,
+        |_| false,
     );
 
     session.end_transaction(&mut server.shards);

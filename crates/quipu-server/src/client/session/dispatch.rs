@@ -325,25 +325,20 @@ impl Session {
             let Client {
                 address, profile, ..
             } = &*self.client;
-            server.slow_log.record(
-                elapsed,
-                now,
-                address,
-                &profile.name.borrow(),
-                args,
-                command.secrets_from(args),
-            );
+            server
+                .slow_log
+                .record(elapsed, now, address, &profile.name.borrow(), args, |at| {
+                    command.is_secret(args, at)
+                });
         }
     }
 
     pub(super) fn show_to_monitors(&self, server: &mut Server, now: u64, call: Routed<'_>) {
         let Routed { command, args, .. } = call;
-        server.monitors.show(
-            now,
-            self.database,
-            &self.client.address,
-            args,
-            command.secrets_from(args),
-        );
+        server
+            .monitors
+            .show(now, self.database, &self.client.address, args, |at| {
+                command.is_secret(args, at)
+            });
     }
 }

@@ -79,7 +79,7 @@ impl ScriptClient<'_> {
     fn show_to_monitors(&mut self, args: &[&[u8]]) {
         let now = self.shard.host.site.now();
         self.monitors
-            .show(now, self.database, "lua", args, args.len());
+            .show(now, self.database, "lua", args, |_| false);
     }
 }
 
