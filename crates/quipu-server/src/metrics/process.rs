@@ -1,5 +1,6 @@
 //! The memory and the CPU time of the process.
 
+use std::path::{Path, PathBuf};
 #[cfg(target_os = "macos")]
 use std::time::Duration;
 
@@ -66,30 +67,36 @@ pub(crate) fn system_memory() -> u64 {
         * 1024
 }
 
-/// Returns the memory that this process may use, in bytes: the minimum of the machine's, its cgroup's and its
+/// Returns the memory that this process may use, in bytes: the minimum of the machine's, its cgroups' and its
 /// address space. Returns 0 if the system reports none of them.
 pub(crate) fn available_memory() -> u64 {
-    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-    let groups = read("/proc/self/cgroup");
-    let own = groups
-        .lines()
-        .find_map(|line| line.strip_prefix("0::"))
-        .unwrap_or_default();
-    let files = [
-        &format!("{own}/memory.max"),
-        "memory.max",
-        "memory/memory.limit_in_bytes",
-    ];
-    let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
+    let read = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
+    let files = cgroup_limit_files(&read(Path::new("/proc/self/cgroup")));
+    let of_cgroups = files.iter().map(|file| read(file).trim().parse().ok());
 
     let others = [Some(system_memory()), getrlimit(Resource::As).current];
-    of_cgroup
-        .into_iter()
+    of_cgroups
         .chain(others)
         .flatten()
         .filter(|bytes| *bytes > 0)
         .min()
         .unwrap_or(0)
+}
+
+/// Returns the files with the memory limits of a process's cgroup and of its parents, such as a systemd slice.
+/// `memberships` is the text of `/proc/self/cgroup`, in which the line without a controller is that of cgroup v2.
+fn cgroup_limit_files(memberships: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for line in memberships.lines() {
+        let (root, group, name) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("/sys/fs/cgroup", group, "memory.max"),
+            [_, "memory", group] => ("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes"),
+            _ => continue,
+        };
+        let groups = Path::new(group.trim_start_matches('/')).ancestors();
+        files.extend(groups.map(|group| Path::new(root).join(group).join(name)));
+    }
+    files
 }
 
 /// Returns the user and system CPU time of the process in seconds, then that of this thread. Unknown times are 0.
@@ -145,4 +152,22 @@ fn cpu_time(of: &str) -> [f64; 2] {
             .unwrap_or(0)
     };
     [ticks(11), ticks(12)].map(|ticks| ticks as f64 / 100.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_parent_cgroups_count() {
+        let expected = [
+            "/sys/fs/cgroup/memory/pod/memory.limit_in_bytes",
+            "/sys/fs/cgroup/memory/memory.limit_in_bytes",
+            "/sys/fs/cgroup/db.slice/quipu.service/memory.max",
+            "/sys/fs/cgroup/db.slice/memory.max",
+            "/sys/fs/cgroup/memory.max",
+        ];
+        let files = cgroup_limit_files("5:cpu:/other\n4:memory:/pod\n0::/db.slice/quipu.service\n");
+        assert_eq!(files, expected.map(PathBuf::from));
+    }
 }
