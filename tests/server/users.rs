@@ -9,6 +9,17 @@ const KEY_DENIED: &str =
     "-NOPERM this user has no permissions to access one of the keys used as arguments";
 
 #[test]
+fn other_users_of_the_machine_cannot_read_a_new_data_directory() {
+    let site = Site::start("paris", "");
+    let data = site.dir.path().join("data");
+    let mode = |name: &str| fs::metadata(data.join(name)).unwrap().permissions().mode();
+
+    assert_eq!(mode(".") & 0o077, 0);
+    let wal = site.files().find(|name| name.starts_with("log")).unwrap();
+    assert_eq!(mode(&wal) & 0o007, 0);
+}
+
+#[test]
 fn all_sites_have_the_same_users() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);

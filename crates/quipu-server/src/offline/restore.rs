@@ -3,7 +3,7 @@
 //! A restore loads and checks all shards before it changes the first one, so a refusal changes nothing.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use quipu_crdt::NodeName;
@@ -20,6 +20,7 @@ use crate::clock;
 use crate::error::StartError;
 use crate::metrics::process::allocated;
 use crate::storage::files::Directory;
+use crate::storage::files::create_private_dir;
 use crate::storage::ranges::SKIPPED;
 use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock, save_name};
 use crate::storage::start_flags;
@@ -202,7 +203,7 @@ impl PendingRestore {
 
         for name in &self.empty_ranges {
             let dir = self.root.join(name);
-            fs::create_dir_all(&dir).map_err(unusable(&dir))?;
+            create_private_dir(&dir).map_err(unusable(&dir))?;
             File::create(dir.join(SKIPPED)).map_err(unusable(&dir))?;
             save_name(&dir, &restored.site)?;
         }

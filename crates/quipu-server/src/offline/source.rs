@@ -14,6 +14,7 @@ use super::target::check_finished;
 use crate::config::holding::parse_directory_name;
 use crate::error::StartError;
 use crate::storage::files::Directory;
+use crate::storage::files::create_private_dir;
 use crate::storage::loading::bytes_to_load;
 use crate::storage::ranges::ASSIGNED;
 use crate::storage::start_flags;
@@ -146,7 +147,7 @@ impl<'a> SourceDir<'a> {
     ) -> Result<u64, OfflineError> {
         let mut size = 0;
         for (from, to) in self.shards().iter().zip(&self.shards_in(root)) {
-            fs::create_dir_all(to).map_err(unusable(to))?;
+            create_private_dir(to).map_err(unusable(to))?;
             let [source, target] = [from, to].map(|dir| Directory(dir.clone()));
             size += data_dir::backup(&source, &target, Watermark::read(from), &mut *progress)
                 .map_err(|error| OfflineError::of_copy(error, from, to))?;

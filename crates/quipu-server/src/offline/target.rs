@@ -4,7 +4,6 @@
 //! `NAME.unfinished`, and renamed at the end. An existing one is written in place, because it may be a mount point.
 
 use std::fs::{self, File};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
@@ -13,6 +12,7 @@ use super::error::{OfflineError, unusable};
 use super::source::{is_data_file, is_range, list};
 use super::{checksums, restore};
 use crate::error::StartError;
+use crate::storage::files::create_private_dir;
 use crate::storage::ranges::DataRoot;
 
 /// The marker file. The command that writes the directory holds a lock on it.
@@ -37,12 +37,7 @@ impl TargetDir {
             path.as_mut_os_string().push(".unfinished");
         }
 
-        // Only the owner may read the directory: it has all data, and the users.
-        let created = fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&path);
-        created.map_err(unusable(&destination))?;
+        create_private_dir(&path).map_err(unusable(&destination))?;
 
         let was_interrupted = path.join(MARKER).exists();
         let is_expected = |name: &String| {

@@ -15,6 +15,7 @@ use super::table::{all, find};
 use super::values::{disk_size_warning, memory_warning, peer};
 use crate::config::network::{SharedLog, TlsRule};
 use crate::config::{Config, LegacyCredentials, SettingsFile};
+use crate::storage::files::create_private_dir;
 
 /// The settings for which a container image can set a default, in a variable such as `QUIPU_DEFAULT_PORT`. The ordinary
 /// variable would override the operator's file.
@@ -87,7 +88,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     });
 
     if dir.is_some_and(|dir| config.data == Path::new(dir)) {
-        fs::create_dir_all(&config.data).map_err(|source| LoadError::Directory {
+        create_private_dir(&config.data).map_err(|source| LoadError::Directory {
             path: config.data.clone(),
             source,
         })?;

@@ -2,7 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -11,6 +11,9 @@ use quipu_site::data_dir::{File, Files};
 
 use super::reserve::with_reserve;
 
+/// The permissions of a new file. They protect the data in a directory that the operator has created.
+const FILE_MODE: u32 = 0o640;
+
 /// A directory of the operating system. On a full disk, its writes take the [preallocated space](super::reserve).
 #[derive(Clone, Debug)]
 pub(crate) struct Directory(pub(crate) PathBuf);
@@ -18,6 +21,20 @@ pub(crate) struct Directory(pub(crate) PathBuf);
 /// An open file, and its directory. Clones share the errors of its syncs.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenFile(Arc<fs::File>, Arc<Path>);
+
+/// Creates a directory for data, and its missing parents. Only the owner can read them, because the data includes the
+/// users. Each new entry is synced, so that a power cut does not take the directory with its synced files.
+pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&path)?;
+
+    let mut parents = path.ancestors().skip(1).take(missing);
+    parents.try_for_each(|parent| fs::File::open(parent)?.sync_all())
+}
 
 impl Files for Directory {
     type File = OpenFile;
@@ -42,7 +59,11 @@ impl Files for Directory {
         // A new file does not inherit the sync errors of the old one.
         self.remove(name)?;
         let mut options = OpenOptions::new();
-        options.read(true).append(true).create_new(true);
+        options
+            .read(true)
+            .append(true)
+            .create_new(true)
+            .mode(FILE_MODE);
         let file = with_reserve(&self.0, || options.open(self.0.join(name)))?;
         Ok(OpenFile(Arc::new(file), self.0.as_path().into()))
     }

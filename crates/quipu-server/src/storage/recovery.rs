@@ -1,6 +1,6 @@
 //! Opening a data directory.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use rustix::fs::{FlockOperation, flock};
 use crate::config::{Config, PreviousSite};
 use crate::error::StartError;
 use crate::storage::disk::Disk;
-use crate::storage::files::Directory;
+use crate::storage::files::{Directory, create_private_dir};
 use crate::storage::loading::MeteredDirectory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
@@ -63,7 +63,7 @@ pub(crate) fn recover(
     incarnation: u64,
     on_read: &dyn Fn(u64),
 ) -> Result<Recovered, StartError> {
-    fs::create_dir_all(dir).map_err(unusable(dir))?;
+    create_private_dir(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
 
@@ -262,6 +262,8 @@ fn resolve_site_name(
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
