@@ -8,7 +8,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use quipu_server::migration::{Import, ImportError, Summary, import_files, parse_cluster_node};
+use quipu_server::migration::{
+    Import, ImportError, Summary, expand_path, import_files, parse_cluster_node,
+};
 use quipu_server::{Remote, RemoteErrorKind};
 
 use crate::connection::Access;
@@ -147,12 +149,12 @@ fn report_stalls(address: &str, remote: &Remote, end: &Receiver<()>, warn: fn(St
     }
 }
 
-/// Returns the size of a file, or of the files in a directory.
+/// Returns the size of a file, or of the files of a manifest. The import reports those that cannot be read.
 fn total_size(path: &Path) -> u64 {
-    let sizes =
-        fs::read_dir(path).map(|files| files.flatten().filter_map(|file| file.metadata().ok()));
-    match sizes {
-        Ok(sizes) => sizes.map(|file| file.len()).sum(),
-        Err(_) => fs::metadata(path).map_or(0, |file| file.len()),
-    }
+    let files = expand_path(path).unwrap_or_default();
+    files
+        .iter()
+        .flat_map(fs::metadata)
+        .map(|file| file.len())
+        .sum()
 }

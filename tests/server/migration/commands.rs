@@ -24,6 +24,31 @@ fn write_aof(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
 }
 
 #[test]
+fn a_compressed_file_and_a_manifest_are_imported() {
+    let site = Site::start("paris", "");
+    let dir = temp_dir();
+
+    let plain = write_aof(&dir, "a.aof", "INCRBY compressed 3");
+    assert!(Command::new("gzip").arg(&plain).status().unwrap().success());
+    let (code, output) = import(&plain.with_added_extension("gz"), &site, &[]);
+    assert_eq!(code, 0, "{output}");
+
+    write_aof(&dir, "b.1.base.aof", "SET listed 4");
+    write_aof(&dir, "b.1.incr.aof", "INCR listed");
+    let manifest = dir.path().join("b.manifest");
+    fs::write(
+        &manifest,
+        "file b.1.base.aof seq 1 type b\nfile b.1.incr.aof seq 1 type i\n",
+    )
+    .unwrap();
+    let (code, output) = import(&manifest, &site, &["--replace"]);
+    assert_eq!(code, 0, "{output}");
+
+    site.client()
+        .expect(&[("MGET compressed listed", "*[\"3\" \"5\"]")]);
+}
+
+#[test]
 fn replace_changes_only_the_keys_that_exist_at_the_end_of_the_file() {
     let site = Site::start("paris", "");
     let dir = temp_dir();

@@ -9,12 +9,16 @@ use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use flate2::read::MultiGzDecoder;
 use quipu_rdb::{Error, Input, Reader};
 
 use super::error::ImportError;
 use super::import::{Batch, Import};
 use super::summary::Summary;
 use crate::net::resp::{Request, parse};
+
+/// The first bytes of a gzip file.
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Receives the result so far, and the number of bytes that were read. It can end the import.
 type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
@@ -83,39 +87,78 @@ pub fn import_files(
 fn has_only_commands(path: &Path) -> bool {
     // A pipe can be read only once. The import reports a file that cannot be read.
     path.is_file()
-        && File::open(path).is_ok_and(|file| matches!(is_rdb(&mut Input::new(file)), Ok(false)))
+        && !is_manifest(path)
+        && open(path).is_ok_and(|mut input| matches!(is_rdb(&mut input), Ok(false)))
 }
 
-fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
+/// Opens a file or a pipe, which may be compressed with gzip.
+fn open(path: &Path) -> io::Result<Input<Box<dyn Read>>> {
+    let mut file = File::open(path)?;
+    let mut magic = Vec::new();
+    file.by_ref()
+        .take(GZIP_MAGIC.len() as u64)
+        .read_to_end(&mut magic)?;
+
+    let is_compressed = magic == GZIP_MAGIC;
+    let whole = io::Cursor::new(magic).chain(file);
+    Ok(Input::new(if is_compressed {
+        Box::new(MultiGzDecoder::new(whole))
+    } else {
+        Box::new(whole)
+    }))
+}
+
+/// Returns true if a file's name has this ending, apart from `.gz`.
+fn has_ending(path: &Path, ending: &str) -> bool {
+    let name = path.as_os_str().as_encoded_bytes();
+    name.strip_suffix(b".gz")
+        .unwrap_or(name)
+        .ends_with(ending.as_bytes())
+}
+
+fn is_manifest(path: &Path) -> bool {
+    path.extension().is_some_and(|kind| kind == "manifest")
+}
+
+fn is_rdb(input: &mut Input<impl Read>) -> Result<bool, Error> {
     Ok(input.starts_with(b"REDIS")? || input.starts_with(b"VALKEY")?)
 }
 
-/// Returns the path itself for a file, or the files in a directory's manifest, in the order of their import.
-fn expand_path(path: &Path) -> io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
+/// Returns the files of a manifest or of its directory, in the order of their import. Any other file stands for itself.
+pub fn expand_path(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let manifest = if path.is_dir() {
+        find_manifest(path)?
+    } else if is_manifest(path) {
+        path.to_path_buf()
+    } else {
         return Ok(vec![path.to_path_buf()]);
-    }
+    };
 
-    let mut manifests = fs::read_dir(path)?
+    let listed = parse_manifest(&fs::read_to_string(&manifest)?)?;
+    Ok(listed
+        .iter()
+        .map(|file| manifest.with_file_name(file))
+        .collect())
+}
+
+fn find_manifest(directory: &Path) -> io::Result<PathBuf> {
+    let mut manifests = fs::read_dir(directory)?
         .map(|file| Ok(file?.path()))
         .collect::<io::Result<Vec<_>>>()?;
-    manifests.retain(|file| file.extension().is_some_and(|kind| kind == "manifest"));
+    manifests.retain(|file| is_manifest(file));
     if manifests.len() > 1 {
         // Redis writes a manifest under this name first.
         let is_temporary = |name: &OsStr| name.as_encoded_bytes().starts_with(b"temp-");
         manifests.retain(|file| !file.file_name().is_some_and(is_temporary));
     }
 
-    let listed = match &manifests[..] {
-        [manifest] => parse_manifest(&fs::read_to_string(manifest)?)?,
-        [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
-        _ => {
-            return Err(io::Error::other(
-                "the directory has several `*.manifest` files",
-            ));
-        }
-    };
-    Ok(listed.iter().map(|file| path.join(file)).collect())
+    match &manifests[..] {
+        [manifest] => Ok(manifest.clone()),
+        [] => Err(io::Error::other("the directory has no `*.manifest` file")),
+        _ => Err(io::Error::other(
+            "the directory has several `*.manifest` files",
+        )),
+    }
 }
 
 /// Returns the files of a manifest, the base first. A line reads `file NAME seq 1 type i`.
@@ -174,8 +217,7 @@ struct Dataset<'a, 'b> {
 impl Dataset<'_, '_> {
     /// Imports the files in order. If they were replayed in a scratch store, its content is then sent to the server.
     fn import(&mut self, files: &[PathBuf]) -> ImportStep {
-        let is_aof =
-            |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
+        let is_aof = |file: &&PathBuf| files.len() > 1 || has_ending(file, ".aof");
         if let Some(first) = files.first().filter(is_aof) {
             self.expect_commands(first)?;
         }
@@ -198,8 +240,7 @@ impl Dataset<'_, '_> {
             return Ok(());
         }
 
-        let is_incremental =
-            self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
+        let is_incremental = self.has_snapshot || has_ending(path, ".incr.aof");
         if self.import.needs_scratch(path, is_incremental)? {
             self.scratch = Some(Import::to_scratch());
         }
@@ -223,9 +264,8 @@ impl Dataset<'_, '_> {
     /// Imports one file: an RDB snapshot, commands, or a snapshot followed by commands.
     fn read_file(&mut self, path: &Path) -> ImportStep {
         let failed = |error| ImportStop::Failed(ImportError::File(path.to_path_buf(), error));
-        let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
-        if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb")
-        {
+        let mut input = open(path).map_err(|error| failed(error.into()))?;
+        if is_rdb(&mut input).map_err(failed)? || has_ending(path, ".rdb") {
             input = self.read_snapshot(path, input)?;
             self.has_snapshot = true;
         }

@@ -19,7 +19,7 @@ mod summary;
 use std::ops::RangeInclusive;
 
 pub use error::ImportError;
-pub use files::import_files;
+pub use files::{expand_path, import_files};
 pub use import::Import;
 pub use summary::{LeftOut, Summary};
 
