@@ -1,8 +1,8 @@
 //! The key-value interface over Redis, and over other servers that speak its protocol and run Lua.
 //!
 //! The key `KEY` is stored as the string `quipu:kv:KEY`. Compare-and-swap and leases are scripts, which Redis runs
-//! atomically. If the server reports an error, nothing was done. If a connection ends without a reply, the outcome
-//! is unknown.
+//! atomically. If the server refuses a command, nothing was done. After a timeout at the server, an unfamiliar error or
+//! the end of a connection, the outcome is unknown.
 //!
 //! The server's `appendfsync` decides which acknowledged data survives a restart.
 
@@ -293,12 +293,57 @@ fn fence_key(key: &str) -> String {
     format!("quipu:fence:{key}")
 }
 
-/// An error reported by the server means that nothing was done. Any other error leaves the outcome unknown.
+/// The codes with which a server refuses a command without running it. Quipu's `TIMEOUT` is not one: the home may have
+/// run the command.
+const REFUSALS: [&str; 18] = [
+    "ASK",
+    "BUSY",
+    "CLUSTERDOWN",
+    "CROSSSLOT",
+    "ERR",
+    "EXECABORT",
+    "LOADING",
+    "MASTERDOWN",
+    "MISCONF",
+    "MOVED",
+    "NOAUTH",
+    "NOPERM",
+    "NOREPLICAS",
+    "NOSCRIPT",
+    "OOM",
+    "READONLY",
+    "TRYAGAIN",
+    "WRONGTYPE",
+];
+
+/// One of the [`REFUSALS`] means that nothing was done. Any other error leaves the outcome unknown.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn classify_error(error: RedisError) -> KvError {
     let text = error.to_string().into();
     match error.code() {
-        Some(_) => KvError::Refused(text),
-        None => KvError::Unknown(text),
+        Some(code) if REFUSALS.contains(&code) => KvError::Refused(text),
+        _ => KvError::Unknown(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn classify(reply: &str) -> KvError {
+        let value = redis::parse_redis_value(reply.as_bytes()).unwrap();
+        classify_error(value.extract_error().unwrap_err())
+    }
+
+    #[test]
+    fn only_a_refusal_means_that_nothing_was_done() {
+        assert!(matches!(
+            classify("-OOM no memory\r\n"),
+            KvError::Refused(_)
+        ));
+        assert!(matches!(
+            classify("-TIMEOUT no reply\r\n"),
+            KvError::Unknown(_)
+        ));
     }
 }
