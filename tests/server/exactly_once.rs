@@ -73,7 +73,7 @@ fn a_malformed_call_gets_an_error_with_the_usage() {
         ("QUIPU.INCRBY likes 1 NR xyz", incrby_usage),
         ("QUIPU.FROM log 30 BEFORE 40", "-ERR QUIPU.FROM is called with source [position [AFTER previous]]"),
         ("QUIPU.HOME ids:", "-ERR QUIPU.HOME is called with [prefix site|NONE|REMOVE [FORCE|FIXED] or prefix AUTO [site]]"),
-        ("QUIPU.READ-AFTER 00", "-ERR QUIPU.READ-AFTER is called with token milliseconds"),
+        ("QUIPU.READ-AFTER 00", "-ERR QUIPU.READ-AFTER is called with token milliseconds [key]"),
         ("QUIPU.WINDOW ADD views", window_usage),
         ("QUIPU.WINDOW COUNT", window_usage),
         ("QUIPU.WINDOW ADD views 1 AT", window_usage),

@@ -72,6 +72,7 @@ mod states;
 mod stock;
 mod streams;
 mod tls;
+mod tokens;
 mod tracking;
 mod upgrade;
 mod urls;

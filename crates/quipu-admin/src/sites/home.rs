@@ -1,5 +1,6 @@
 //! Changes of the home of key prefixes, and of the mode that selects the commands that run there.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use quipu_server::{Mode, Preset, RemoteErrorKind, prefix_of, prefix_warning, presets};
@@ -288,12 +289,15 @@ impl HomeChange {
             }
         }
 
-        // `QUIPU.TOKEN` returns a version to wait for, but fails at a server with several ranges. The other sites then
-        // get the change within a round trip.
+        // Up to 0.1.5, a server with several ranges has no token. The other sites then get the change within a round trip.
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };
-        for [name, address, state] in self.access.execute(&["QUIPU.MEMBERS"])?.as_chunks::<3>().0 {
+
+        // A member is listed once for each of its ranges.
+        let members = self.access.execute(&["QUIPU.MEMBERS"])?;
+        let members: BTreeSet<_> = members.as_chunks::<3>().0.iter().collect();
+        for [name, address, state] in members {
             if state == "away" {
                 (self.warn)(format!(
                     "{name} has no link now, and uses the old modes until it is back"

@@ -4,6 +4,8 @@
 //! A *proxy* is another server that forwards the commands of its HTTP clients. A [`Session`] is the state that Redis
 //! keeps for a connection, and a *shard* is this server's copy of one range, or of all keys.
 
+mod tokens;
+
 use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read};
@@ -310,7 +312,9 @@ impl<'a> Connection<'a> {
                 Stop::Incomplete(more) if self.session.has_forwarded() => {
                     self.wait_for_home(more.min(MAX_COMMAND)).await?;
                 }
-                Stop::Retry(_) | Stop::Throttle if self.session.has_forwarded() => {
+                Stop::Retry(_) | Stop::Throttle | Stop::BeforeExec
+                    if self.session.has_forwarded() =>
+                {
                     self.wait_for_home(0).await?;
                 }
                 Stop::Drain | Stop::DrainOrCarry => self.wait_for_home(done).await?,
@@ -341,6 +345,11 @@ impl<'a> Connection<'a> {
                 Stop::Wait(range, wait_for, millis) => {
                     self.reply_after(range, &wait_for, millis).await?;
                 }
+                Stop::CollectTokens(token, addresses) => {
+                    Box::pin(self.reply_with_tokens(*token, addresses)).await?;
+                }
+                Stop::ReadAfter(wait) => Box::pin(self.reply_after_token(&wait)).await?,
+                Stop::BeforeExec => Box::pin(self.wait_before_exec()).await?,
                 Stop::Saves(saves, sends_file) => {
                     if self.reply_after_saves(saves, sends_file).await? {
                         return Ok(None);

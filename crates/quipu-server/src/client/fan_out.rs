@@ -1,7 +1,7 @@
 //! Routes a command to one or all shards, on a server that has several.
 
 use quipu_site::Placement;
-use quipu_store::{CommandSpec, Database, Output, Routing};
+use quipu_store::{CommandSpec, Database, Routing};
 
 use super::commands::{self, Response, Result};
 use super::session::Session;
@@ -98,7 +98,7 @@ fn in_shards<T>(
     })
 }
 
-/// Handles a command with special routing: runs it in all shards or in a random one, or refuses it. Returns false for
+/// Handles a command with special routing: runs it in all shards or in a random one. Returns false for
 /// any other command, which the caller must run in `call.range`.
 pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Result<bool> {
     let Routed {
@@ -107,18 +107,26 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
         args,
     } = call;
     match command.routing {
-        Routing::Only => session.out().error(
-            "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
-        ),
         Routing::Random => {
             let chosen = random_range(server, session.database()).unwrap_or(range);
             session.use_shard(server, chosen)?;
-            session.run(server, Routed { range: chosen, ..call });
+            session.run(
+                server,
+                Routed {
+                    range: chosen,
+                    ..call
+                },
+            );
         }
         Routing::All
             if session.is_fanning_out()
-                || server.site(range)?.needs_home(Database::STORED, command, &args[1..])
-                    && server.shards.iter().any(|shard| shard.host.site.may_forward())
+                || server
+                    .site(range)?
+                    .needs_home(Database::STORED, command, &args[1..])
+                    && server
+                        .shards
+                        .iter()
+                        .any(|shard| shard.host.site.may_forward())
                 || !session.transaction().is_running() && flushes_strong_keys(server, call) =>
         {
             session.run_at_each_home(server, call)?;

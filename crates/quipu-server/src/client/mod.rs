@@ -7,7 +7,7 @@
 //! 5. `connection.rs` waits if the command blocks (`wait_for.rs`), and sends the reply. `export.rs` makes RDB files.
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
-//! `loading.rs` answers clients while the server reads its data directory.
+//! `loading.rs` answers clients while the server reads its data directory. `token.rs` has session tokens.
 
 mod admission;
 pub(crate) mod commands;
@@ -22,5 +22,6 @@ mod pipeline;
 pub(crate) mod proxy;
 pub(crate) mod session;
 mod subscriptions;
+mod token;
 mod transaction;
 mod wait_for;

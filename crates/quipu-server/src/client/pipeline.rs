@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 
 use super::fan_out;
 use super::session::Session;
+use super::token::{SessionToken, TokenWait};
 use super::transaction::borrowed;
 use super::wait_for::WaitFor;
 use crate::net::resp::{Request, parse, parse_array};
@@ -34,6 +35,12 @@ pub(super) enum Stop {
     /// The client waits for saves of RDB files, each given by its range and its sequence number there. If the flag is
     /// true, it then receives these files joined into one.
     Saves(Vec<(u16, u64)>, bool),
+    /// The client waits for the tokens of the processes at these addresses, which complete this process's token.
+    CollectTokens(Box<SessionToken>, Vec<String>),
+    /// The client waits for the changes of a token.
+    ReadAfter(Box<TokenWait>),
+    /// The next command is `EXEC`, and waits for the tokens in its transaction.
+    BeforeExec,
     /// A script has paused, and must be resumed in this range.
     Script(u16, Box<Script>),
     /// The next command waits in a range: for another client's script, the disk, or the end of a pause.
@@ -53,7 +60,7 @@ impl Stop {
     const fn consumed(&self, length: usize) -> usize {
         if matches!(
             self,
-            Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry
+            Self::Retry(_) | Self::Throttle | Self::BeforeExec | Self::Drain | Self::DrainOrCarry
         ) {
             0
         } else {

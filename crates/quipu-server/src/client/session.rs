@@ -4,6 +4,7 @@
 //!
 //! - `dispatch.rs`: running a command. `script.rs`, `blocking.rs`, `forward.rs`: commands that reply later.
 //! - `each_home.rs`: commands for the homes of all ranges. `dependencies.rs`: the changes that replies wait for.
+//! - `tokens.rs`: the commands for session tokens.
 
 mod blocking;
 mod dependencies;
@@ -11,6 +12,7 @@ mod dispatch;
 mod each_home;
 mod forward;
 mod script;
+mod tokens;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -90,6 +92,8 @@ pub(crate) struct Session {
     /// The selected database.
     database: usize,
     transaction: Transaction,
+    /// The `QUIPU.TOKEN` calls of the running transaction: the position of each reply in `out`, and its ranges.
+    deferred_tokens: Vec<(usize, Vec<u16>)>,
     subscriptions: Subscriptions,
     dependencies: Dependencies,
     /// The messages to the client that are not replies.
@@ -129,6 +133,7 @@ impl Session {
             is_authorized: server.acl.users().is_open() || client.is_own(),
             database: 0,
             transaction: Transaction::default(),
+            deferred_tokens: Vec::new(),
             subscriptions: Subscriptions::new(client),
             dependencies: Dependencies::new(server.shards.first().range()),
             messages: client.open_queue(),

@@ -12,6 +12,8 @@ pub(super) struct Transaction {
     stage: TransactionStage,
     /// True if a command could not be queued.
     has_queue_error: bool,
+    /// The indexes of the queued `QUIPU.READ-AFTER` calls for which `EXEC` has not waited yet.
+    preconditions: Vec<usize>,
     watched: Vec<WatchedKey>,
     /// The range of the watched keys.
     range: u16,
@@ -80,6 +82,17 @@ impl Transaction {
         }
     }
 
+    /// Returns true if `EXEC` must first wait for a token.
+    pub(super) const fn has_preconditions(&self) -> bool {
+        !self.preconditions.is_empty() && !self.has_queue_error
+    }
+
+    /// Returns a queued call for which `EXEC` must wait. Each is returned once.
+    pub(super) fn next_precondition(&mut self) -> Option<&Queued> {
+        let index = self.preconditions.pop()?;
+        self.commands().nth(index)
+    }
+
     /// Makes `EXEC` fail, if a transaction is open.
     pub(super) const fn abort_at_exec(&mut self) {
         self.has_queue_error = self.is_open();
@@ -109,6 +122,9 @@ impl Transaction {
             return Err(TransactionError::TooLarge);
         }
 
+        if command.name == "quipu.read-after" {
+            self.preconditions.push(queue.len());
+        }
         self.queued_bytes = bytes;
         queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));
         Ok(())

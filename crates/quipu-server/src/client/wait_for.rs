@@ -6,6 +6,7 @@ use quipu_site::forwarding::ForwardError;
 use quipu_site::{Barrier, LostStock, Outcome, ReclaimError, WalOffset};
 use quipu_store::{Output, Version, play};
 
+use super::token::TokenError;
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::server::{Server, Shards};
@@ -139,9 +140,7 @@ impl WaitFor {
             Self::Saved(_) => out.status("OK"),
             Self::ReplicationStopped(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
-            Self::Version(_) => {
-                out.error("TIMEOUT this site does not have all changes of the token yet");
-            }
+            Self::Version(_) => out.error(&TokenError::Behind.to_string()),
             // The shard keeps the outcome, so that popped elements can return to their key if the reply exceeds the
             // client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
@@ -184,7 +183,7 @@ fn write_stocks(all: &[&LostStock], is_counting: bool, out: &mut Writer) {
 }
 
 /// Returns true if a shard has all changes of a version, and is not loading.
-fn knows(shard: &Shard, version: &Version) -> bool {
+pub(super) fn knows(shard: &Shard, version: &Version) -> bool {
     !shard.host.site.is_loading() && shard.host.site.knows(version)
 }
 

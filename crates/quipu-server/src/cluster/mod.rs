@@ -41,6 +41,8 @@ pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Holders,
+    /// The addresses of the other processes of `--cores`.
+    siblings: Vec<String>,
     /// The time at which this server last received its own announcement. If that fails to arrive, the silence of
     /// other servers proves nothing.
     echo: u64,
@@ -79,6 +81,7 @@ impl Ranges {
         };
 
         let mut map = Holders::default();
+        let mut siblings = Vec::new();
         for process in 0..holding.processes.len() {
             let neighbour = Holder {
                 port: port_of(me.port, process),
@@ -89,6 +92,7 @@ impl Ranges {
             let is_other = process != holding.index;
             if is_other {
                 broker.add_route(neighbour.address());
+                siblings.push(neighbour.address());
             }
 
             // Announcements need the shared log. A server that sends none cannot time out.
@@ -99,6 +103,7 @@ impl Ranges {
         Self {
             me,
             map,
+            siblings,
             echo: monotonic(),
             ownership: Ownership::new(OwnershipSettings {
                 count: holding.count,
@@ -217,6 +222,15 @@ impl Ranges {
 
     pub(crate) fn knows_server(&self, address: &str) -> bool {
         self.map.all().any(|holder| holder.address() == address)
+    }
+
+    /// Returns the addresses of the other processes of `--cores`, except those that have left the cluster.
+    pub(crate) fn siblings(&self) -> Vec<String> {
+        let running = self
+            .siblings
+            .iter()
+            .filter(|address| self.knows_server(address));
+        running.cloned().collect()
     }
 
     /// Returns the preferred other server of a range.

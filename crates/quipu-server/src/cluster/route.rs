@@ -58,14 +58,24 @@ impl Ranges {
             return Ok(());
         }
 
-        // The map has this server as the master of a leaving range until its next announcement.
-        let master = self.slot_map().group_of(range).map(|group| group.master);
-        let holder = master
-            .filter(|master| !master.is(&self.me))
-            .or_else(|| self.other_holder(range))
+        let holder = self
+            .redirection_target(range)
             .ok_or(RouteError::NotServed)?;
         let Node { host, port, .. } = self.node(holder, client);
         Err(RouteError::Moved { slot, host, port })
+    }
+
+    /// Returns the address of the server to which `MOVED` sends the clients of a range.
+    pub(crate) fn redirection(&self, range: u16) -> Option<String> {
+        self.redirection_target(range).map(Holder::address)
+    }
+
+    fn redirection_target(&self, range: u16) -> Option<&Holder> {
+        // The map has this server as the master of a leaving range until its next announcement.
+        let master = self.slot_map().group_of(range).map(|group| group.master);
+        master
+            .filter(|master| !master.is(&self.me))
+            .or_else(|| self.other_holder(range))
     }
 
     /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.

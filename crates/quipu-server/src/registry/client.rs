@@ -22,6 +22,8 @@ pub(crate) struct Client {
     ip: Option<IpAddr>,
     /// True for the connection through which `REPLICAOF` writes, from a thread of this process. It needs no login.
     is_own: bool,
+    /// True if the commands come from another server, on behalf of its client.
+    is_of_proxy: bool,
     /// The times of the connection and of the latest input, in milliseconds since 1970.
     connected_at: u64,
     last_input_at: Cell<u64>,
@@ -133,6 +135,7 @@ impl Client {
     pub(crate) fn of_proxy(address: &str, user: &str, now: u64) -> Self {
         Self {
             address: address.to_owned(),
+            is_of_proxy: true,
             ..Self::over_unix_socket("proxy", user, now)
         }
     }
@@ -140,6 +143,10 @@ impl Client {
     /// Returns true for the server's own connection, through which `REPLICAOF` writes.
     pub(crate) const fn is_own(&self) -> bool {
         self.is_own
+    }
+
+    pub(crate) const fn is_of_proxy(&self) -> bool {
+        self.is_of_proxy
     }
 
     pub(crate) fn user(&self) -> Ref<'_, String> {

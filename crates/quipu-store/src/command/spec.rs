@@ -132,8 +132,6 @@ pub enum Routing {
     ByKey,
     /// The shard of the client's previous command.
     Previous,
-    /// The only shard. A server with several refuses the command.
-    Only,
     /// One shard after the other, as a cursor advances.
     ByCursor,
     /// A random shard, weighted by its number of keys.

@@ -49,7 +49,7 @@ fn integer(arg: &[u8]) -> Result<i64> {
 }
 
 /// Parses a timeout in milliseconds.
-fn timeout(arg: &[u8]) -> Result<u64> {
+pub(super) fn timeout(arg: &[u8]) -> Result<u64> {
     let millis = integer(arg).map_err(|_| "ERR timeout is not an integer or out of range")?;
     Ok(u64::try_from(millis).map_err(|_| "ERR timeout is negative")?)
 }

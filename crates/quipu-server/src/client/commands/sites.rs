@@ -2,7 +2,7 @@
 
 use quipu_crdt::NodeName;
 use quipu_site::{Barrier, ElectionStatus, Site, WalOffset};
-use quipu_store::{ELECTED, Output, Version, flag};
+use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
 use crate::client::error::Rejection;
@@ -10,7 +10,6 @@ use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
-use crate::net::resp::{hex, hex_byte};
 use crate::server::Server;
 use crate::shard::{ShardHost, Unavailable};
 
@@ -167,41 +166,6 @@ fn begin_barrier(server: &mut Server, session: &Session, range: u16, barrier: Ba
     WaitFor::Barrier(barrier, positions.collect())
 }
 
-/// `QUIPU.TOKEN`: commits, and replies with an encoded version that covers all changes visible at this site.
-pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
-    shard.commit(global);
-    Ok(hex(&shard.host.site.frontier().encode()).into())
-}
-
-/// `QUIPU.READ-AFTER`: waits until this site has all changes of a token.
-pub(super) fn read_after(
-    server: &mut Server,
-    session: &mut Session,
-    range: u16,
-    args: &[&[u8]],
-) -> Result {
-    let version = decode_hex(args[0]).and_then(|bytes| Version::decode(&bytes).ok());
-    let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
-    session.wait(
-        server,
-        server.shard(range)?,
-        WaitFor::Version(version),
-        timeout(args[1])?,
-    );
-    Ok(Response::Written)
-}
-
-fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_chunks::<2>() else {
-        return None;
-    };
-    pairs
-        .iter()
-        .map(|[high, low]| hex_byte(*high, *low))
-        .collect()
-}
-
 /// Moves a home although the command was rejected because the WAL cannot be written, and writes the reply. The reply
 /// is an error if the move is unsafe. Returns false, without a reply, for any other command or rejection, for a move to
 /// `auto`, with options or in a transaction, and if this site is not the home.
@@ -249,15 +213,4 @@ pub(crate) fn move_home_unlogged(
         Some(Err(error)) => session.out().error(&error),
     }
     true
-}
-
-#[cfg(test)]
-mod tests {
-    use super::decode_hex;
-
-    #[test]
-    fn digits_are_read_in_pairs() {
-        assert_eq!(decode_hex(b"00fF1a"), Some(vec![0, 255, 26]));
-        assert_eq!((decode_hex(b"0"), decode_hex(b"0g")), (None, None));
-    }
 }

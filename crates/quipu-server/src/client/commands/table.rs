@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use quipu_site::TopicKind::{Channel, Pattern, ShardChannel};
-use quipu_store::Routing::{All, Only, Previous};
+use quipu_store::Routing::{All, Previous};
 use quipu_store::flag::{
     ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_FORWARDED, CONTAINER, DENY_OOM, FAST,
     Flags, KEEPS_CACHING, LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE,
@@ -350,8 +350,10 @@ const SENTINEL: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Run)] = &[
-    (Spec::new("quipu.token", 1, ANY_STATE).routing(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), InRange(sites::token)),
-    (Spec::new("quipu.read-after", 3, ANY_STATE).routing(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), InRange(sites::read_after)),
+    (Spec::new("quipu.token", -1, ANY_STATE).keys(1, -1, 1, INSPECTS).also_in(&["connection"])
+        .doc("[key]", "Makes a token for the writes so far"), OnServer(|server, session, args| session.token(server, args))),
+    (Spec::new("quipu.read-after", -3, ANY_STATE).keys(3, -1, 1, INSPECTS).also_in(&["connection"])
+        .doc("token milliseconds [key]", "Waits for the writes of a token"), OnServer(|server, session, args| session.read_after(server, args))),
     (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), InRange(sites::members)),
     (Spec::new("quipu.races", -1, OPERATOR | ANY_STATE).doc("[RESET]", "Lists races between sites"), OnServer(races::races)),
     (Spec::new("quipu.lost", 1, OPERATOR | ANY_STATE | NO_SCRIPT).doc("", "Lists the lost units of stocks"), InRange(stocks::lost)),

@@ -64,6 +64,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
     }
 
     let result = check_and_run(server, session, range);
+    session.write_deferred_tokens(server);
     let now = server.site(range)?.now();
     server.monitors.show(
         now,

@@ -8,14 +8,17 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use quipu_store::Output;
 use tokio::io::BufReader;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, initiate_handshake};
-use crate::cluster::proxies::{KeyReaders, ProxyLink, ProxyOutcome};
+use crate::cluster::proxies::{KeyReaders, Proxies, ProxyLink, ProxyOutcome};
 use crate::net::frame_queue::receive_queued;
+use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::registry::Client;
 use crate::replication::handshake;
 use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
@@ -51,20 +54,63 @@ pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
     };
 
     for holder in ranges.other_holders(range) {
-        let link = proxies.links.entry(holder.address()).or_insert_with(|| {
-            let link = Rc::default();
-            spawn(maintain(
-                Rc::clone(handle),
-                holder.address(),
-                Rc::clone(&link),
-            ));
-            link
-        });
+        let link = link_to(handle, proxies, &holder.address());
         if !link.is_down.get() {
-            return RangeServer::Other(Rc::clone(link));
+            return RangeServer::Other(link);
         }
     }
     RangeServer::Unavailable
+}
+
+/// Returns the link to a server, and starts it if there is none yet.
+fn link_to(handle: &ServerHandle, proxies: &mut Proxies, address: &str) -> Rc<ProxyLink> {
+    let link = proxies.links.entry(address.to_owned()).or_insert_with(|| {
+        let link = Rc::default();
+        spawn(maintain(
+            Rc::clone(handle),
+            address.to_owned(),
+            Rc::clone(&link),
+        ));
+        link
+    });
+    Rc::clone(link)
+}
+
+/// Runs a command at another server, as the client's user. Its reply must be one line of text, or an error. Returns
+/// `None` if the server does not answer.
+pub(in crate::client) async fn call(
+    handle: &ServerHandle,
+    client: &Client,
+    address: &str,
+    words: &[&str],
+) -> Option<Result<String, String>> {
+    let mut command = Writer::default();
+    command.array(words.len());
+    for word in words {
+        command.bulk(word.as_bytes());
+    }
+
+    let link = link_to(handle, &mut handle.borrow_mut().proxies, address);
+    let message = ProxyRequest {
+        number: 0,
+        user: client.user().clone(),
+        database: 0,
+        reads_here: false,
+        tracked: Vec::new(),
+        max_replies: MAX_MESSAGE / 2,
+        commands: command.bytes.into(),
+    };
+    let ProxyOutcome::Replied { replies, .. } = request(handle, &link, client.id, message).await
+    else {
+        return None;
+    };
+
+    let text = str::from_utf8(&replies).ok()?.lines().next_back()?;
+    Some(match replies.first()? {
+        b'-' => Err(text.get(1..)?.to_owned()),
+        b'+' => Ok(text.get(1..)?.to_owned()),
+        _ => Ok(text.to_owned()),
+    })
 }
 
 /// Sends a client's request, and waits at most `http-timeout` for its outcome. Registers the client for invalidations

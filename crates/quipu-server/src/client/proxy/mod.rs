@@ -12,5 +12,6 @@ mod route;
 mod wire;
 
 pub(super) use holder::accept;
+pub(super) use link::call;
 pub(crate) use route::{AnyRange, is_unavailable};
 pub(super) use wire::GREETING;

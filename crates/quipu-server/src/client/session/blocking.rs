@@ -99,15 +99,19 @@ impl Session {
             }
         }
 
+        self.record_late_error(server, start);
+        self.end_request(server);
+        self.end_late_reply();
+    }
+
+    /// Counts the reply to a command that has waited, if it is an error. The reply begins at `start`.
+    pub(in crate::client) fn record_late_error(&self, server: &mut Server, start: usize) {
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.record_error(error);
             if let Some(command) = commands::find_by_name(self.client.command().as_bytes()) {
                 server.command_stats.record_failed(command);
             }
         }
-
-        self.end_request(server);
-        self.end_late_reply();
     }
 
     /// Ends the request after its reply was written. If that exceeds the output limit, elements are put back.

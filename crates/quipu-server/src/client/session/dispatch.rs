@@ -139,6 +139,11 @@ impl Session {
                 }
                 self.report_state();
             }
+            Admission::Run
+                if command.has(flag::RUNS_QUEUE) && self.transaction.has_preconditions() =>
+            {
+                self.postpone(server, Stop::BeforeExec);
+            }
             Admission::Run if self.needs_barrier() => self.send_barrier(server, range)?,
             Admission::Run => self.route(server, call)?,
         }

@@ -457,6 +457,7 @@ impl Session {
         if let Err(error) = self.route(server, call) {
             self.out.error(&error);
         }
+        self.write_deferred_tokens(server);
         self.transaction.end(&mut server.shards);
     }
 

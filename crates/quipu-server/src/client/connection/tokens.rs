@@ -1,0 +1,166 @@
+//! The waits of `QUIPU.TOKEN` and `QUIPU.READ-AFTER`: for replication, and for the processes with the other ranges.
+
+use std::io;
+use std::time::Duration;
+
+use quipu_store::{Output, Version};
+use tokio::time::sleep;
+
+use super::Connection;
+use crate::client::proxy;
+use crate::client::token::{SessionToken, TokenError, TokenWait};
+use crate::client::wait_for::{WaitFor, knows};
+use crate::clock::monotonic;
+use crate::registry::Block;
+use crate::server::ShardHandle;
+use crate::slots::Range;
+use crate::tasks::POLL_INTERVAL;
+
+/// The longest single wait, in milliseconds. A request to another process cannot be cancelled, and a range can move.
+const MAX_ATTEMPT: u64 = 500;
+
+/// The time for which another process may answer after the end of its wait, in milliseconds.
+const LATE_ANSWER: u64 = 2000;
+
+/// The result of a single wait, and the client's last blocking state, which shows whether it was unblocked.
+type Attempt = io::Result<(Result<(), TokenError>, Block)>;
+
+impl Connection<'_> {
+    /// Adds the tokens of the processes at these addresses to this one's, and writes the reply to `QUIPU.TOKEN`.
+    pub(super) async fn reply_with_tokens(
+        &mut self,
+        mut token: SessionToken,
+        addresses: Vec<String>,
+    ) -> io::Result<()> {
+        self.send_all().await?;
+
+        for address in addresses {
+            let reply = proxy::call(
+                self.server,
+                self.session.client(),
+                &address,
+                &["QUIPU.TOKEN"],
+            )
+            .await;
+            let part = match reply {
+                Some(Ok(text)) => SessionToken::parse(text.as_bytes()),
+                Some(Err(error)) => Err(TokenError::Refused(error)),
+                None => Err(TokenError::Unreachable(address)),
+            };
+            match part {
+                Ok(part) => token.merge(&part),
+                Err(error) => return self.end_token_reply(|out| out.error(&error.to_string())),
+            }
+        }
+        self.end_token_reply(|out| out.bulk(token.to_string().as_bytes()))
+    }
+
+    /// Waits for a token, and writes the reply to `QUIPU.READ-AFTER`.
+    pub(super) async fn reply_after_token(&mut self, wait: &TokenWait) -> io::Result<()> {
+        match self.wait_for_token(wait).await? {
+            Ok(()) => self.end_token_reply(|out| out.status("OK")),
+            Err(error) => self.end_token_reply(|out| out.error(&error.to_string())),
+        }
+    }
+
+    /// Waits for the tokens of the queued `QUIPU.READ-AFTER` calls, because nothing can wait inside a transaction.
+    pub(super) async fn wait_before_exec(&mut self) -> io::Result<()> {
+        loop {
+            let Some(wait) = self.session.next_token_wait(&self.server.borrow()) else {
+                self.set_time()?;
+                return Ok(());
+            };
+            // The call checks its token again in the transaction, and reports a timeout there.
+            let _ = self.wait_for_token(&wait).await?;
+        }
+    }
+
+    fn end_token_reply(&mut self, write: impl FnOnce(&mut dyn Output)) -> io::Result<()> {
+        let start = self.session.out().bytes.len();
+        write(self.session.out());
+        self.session
+            .record_late_error(&mut self.server.borrow_mut(), start);
+        self.session.end_late_reply();
+
+        self.set_time()?;
+        Ok(())
+    }
+
+    /// Waits for one range after the other. The outer error means that the client has disconnected.
+    async fn wait_for_token(&mut self, wait: &TokenWait) -> io::Result<Result<(), TokenError>> {
+        self.send_all().await?;
+        let deadline = match wait.millis {
+            0 => u64::MAX,
+            millis => monotonic().saturating_add(millis),
+        };
+
+        for &range in &wait.ranges {
+            let version = wait.token.version_of(range).unwrap_or_default();
+            loop {
+                let millis = deadline.saturating_sub(monotonic()).clamp(1, MAX_ATTEMPT);
+                let is_here = self.server.borrow().shards.holds(range.number);
+                let (result, block) = if is_here {
+                    self.wait_here(range, &version, millis).await?
+                } else {
+                    self.wait_at_holder(range, &version, millis).await?
+                };
+
+                match (result, block) {
+                    (Ok(()), _) => break,
+                    (Err(_), Block::Failed) => return Ok(Err(TokenError::Unblocked)),
+                    (Err(TokenError::Behind), Block::Waiting) if monotonic() < deadline => {}
+                    (Err(error), _) => return Ok(Err(error)),
+                }
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Waits until a shard of this process has a version.
+    async fn wait_here(&mut self, range: Range, version: &Version, millis: u64) -> Attempt {
+        let shard = ShardHandle::new(self.server, range.number);
+        let block = self
+            .wait(&shard, &WaitFor::Version(version.clone()), millis)
+            .await?;
+
+        let is_known = shard.get().is_ok_and(|shard| knows(&shard, version));
+        Ok((is_known.then_some(()).ok_or(TokenError::Behind), block))
+    }
+
+    /// Waits until the server to which `MOVED` sends the clients of a range has a version.
+    async fn wait_at_holder(&mut self, range: Range, version: &Version, millis: u64) -> Attempt {
+        let (server, client) = (self.server, self.session.client());
+        // Two servers with outdated maps must not pass a request back and forth.
+        let address = match &server.borrow().ranges {
+            Some(ranges) if !client.is_of_proxy() => ranges.redirection(range.number),
+            _ => None,
+        };
+
+        let request = async {
+            let token = SessionToken::new(range, version.clone()).to_string();
+            let call = ["QUIPU.READ-AFTER", &token, &millis.to_string()];
+            let reply = match &address {
+                Some(address) => proxy::call(server, client, address, &call).await,
+                None => None,
+            };
+            match reply {
+                Some(Ok(_)) => Ok(()),
+                Some(Err(error)) if !proxy::is_unavailable(error.as_bytes()) => {
+                    Err(TokenError::Refused(error))
+                }
+                _ => {
+                    sleep(POLL_INTERVAL).await;
+                    Err(TokenError::Behind)
+                }
+            }
+        };
+
+        client.set_block(Block::Waiting);
+        let result = tokio::select! {
+            error = self.input.disconnected() => return Err(error),
+            result = request => result,
+            () = sleep(Duration::from_millis(millis + LATE_ANSWER)) => Err(TokenError::Behind),
+        };
+        Ok((result, client.set_block(Block::None)))
+    }
+}
