@@ -1,4 +1,4 @@
-//! Exactly-once counting with `QUIPU.INCRBY … ID` and `QUIPU.FROM`, although clients retry and sites are killed.
+//! Exactly-once counting with `QUIPU.ONCE`, `QUIPU.INCRBY … ID` and `QUIPU.FROM`, although clients retry and sites are killed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -46,6 +46,110 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
     for client in &mut clients {
         client.until("GET likes", |reply| reply == "\"8\"");
     }
+}
+
+/// Sends commands as a transaction, and returns the reply to `EXEC`.
+fn transact(client: &mut Client, lines: &str) -> String {
+    client.call("MULTI");
+    for line in lines.split("; ") {
+        client.call(line);
+    }
+    client.call("EXEC")
+}
+
+/// Repeats a transaction until its home has answered.
+fn decide(client: &mut Client, lines: &str) -> String {
+    wait_for("the home", || {
+        Some(transact(client, lines)).filter(|reply| reply.starts_with('*'))
+    })
+}
+
+#[test]
+fn a_transaction_counts_once_across_a_partition_and_is_flushed_once() {
+    const USE: &str = "QUIPU.ONCE ids a; HINCRBYFLOAT usage ann 0.25; ZINCRBY top 1 ann; PING";
+    const FLUSH: &str = "QUIPU.ONCE ids b; HGETALL usage; DEL usage";
+    let ([paris, tokyo], proxies) = start_proxied_sites();
+    let mut clients = [paris.client(), tokyo.client()];
+    decide(&mut clients[1], "QUIPU.ONCE ids joined DECIDE");
+
+    proxies.iter().for_each(Proxy::cut);
+    for client in &mut clients {
+        assert_eq!(transact(client, USE), r#"*[:1 "0.25" "1" +PONG]"#);
+        assert_eq!(transact(client, USE), r#"*[:0 "0.25" "1" +PONG]"#);
+    }
+    proxies.iter().for_each(Proxy::heal);
+
+    let flushed = r#"*["ann" "0.25"] :1]"#;
+    assert!(decide(&mut clients[1], FLUSH).ends_with(flushed));
+    for client in &mut clients {
+        assert_eq!(decide(client, FLUSH), format!("*[:0 {flushed}"));
+        client.until("ZSCORE top ann", |reply| reply == "\"1\"");
+    }
+}
+
+#[test]
+fn a_transaction_with_an_invalid_id_runs_nothing() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    assert_eq!(
+        decide(&mut client, "QUIPU.ONCE ids a; RPUSH l e"),
+        "*[:1 :1]"
+    );
+
+    for (lines, error) in [
+        ("QUIPU.ONCE ids a; INCR n", "-ERR this id belongs to"),
+        ("QUIPU.ONCE ids a DECIDE; INCR n", "-ERR this id belongs to"),
+        (
+            "QUIPU.ONCE ids b EX 5; INCR n",
+            "-ERR QUIPU.ONCE is called with",
+        ),
+        (
+            "QUIPU.ONCE ids b DECIDE EX 0; INCR n",
+            "-ERR invalid expire time",
+        ),
+        ("INCR n; QUIPU.ONCE ids b", "-EXECABORT"),
+        ("QUIPU.ONCE ids b; QUIPU.ONCE ids c; INCR n", "-EXECABORT"),
+    ] {
+        let reply = transact(&mut client, lines);
+        assert!(reply.starts_with(error), "{lines}: {reply}");
+    }
+    assert!(
+        client
+            .call("QUIPU.ONCE ids b")
+            .starts_with("-ERR QUIPU.ONCE must be")
+    );
+    client.expect(&[("INCR n", ":1")]);
+}
+
+#[test]
+fn a_transaction_that_must_run_once_needs_the_home_even_for_local_keys() {
+    let ([paris, tokyo], proxies) = start_proxied_sites();
+    let mut clients = [paris.client(), tokyo.client()];
+    clients[1].expect(&[("QUIPU.CONSISTENCY v: LOCAL", "+OK")]);
+
+    proxies.iter().for_each(Proxy::cut);
+    for lines in [
+        "QUIPU.FROM v:log 1; INCR v:n",
+        "QUIPU.ONCE v:ids a; RPUSH v:l e",
+    ] {
+        let reply = transact(&mut clients[1], lines);
+        assert!(
+            reply.starts_with("-LOADING") || reply.starts_with("-TIMEOUT"),
+            "{reply}"
+        );
+    }
+}
+
+#[test]
+fn a_log_can_begin_at_offset_0() {
+    Site::start("paris", "").client().expect(&[
+        ("QUIPU.FROM a 0", "+OK"),
+        ("QUIPU.FROM a 0", "$-1"),
+        ("QUIPU.FROM a 5 AFTER -1", "$-1"),
+        ("QUIPU.FROM a 5 AFTER 0", "+OK"),
+        ("QUIPU.FROM b 0 AFTER -1", "+OK"),
+        ("QUIPU.FROM c 5 AFTER 0", "+OK"),
+    ]);
 }
 
 #[test]

@@ -66,7 +66,7 @@
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `execute.rs`: the entry point for commands. `replay/`: applying the commands that a Redis replicates.
-//! - `digest.rs`: comparing a key between sites.
+//! - `digest.rs`: comparing a key between sites. `once.rs`: running a transaction that has an id.
 //! - `draft/`: the speculative store in which the leader of an elected home runs commands.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
@@ -87,6 +87,7 @@ mod generic;
 mod keyspace;
 mod mode;
 mod number;
+pub mod once;
 mod presets;
 mod protocol;
 mod replay;

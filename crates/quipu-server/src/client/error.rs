@@ -43,8 +43,8 @@ pub(crate) enum Rejection {
 /// The reason why a command cannot be queued, or a transaction cannot run.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(super) enum TransactionError {
-    #[error("ERR QUIPU.FROM must be the first command of its transaction")]
-    BatchNotFirst,
+    #[error("ERR {} must be the first command of its transaction", .0.to_ascii_uppercase())]
+    BatchNotFirst(&'static str),
     #[error("ERR the commands of this transaction exceed 1 GB")]
     TooLarge,
     /// An earlier command could not be queued.

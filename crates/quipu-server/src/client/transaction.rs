@@ -114,7 +114,7 @@ impl Transaction {
             return Ok(());
         };
         if !queue.is_empty() && command.begins_batch(&args[1..]) {
-            return Err(TransactionError::BatchNotFirst);
+            return Err(TransactionError::BatchNotFirst(command.name));
         }
 
         let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();

@@ -360,6 +360,7 @@ impl Leader {
 
     /// Brings the draft up to date. Commands run on the draft between this and [`Self::leave_and_propose`].
     fn enter(&mut self, cx: &mut Cx<'_>) {
+        quipu_store::once::correct_duplicates(cx.store, true);
         draft::enter(&mut self.draft, cx.store);
         self.advance_clock(cx.now);
     }

@@ -55,6 +55,7 @@ mod route;
 mod tests;
 
 use quipu_store::host_commands::{PING, SCRIPT, SELECT, is_stateless, run_script_command};
+use quipu_store::once::{self, OnceKind};
 use quipu_store::{CommandSpec, Replies, Script, ScriptSource, flag};
 use serde_bytes::ByteBuf;
 
@@ -333,44 +334,9 @@ impl Forwarder {
         is_muted: bool,
         now: Now,
     ) -> Option<SentRequest> {
-        let runs_session_commands = site.store.format() >= SESSION_COMMANDS;
-        let database = cx.database.to_string();
-        let mut has_switched = false;
-        let mut steps = Vec::new();
-
-        for (command, owned_args) in queue {
-            let args = route::slices(&owned_args);
-
-            // A later command can call the script.
-            let is_load = SCRIPT.subcommand_name(command) == Some("load");
-            if is_load {
-                run_script_command(&mut site.store, &args[1..], &mut Replies::default());
-            }
-            if command.script == Some(ScriptSource::Text) {
-                Script::remember(&mut site.store, args[1]);
-            }
-
-            // Selecting the current database again changes nothing here.
-            let is_select = SELECT.is_called_by(&args);
-            has_switched |= is_select && args[1] != database.as_bytes();
-            let runs_at_both = is_select && has_switched;
-            let runs_at_home = command.is_store()
-                || runs_session_commands && (is_select || is_load || is_stateless(&args))
-                || changes_functions(command, cx.has_several_ranges)
-                || command.publishes()
-                || cx.placement(site, command, &args) != Placement::Everywhere;
-
-            if runs_at_both || runs_at_home {
-                self.batches.push(command, &args);
-            }
-            steps.push(if runs_at_both {
-                Step::Both((command, owned_args))
-            } else if runs_at_home {
-                Step::Home
-            } else {
-                Step::Here((command, owned_args))
-            });
-        }
+        let steps = divide_transaction(site, cx, queue, &mut |command, args| {
+            self.batches.push(command, args);
+        });
 
         // A task without commands would cancel its request.
         if steps.iter().all(|step| matches!(step, Step::Here(_))) {
@@ -584,6 +550,60 @@ impl Forwarder {
             self.state
         );
     }
+}
+
+/// Passes the commands of a transaction that its home runs to `push`, and returns the site of each command. Adds the
+/// transaction's scripts to this site's cache.
+pub fn divide_transaction(
+    site: &mut Site,
+    cx: &Context<'_>,
+    mut queue: Vec<QueuedCommand>,
+    push: &mut impl FnMut(&CommandSpec, &[&[u8]]),
+) -> Vec<Step> {
+    // The home does not get all commands, so it cannot tell a decision from a count.
+    if once::classify(&queue) == Some(OnceKind::Decision) && queue[0].1.len() == once::PLAIN_CALL {
+        queue[0].1.push(once::DECIDE.to_vec());
+    }
+
+    let runs_session_commands = site.store.format() >= SESSION_COMMANDS;
+    let database = cx.database.to_string();
+    let mut has_switched = false;
+    let mut steps = Vec::new();
+
+    for (command, owned_args) in queue {
+        let args = route::slices(&owned_args);
+
+        // A later command can call the script.
+        let is_load = SCRIPT.subcommand_name(command) == Some("load");
+        if is_load {
+            run_script_command(&mut site.store, &args[1..], &mut Replies::default());
+        }
+        if command.script == Some(ScriptSource::Text) {
+            Script::remember(&mut site.store, args[1]);
+        }
+
+        // Selecting the current database again changes nothing here.
+        let is_select = SELECT.is_called_by(&args);
+        has_switched |= is_select && args[1] != database.as_bytes();
+        let runs_at_both = is_select && has_switched;
+        let runs_at_home = command.is_store()
+            || runs_session_commands && (is_select || is_load || is_stateless(&args))
+            || changes_functions(command, cx.has_several_ranges)
+            || command.publishes()
+            || cx.placement(site, command, &args) != Placement::Everywhere;
+
+        if runs_at_both || runs_at_home {
+            push(command, &args);
+        }
+        steps.push(if runs_at_both {
+            Step::Both((command, owned_args))
+        } else if runs_at_home {
+            Step::Home
+        } else {
+            Step::Here((command, owned_args))
+        });
+    }
+    steps
 }
 
 /// Copies the arguments of a command for a [`Task`].

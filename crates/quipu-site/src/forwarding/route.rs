@@ -4,6 +4,7 @@
 //! there.
 
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
+use quipu_store::once::{self, OnceKind};
 use quipu_store::{CommandSpec, ELECTED, Mode, Routing, flag};
 
 use super::ForwardError;
@@ -186,6 +187,10 @@ impl Context<'_> {
         let mut placement = decided_keys
             .map(|name| site.placement_of_key(name, Mode::Decisions))
             .fold(Placement::Everywhere, Placement::and);
+
+        if once::classify(queue) == Some(OnceKind::Decision) {
+            placement = placement.and(site.placement_of_key(&queue[0].1[1], Mode::Local));
+        }
 
         let mut cx = *self;
         for (command, args) in queue {

@@ -12,7 +12,7 @@ use quipu_store::host_commands::{
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     BatchErrors, Caller, CommandSpec, ErrorReply, Gauges, Output, Recording, Replies, Reply,
-    Script, Store, announce_watched, draft, execute, parse_integer, play, return_elements,
+    Script, Store, announce_watched, draft, execute, once, parse_integer, play, return_elements,
     run_function_command, split_replies,
 };
 
@@ -100,8 +100,8 @@ impl Executor {
 
     /// Runs a task, and returns the recorded reply: one reply for each command of a pipeline, or an array for a
     /// transaction. The array is null if a watched key has changed. A transaction that is a batch of an outbox ends
-    /// early, with null or an error, if its `QUIPU.FROM` replies so.
-    pub(super) fn run(
+    /// early, with null or an error, if its `QUIPU.FROM` replies so. A decision with a known id gets its first reply.
+    pub(crate) fn run(
         &self,
         task: &Task,
         readiness: &Readiness,
@@ -146,6 +146,7 @@ impl Executor {
 
         // The errors of a batch of an outbox, which are stored for its client. See `begins_batch`.
         let mut batch = None;
+        let has_id = task.watched.is_some() && once::begin(client.scope.store, &task.commands);
         for (index, args) in task.commands.iter().enumerate() {
             if let Some(reads) = &client.reads
                 && is_list_reads(args)
@@ -158,7 +159,11 @@ impl Executor {
             let begin = reply.0.len();
             client.execute_within_limit(&args, &mut reply);
             let own = &reply.0[begin..];
-            if task.watched.is_some() && begins_batch(&args) {
+            if has_id {
+                if !once::may_continue(client.scope.store) {
+                    return once::end(client.scope.store, own.to_vec());
+                }
+            } else if task.watched.is_some() && begins_batch(&args) {
                 if !matches!(decode(own)[..], [Reply::Status(_)]) {
                     // The transaction ends with this error, or with null as after `WATCH`.
                     return if is_null(own) {
@@ -183,7 +188,7 @@ impl Executor {
                 announce_watched(client.scope.store, name);
             }
         }
-        reply.0
+        once::end(client.scope.store, reply.0)
     }
 }
 

@@ -99,6 +99,8 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     let from = match command.needs_home(store, database, arguments) {
         // Moving a home needs the consent of the current one, in every mode.
         true if command.has(flag::CONFIGURES) => Mode::Local,
+        // A transaction that must run once cannot be left to each site.
+        true if command.begins_batch(arguments) => Mode::Local,
         true => Mode::Decisions,
         false if command.has(flag::CONFIGURES) || reads_here && !command.writes => {
             return Placement::Everywhere;

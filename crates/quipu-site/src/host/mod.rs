@@ -227,6 +227,12 @@ impl<D: Disk, C> Host<D, C> {
         self.actions.push_back(Action::Progress);
     }
 
+    /// Runs a task of this site's client that [can run here](Site::can_run_here), and returns its recorded reply. The
+    /// runtime must [record the write](Self::record_write).
+    pub fn run_task(&mut self, task: &crate::protocol::Task) -> Vec<u8> {
+        self.drive(|site, _, effects| site.run_task(task, effects))
+    }
+
     /// Runs the commands of the blocked clients whose keys have elements now.
     pub fn serve_blocked(&mut self, cx: HostContext) {
         self.drive(|site, wal, effects| site.serve_blocked(wal, cx.now, effects));

@@ -484,6 +484,7 @@ impl Site {
         self.tick_clock(&others);
         self.maintain(&others, io);
         self.tick_stocks(&others, io);
+        self.review_duplicates();
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         election::start::tick(&self.election.links, &self.homes, &self.peers, cx);
@@ -629,6 +630,7 @@ impl Site {
             &mut io.cx(&mut self.store, &mut self.replica),
         );
         self.accept_handovers(io.now);
+        self.correct_duplicates(io);
         self.homes
             .serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
     }

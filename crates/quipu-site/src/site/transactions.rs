@@ -1,9 +1,12 @@
 //! The site's part in `WATCH` and `EXEC`. The runtime queues the commands of a transaction, and runs them.
 
-use quipu_store::{BatchErrors, Mode};
+use quipu_store::{BatchErrors, Mode, once};
 
-use super::Site;
+use super::{Io, Site};
+use crate::home::executor::TaskScope;
 use crate::home::routing::Placement;
+use crate::protocol::{Effect, Task};
+use crate::replica::members;
 
 /// A key with its state at the time of `WATCH`. Each one must be passed to [`Site::unwatch`].
 #[derive(Debug)]
@@ -58,5 +61,66 @@ impl Site {
     /// errors cannot be stored: the format is too old, or their key would be in another range.
     pub fn begin_batch(&self, call: &[&[u8]]) -> Option<BatchErrors> {
         BatchErrors::begin(&self.store, call)
+    }
+}
+
+/// Transactions with an id. See [`once`].
+impl Site {
+    /// Prepares a count. The runtime then runs its commands up to the last write, and calls [`Site::end_count`].
+    pub fn begin_count(&mut self) {
+        once::begin_count(&mut self.store);
+    }
+
+    /// Returns true once the `QUIPU.ONCE` of the running count has succeeded.
+    pub const fn is_count_accepted(&self) -> bool {
+        once::may_continue(&self.store)
+    }
+
+    /// Records the id of the running count, if it is new.
+    pub fn end_count(&mut self) {
+        once::end(&mut self.store, Vec::new());
+    }
+
+    /// Runs a task of this site's client that [can run here](Site::can_run_here), and returns its recorded reply.
+    pub(crate) fn run_task(&mut self, task: &Task, out: &mut Vec<Effect>) -> Vec<u8> {
+        let scope = TaskScope {
+            store: &mut self.store,
+            source: None,
+            replica: &self.replica,
+            peers: &self.peers,
+            out,
+        };
+        self.homes.executor.run(task, &self.homes.readiness, scope)
+    }
+
+    /// Corrects the counters whose home is this site, if several sites have run the same count.
+    pub(super) fn correct_duplicates(&mut self, io: &mut Io<'_>) {
+        if self.may_correct() {
+            let is_leader = self.is_leader();
+            once::correct_duplicates(&mut self.store, is_leader);
+            self.commit(io.wal, io.now);
+        }
+    }
+
+    /// Does the periodic work on the counts that several sites have run.
+    pub(super) fn review_duplicates(&mut self) {
+        if self.may_correct() {
+            let is_leader = self.is_leader();
+            let others = members::others(&self.store);
+            let known_by_all = self.peers.known_by_all(&others, &self.store);
+            once::review_duplicates(&mut self.store, is_leader, &others, &known_by_all);
+        }
+    }
+
+    /// Returns true if there are contested ids, and this site can read and write their counters.
+    fn may_correct(&self) -> bool {
+        self.store.keys.has_contested_ids()
+            && !self.is_loading()
+            && !self.is_read_replica()
+            && !self.is_clock_unverified()
+    }
+
+    fn is_leader(&self) -> bool {
+        self.leadership().is_some_and(|(_, is_leader)| is_leader)
     }
 }

@@ -4,13 +4,18 @@
 //! intervals of [`INTERVAL`] ms. A store keeps one list for each incarnation, with the number of its first change
 //! in each interval. Stores that have applied the same frames have the same lists.
 
+use std::collections::BTreeMap;
+
 use super::incarnations::{Dot, Incarnation};
 use super::intervals::{Interval, Intervals};
 use crate::buffer::Rope;
-use crate::format::BASELINES;
+use crate::format::{BASELINES, TRANSACTION_IDS};
 
 /// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval.
 pub(crate) const INTERVAL: u64 = 200;
+
+/// The number of milestones that a writing incarnation gets within the retention time of ids.
+const MILESTONES: u64 = 32;
 
 /// The expiry time that means "never".
 pub(crate) const NEVER: u64 = u64::MAX;
@@ -38,6 +43,9 @@ pub(crate) struct Times {
     latest: u64,
     /// The start of the latest interval into which older intervals were merged by [`Self::forget`].
     forgotten: u64,
+    /// The times of a few changes. [`Self::forget`] dates all old changes to some minutes ago, so without these, ids
+    /// would not age while their incarnation keeps writing.
+    milestones: BTreeMap<Dot, u64>,
 }
 
 /// Returns the beginning of the interval of a time.
@@ -56,10 +64,16 @@ impl Times {
         };
 
         let (latest, rest) = postcard::take_from_bytes(rest).ok()?;
+        let (milestones, rest) = if format >= TRANSACTION_IDS {
+            postcard::take_from_bytes(rest).ok()?
+        } else {
+            (BTreeMap::new(), rest)
+        };
         let times = Self {
             rows,
             latest,
             forgotten: 0,
+            milestones,
         };
         Some((times, rest))
     }
@@ -73,6 +87,9 @@ impl Times {
             head.encode(&rows);
         }
         head.encode(&self.latest);
+        if format >= TRANSACTION_IDS {
+            head.encode(&self.milestones);
+        }
     }
 
     /// Records that the changes of an incarnation from `first` on were made at `time` or later. Replaces any
@@ -144,6 +161,39 @@ impl Times {
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
         // Saturating, because the first number is 0 once older intervals are forgotten.
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
+    }
+
+    /// Returns the number of each incarnation's latest change that is known to be `age` milliseconds old, and updates the
+    /// milestones. `known` has the number of each incarnation's latest change. Call it regularly.
+    pub(crate) fn last_older_than(&mut self, age: u64, known: &[u64], now: u64) -> Vec<u64> {
+        let limit = now.saturating_add(1).saturating_sub(age);
+        let mut last_old = vec![0; known.len()];
+
+        for (incarnation, &last) in (0..).zip(known).filter(|(_, last)| **last > 0) {
+            let last = Dot::decoded(incarnation, last);
+            let own = || self.milestones.range(Dot::new(incarnation, 1)..=last);
+            let passed = own().take_while(|(_, time)| **time < limit).last();
+            if limit > 0 {
+                let by_milestone = passed.map_or(0, |(dot, _)| dot.number());
+                last_old[usize::from(incarnation)] =
+                    by_milestone.max(self.last_before(incarnation, limit));
+            }
+
+            let time = self.of(last);
+            let is_due = own()
+                .next_back()
+                .is_none_or(|(_, latest)| time.abs_diff(*latest) > age / MILESTONES);
+            if is_due && self.row(incarnation).is_some_and(Intervals::has_several) {
+                self.milestones.insert(last, time);
+            }
+        }
+
+        self.milestones.retain(|dot, _| {
+            last_old
+                .get(usize::from(dot.incarnation()))
+                .is_some_and(|old| dot.number() >= *old)
+        });
+        last_old
     }
 
     /// Returns true if a change made before `time` may be dated later, because its interval was merged into

@@ -99,7 +99,7 @@ impl Index {
     }
 
     /// Returns the allocated memory, in bytes. If there are several shards, all have the same size.
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         let shard = self.shards.first().map_or(0, |shard| shard.cells.memory());
         self.shards.len() * shard + memory::of_vec(&self.shards) + memory::of_vec(&self.directory)
     }
@@ -140,7 +140,7 @@ impl Index {
     }
 
     /// Makes the shards copy-on-write, so that the following clones are cheap.
-    pub(super) fn share(&mut self) {
+    pub(crate) fn share(&mut self) {
         for shard in &mut self.shards {
             shard.cells.share();
         }

@@ -38,7 +38,7 @@ pub(crate) use cells::Cells;
 pub(crate) use chunk::{Element, SimplePosition, Write};
 pub(crate) use container::Container;
 pub(crate) use either::Either;
-pub(crate) use index::PendingLookup;
+pub(crate) use index::{Index, PendingLookup};
 pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;

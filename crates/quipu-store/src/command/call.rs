@@ -6,6 +6,7 @@ use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
 use crate::protocol::{Args, ErrorReply, Output, Result};
+use crate::store::transaction::OnceStage;
 use crate::store::{Store, raise_expired};
 
 /// A command's function. The arguments follow the (sub)command's name, and keys have their stored names.
@@ -83,6 +84,9 @@ impl CommandSpec {
 
         let rest = &args[self.subcommand_args()..];
         let result = match self.handler() {
+            _ if matches!(store.once, OnceStage::RepeatedCount) && self.writes => {
+                self.repeat(store, args, out)
+            }
             Handler::OnKeys(handle) => handle(store, rest, out),
             Handler::InDatabase(handle) => handle(store, database, rest, out),
             Handler::Nothing => Err(ErrorReply::MISUSE),

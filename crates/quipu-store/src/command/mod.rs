@@ -3,6 +3,7 @@
 //! - `spec.rs`: the specification. `flag.rs`, `category.rs`, `key_spec.rs`: flags, categories and keys.
 //! - `table.rs`: the store's commands. `options.rs`: the properties that depend on a call's options.
 //! - `waiting.rs`: the keys and timeouts of blocking calls. `call.rs`: calling a function with stored names.
+//! - `repeat.rs`: the writes that several sites may make for one transaction id.
 //! - `lookup.rs`: tables with an index by name. The server has one for its own commands.
 
 mod call;
@@ -11,6 +12,7 @@ pub mod flag;
 pub mod key_spec;
 mod lookup;
 mod options;
+mod repeat;
 mod spec;
 mod table;
 mod waiting;

@@ -636,7 +636,8 @@ impl CommandSpec {
         self.source_removal.map(|removal| removal(args))
     }
 
-    /// Returns true if this call decides whether the rest of its transaction runs: `QUIPU.FROM` with more than a key.
+    /// Returns true if this call decides whether the rest of its transaction runs: `QUIPU.ONCE`, or `QUIPU.FROM` with
+    /// more than a key.
     pub const fn begins_batch(&self, args: &[&[u8]]) -> bool {
         self.has(flag::BEGINS_BATCH) && args.len() > 1
     }

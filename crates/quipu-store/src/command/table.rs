@@ -34,6 +34,7 @@ use crate::types::stream::commands as stream;
 use crate::types::stream::commands::{claims, deletion, groups, info, reading};
 use crate::types::string::commands as string;
 use crate::types::string::commands::{bits, conditions, lcs};
+use crate::types::transaction::commands as transaction;
 use crate::types::zset::commands as zset;
 use crate::types::zset::commands::geo::SearchCommand::{
     Radius, RadiusByMember, Search, SearchStore,
@@ -460,6 +461,8 @@ const MEMORY: &[(Spec, Handler)] = &[
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
+    (Spec::new("quipu.once", -3, GROW | QUICK | NO_TOUCH | BEGINS_BATCH).key(1, MODIFIES).home_if(|_, _, args| args.len() > 2)
+        .doc("key id [DECIDE [EX seconds]]", "Runs its transaction once per ID"), OnKeys(transaction::once)),
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
     (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)

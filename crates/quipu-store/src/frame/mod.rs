@@ -14,6 +14,7 @@ use crate::buffer::Rope;
 use crate::database::RESERVED;
 use crate::format::{ELECTIONS, FORMAT, OLDEST};
 use crate::types::Change;
+use crate::types::transaction::derive_amounts;
 use increments::IncrementReader;
 pub(crate) use increments::{Increment, IncrementWriter, Lookahead};
 
@@ -265,6 +266,8 @@ impl<'a> Parsed<'a> {
             changes.push(Change::deserialize(&mut decoder).map_err(malformed)?);
             rest = decoder.finalize().map_err(malformed)?;
         }
+
+        derive_amounts(&mut changes, header.first);
 
         if IncrementReader::new(rest).are_valid(header.increments) {
             Ok(Self {

@@ -68,6 +68,13 @@ impl Keyspace {
 
         match as_increment(change) {
             Some(increment) => self.set_sum(cell, &increment, author.dot)?,
+            None if let Change::Part {
+                change: AnyChange::Ids(change),
+                ..
+            } = change =>
+            {
+                self.count_with_id(cell, change, author.dot)?;
+            }
             None => self.change_collection(cell, change, author, history)?,
         }
         if expiry.is_some_and(|expiry| expiry != NEVER) {

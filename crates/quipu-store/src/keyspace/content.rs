@@ -17,8 +17,8 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, SingleExpiry};
 use crate::types::string::value::{CLOCK_BITS, clock};
 use crate::types::{
-    AnySnapshot, Fields, Increments, Kind, List, Members, Part, PlainString, Scalar, SortedSet,
-    Target, Text, Typed, Visible, WrittenCounter,
+    AnySnapshot, CounterWithIds, Fields, Increments, Kind, List, Members, Part, PlainString,
+    Scalar, SortedSet, Target, Text, Typed, Visible, WrittenCounter,
 };
 
 /// The borrowed content of a key.
@@ -34,6 +34,7 @@ pub(crate) struct Content<'a> {
 pub(crate) enum View<'a> {
     /// A counter: the sum of each writer.
     Counter(&'a [PackedSum]),
+    CounterWithIds(&'a CounterWithIds),
     WrittenCounter(&'a WrittenCounter),
     String(&'a PlainString),
     Hash(&'a Fields),
@@ -49,6 +50,7 @@ impl<'a> View<'a> {
     pub(crate) fn sums(self) -> &'a [PackedSum] {
         match self {
             Self::Counter(sums) => sums,
+            Self::CounterWithIds(counter) => &counter.sums,
             Self::WrittenCounter(counter) => &counter.sums,
             _ => &[],
         }
@@ -68,6 +70,9 @@ impl<'a> View<'a> {
     pub(super) fn newer_parts(self, cells: &Range<u32>) -> Vec<AnySnapshot<'a>> {
         match self {
             Self::SortedSet(scores) => vec![AnySnapshot::SortedSet(scores.snapshot(cells.clone()))],
+            Self::CounterWithIds(counter) => {
+                vec![AnySnapshot::Ids(counter.to_ids().snapshot(cells.clone()))]
+            }
             Self::List(list) => vec![AnySnapshot::List(list.snapshot(cells.clone()))],
             _ => Vec::new(),
         }
@@ -122,7 +127,10 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn kind(self) -> Option<Kind> {
         match self.view {
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => Some(Kind::String),
+            View::Counter(_)
+            | View::CounterWithIds(_)
+            | View::WrittenCounter(_)
+            | View::String(_) => Some(Kind::String),
             View::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
             View::Set(members) => members.is_visible().then_some(Kind::Set),
             View::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
@@ -135,7 +143,10 @@ impl<'a> Content<'a> {
     /// even if it has no visible entry.
     pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
         match self.view {
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => None,
+            View::Counter(_)
+            | View::CounterWithIds(_)
+            | View::WrittenCounter(_)
+            | View::String(_) => None,
             View::Hash(fields) => Some(fields),
             View::Set(members) => Some(members),
             View::SortedSet(scores) => Some(scores),
@@ -172,7 +183,10 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
         match self.view {
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => None,
+            View::Counter(_)
+            | View::CounterWithIds(_)
+            | View::WrittenCounter(_)
+            | View::String(_) => None,
             View::Hash(fields) => (fields as &dyn Any).downcast_ref(),
             View::Set(members) => (members as &dyn Any).downcast_ref(),
             View::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
@@ -184,9 +198,10 @@ impl<'a> Content<'a> {
     /// Returns the key's scalar, or that of the hash field which `at` names. A field without increments may yield `None`.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self.view {
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => {
-                at.field.is_none().then(|| self.scalar())
-            }
+            View::Counter(_)
+            | View::CounterWithIds(_)
+            | View::WrittenCounter(_)
+            | View::String(_) => at.field.is_none().then(|| self.scalar()),
             View::Hash(fields) => fields.counter(at.field?),
             View::Set(_) | View::SortedSet(_) | View::List(_) => None,
             View::Object(object) => object.counter_at(at),
@@ -210,6 +225,7 @@ impl<'a> Content<'a> {
     pub(crate) fn scalar(self) -> Cow<'a, Scalar> {
         match self.view {
             View::Counter(sums) => Cow::Owned(Scalar::of_partials(sums)),
+            View::CounterWithIds(counter) => Cow::Owned(Scalar::of_partials(&counter.sums)),
             View::WrittenCounter(counter) => Cow::Owned(counter.to_scalar()),
             View::String(string) => string.scalar(),
             View::Object(object) => Cow::Borrowed(&object.scalar),
@@ -244,7 +260,9 @@ impl<'a> Content<'a> {
     /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
     pub(crate) fn has(self, test: &dyn Fn(Dot) -> bool) -> bool {
         match self.view {
-            View::Counter(sums) => sums.iter().any(|sum| test(sum.last())),
+            View::Counter(_) | View::CounterWithIds(_) => {
+                self.view.sums().iter().any(|sum| test(sum.last()))
+            }
             View::WrittenCounter(counter) => {
                 test(counter.written().dot()) || counter.sums.iter().any(|sum| test(sum.last()))
             }
@@ -301,9 +319,9 @@ impl<'a> Content<'a> {
     /// Returns the string as readers see it.
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self.view {
-            View::Counter(sums) => {
-                Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>()))
-            }
+            View::Counter(_) | View::CounterWithIds(_) => Visible::Sum(Number::from(
+                self.view.sums().iter().map(PackedSum::total).sum::<i64>(),
+            )),
             View::WrittenCounter(counter) => Visible::Sum(counter.value().into()),
             View::String(string) => Visible::Bytes(string.bytes()),
             View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Visible::Nothing,
@@ -331,6 +349,7 @@ impl<'a> Content<'a> {
     /// Returns the content as an object. A compact encoding is cloned into a new one.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         let values = match self.view {
+            View::CounterWithIds(counter) => Object::of_counter_with_ids(counter),
             View::Counter(_) | View::WrittenCounter(_) | View::String(_) => {
                 Object::of_scalar(self.scalar().into_owned())
             }
@@ -348,6 +367,7 @@ impl<'a> Content<'a> {
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self.view {
             View::Object(object) => object.chunk(from, room),
+            View::CounterWithIds(counter) => (None, counter.memory()),
             View::WrittenCounter(counter) => (None, (3 + counter.sums.len()) * OVERHEAD),
             View::String(string) => (None, 3 * OVERHEAD + string.bytes().len()),
             _ => chunk_of(&self.visible_part().into_iter(), OVERHEAD, from, room),
@@ -406,6 +426,7 @@ impl<'a> Content<'a> {
         let mut memory = match self.view {
             View::Counter([_]) => 0,
             View::Counter(sums) => size_of_val(sums),
+            View::CounterWithIds(counter) => counter.memory(),
             View::WrittenCounter(counter) => size_of_val(counter) + counter.memory(),
             View::String(string) => string.memory(),
             View::Object(object) => object.memory(samples),

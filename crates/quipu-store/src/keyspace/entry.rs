@@ -4,6 +4,7 @@
 //! |---|---|
 //! | counter with one writer | none |
 //! | counter with several writers | 17 bytes for each writer |
+//! | [counter with a few ids](CounterWithIds) | about 80 bytes, 32 for each of several ids, and 17 for each of several writers |
 //! | [plain string](PlainString) | the value, and about 12 bytes |
 //! | [counter with a written value](WrittenCounter) | about 64 bytes, and 17 for each of several writers |
 //! | hash, set, sorted set or list, and nothing else | a [block](crate::collections::Block), a chunk or a table |
@@ -25,7 +26,9 @@ use crate::collections::name::Name;
 use crate::collections::{Slab, SparseArray, TableEntry};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::SingleExpiry;
-use crate::types::{AnyPart, Fields, Kind, List, Members, PlainString, SortedSet, WrittenCounter};
+use crate::types::{
+    AnyPart, CounterWithIds, Fields, Kind, List, Members, PlainString, SortedSet, WrittenCounter,
+};
 
 /// A key in the table: its stored name, and its content.
 #[derive(Clone)]
@@ -39,6 +42,7 @@ pub(crate) enum KeyEntry {
     ThreeSums(Name, u32),
     FourSums(Name, u32),
     ManySums(Name, Box<[PackedSum]>),
+    CounterWithIds(Name, Box<CounterWithIds>),
     WrittenCounter(Name, Box<WrittenCounter>),
     String(Name, PlainString),
     Hash(Name, Fields),
@@ -76,6 +80,7 @@ impl TableEntry for KeyEntry {
             | Self::ThreeSums(name, _)
             | Self::FourSums(name, _)
             | Self::ManySums(name, _)
+            | Self::CounterWithIds(name, _)
             | Self::WrittenCounter(name, _)
             | Self::String(name, _)
             | Self::Hash(name, _)
@@ -116,6 +121,7 @@ impl SideTables {
             KeyEntry::ThreeSums(_, at) => View::Counter(self.three.get(*at)?.as_ref()?),
             KeyEntry::FourSums(_, at) => View::Counter(self.four.get(*at)?.as_ref()?),
             KeyEntry::ManySums(_, sums) => View::Counter(sums),
+            KeyEntry::CounterWithIds(_, counter) => View::CounterWithIds(counter),
             KeyEntry::WrittenCounter(_, counter) => View::WrittenCounter(counter),
             KeyEntry::String(_, string) => View::String(string),
             KeyEntry::Hash(_, fields) => View::Hash(fields),
@@ -143,6 +149,7 @@ impl SideTables {
             KeyEntry::ThreeSums(_, at) => Some(self.three.get_mut(*at)?.as_mut()?),
             KeyEntry::FourSums(_, at) => Some(self.four.get_mut(*at)?.as_mut()?),
             KeyEntry::ManySums(_, sums) => Some(sums),
+            KeyEntry::CounterWithIds(_, counter) => Some(&mut counter.sums),
             KeyEntry::WrittenCounter(_, counter) => Some(&mut counter.sums),
             _ => None,
         }
@@ -151,6 +158,8 @@ impl SideTables {
     /// Replaces the sums of a compact counter.
     pub(super) fn replace_sums(&mut self, entry: &mut KeyEntry, sums: &[PackedSum]) {
         if let KeyEntry::WrittenCounter(_, counter) = entry {
+            counter.sums = sums.into();
+        } else if let KeyEntry::CounterWithIds(_, counter) = entry {
             counter.sums = sums.into();
         } else {
             self.free_sums(entry);
@@ -197,6 +206,7 @@ impl SideTables {
 
         let expiries = self.content(cell, entry)?.expiries().into_owned();
         let mut object = Box::new(match entry {
+            KeyEntry::CounterWithIds(_, counter) => Object::of_counter_with_ids(counter),
             KeyEntry::String(_, string) => Object::of_scalar(string.take_scalar()),
             KeyEntry::Hash(_, fields) => Object::of_part(take(fields)),
             KeyEntry::Set(_, members) => Object::of_part(take(members)),
@@ -258,7 +268,11 @@ impl SideTables {
             };
             Some((entry, expiry))
         } else if !object.parts.is_empty() {
-            None
+            let AnyPart::Ids(ids) = object.parts.only_mut()? else {
+                return None;
+            };
+            let counter = Box::new(CounterWithIds::of(&object.scalar, ids)?);
+            Some((KeyEntry::CounterWithIds(name, counter), expiry))
         } else if let Some(sums) = object.scalar.partials() {
             Some((self.insert_sums(name, &sums), expiry))
         } else {

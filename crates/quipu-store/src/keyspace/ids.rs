@@ -1,77 +1,230 @@
-//! The counters that remember increment ids, and the removal of old ids.
+//! The keys that remember the ids of increments or transactions, and the removal of old ids.
 //!
 //! An id makes an increment idempotent. If two sites have counted the same id, the duplicate is *excluded*: it stays
 //! in its sum, and reads subtract it. A *sum* is one entry of a counter: consecutive increments of one incarnation.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use super::Keyspace;
+use super::content::{Content, View};
+use super::contested::{ContestedId, ContestedIds};
+use super::entry::KeyEntry;
 use super::object::Object;
 use crate::causal::{Dot, History};
+use crate::collections::Cells;
+use crate::frame::Increment;
 use crate::number::parse_integer;
-use crate::types::{Fields, Ids, Scalar, Typed, Visible};
+use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::counter::retention::{Budget, IdRetention};
+use crate::types::{
+    AnyChange, Change, CounterWithIds, Fields, Ids, Scalar, TransactionIds, Typed, Visible,
+};
 
-/// Maximum number of counters that are examined at a time.
-const MAX_EXAMINED: usize = 100;
+/// Maximum number of passes over all ids within their retention time.
+const PASSES: u64 = 16;
 
-/// The cells of the counters that remember ids.
+/// The keys that remember ids.
 #[derive(Default)]
-pub(super) struct CountersWithIds {
-    cells: BTreeSet<u32>,
-    /// The cell at which the next call of [`Keyspace::forget_ids`] begins.
-    next: u32,
+pub(super) struct KeysWithIds {
+    cells: Cells,
+    /// The position of the running pass, if there is one.
+    pass: Option<PassCursor>,
+    /// The time at which the latest pass began, in milliseconds.
+    pass_began: u64,
+    /// The keys with [unsettled](TransactionIds::is_unsettled) transactions, and the cell of the next one to examine.
+    unsettled: Cells,
+    next_unsettled: u32,
+    /// The number of ids that have arrived since [`Keyspace::forget_ids`].
+    new_ids: usize,
+    pub(super) contested: ContestedIds,
 }
 
-impl CountersWithIds {
-    /// Adds the cell if its object has ids.
+/// The cell of a key, and the cells of the next ids of its increments and of its transactions.
+#[derive(Clone, Copy, Default)]
+struct PassCursor {
+    key: u32,
+    increment: u32,
+    transaction: u32,
+}
+
+impl KeysWithIds {
+    /// Updates the indexes after a change of an object.
     #[inline]
-    pub(super) fn record(&mut self, cell: u32, object: &Object) {
-        if object.ids().is_some() {
-            self.cells.insert(cell);
+    pub(super) fn record(&mut self, cell: u32, object: &mut Object) {
+        if !Content::from(&*object).has_ids() {
+            return;
         }
+
+        self.cells.insert(cell);
+        object.change_transaction_ids(|ids| {
+            if ids.is_unsettled() {
+                self.unsettled.insert(cell);
+            }
+            for id in ids.take_contested() {
+                let is_contested = ids.get(id).is_some_and(|record| record.is_contested());
+                self.contested
+                    .update(ContestedId { cell, id }, is_contested);
+            }
+        });
+    }
+
+    /// Counts a change if it has an id.
+    pub(super) fn count(&mut self, change: &Change<'_>) {
+        self.new_ids += usize::from(matches!(
+            change,
+            Change::Sale { .. }
+                | Change::Part {
+                    change: AnyChange::Ids(_) | AnyChange::Runs(_),
+                    ..
+                }
+        ));
     }
 }
 
 impl Keyspace {
-    /// Returns true if some counters remember ids.
-    pub fn has_ids(&self) -> bool {
-        !self.with_ids.cells.is_empty()
+    /// Returns true if some keys remember ids.
+    pub const fn has_ids(&self) -> bool {
+        self.with_ids.cells.len() > 0
     }
 
-    /// Forgets the ids whose increments satisfy `is_over`, in the next [`MAX_EXAMINED`] counters. `time` is how long
-    /// ids are retained, in milliseconds. A pass over a counter's ids begins at most once per sixteenth of that time.
-    pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
-        let cells: Vec<u32> = self
-            .with_ids
-            .cells
-            .range(self.with_ids.next..)
-            .take(MAX_EXAMINED)
-            .copied()
-            .collect();
-        self.with_ids.next = match cells.last() {
-            Some(last) if cells.len() == MAX_EXAMINED => last + 1,
-            _ => 0,
-        };
+    /// Settles transactions, and forgets old ids. The work is proportional to the number of ids since the last call.
+    pub(crate) fn forget_ids(&mut self, retention: &IdRetention<'_>) {
+        let mut budget = Budget::after(std::mem::take(&mut self.with_ids.new_ids));
+        self.settle_transactions(retention, budget);
 
-        for cell in cells {
-            // `None` once the key has no ids.
-            let are_due = |keys: &Self| {
-                let (_, content) = keys.at(cell)?;
-                Some(content.object()?.ids()?.are_due(keys.now, time))
-            };
-            if are_due(self) == Some(true) {
-                let now = self.now;
-                self.change_object(cell, &mut |object| object.forget_ids(now, is_over));
-            }
-            if are_due(self).is_none() {
-                self.with_ids.cells.remove(&cell);
-            }
+        let index = &mut self.with_ids;
+        if index.pass.is_none() && self.now.abs_diff(index.pass_began) >= retention.time / PASSES {
+            index.pass = Some(PassCursor::default());
+            index.pass_began = self.now;
+        }
+        while let Some(cursor) = self.with_ids.pass
+            && budget.spend(Budget::READ)
+        {
+            self.with_ids.pass = self.forget_in_next_key(cursor, retention, &mut budget);
+        }
+    }
+
+    /// Applies an increment with a new id to a compact counter with ids. Returns `None` if the general path is needed.
+    pub(super) fn count_with_id(&mut self, cell: u32, change: &IdChange, dot: Dot) -> Option<()> {
+        let entry = self.table.value_at(cell)?;
+        if !matches!(entry, KeyEntry::CounterWithIds(_, counter) if counter.can_add(&change.id)) {
+            return None;
+        }
+
+        let total = change.total.as_integer()?;
+        let before = total.checked_sub(change.by)?;
+        self.set_sum(
+            cell,
+            &Increment {
+                key: &[],
+                total,
+                before,
+            },
+            dot,
+        )?;
+
+        if let Some(KeyEntry::CounterWithIds(_, counter)) = self.table.at_mut(cell) {
+            counter.add(change, dot);
+        }
+        self.with_ids.new_ids += 1;
+        Some(())
+    }
+
+    fn settle_transactions(&mut self, retention: &IdRetention<'_>, mut budget: Budget) {
+        while budget.spend(Budget::CHANGE) {
+            let index = &mut self.with_ids;
+            let next = index.unsettled.from(index.next_unsettled).next();
+            index.next_unsettled = next.map_or(0, |cell| cell + 1);
+            let Some(cell) = next else { return };
+
+            // The change adds the key again if it has further work.
+            index.unsettled.remove(cell);
+            self.change_object(cell, &mut |object| {
+                object.change_transaction_ids(|ids| ids.settle(retention, &mut budget));
+                object.tidy();
+            });
+        }
+    }
+
+    /// Continues a pass in one key. Returns the next position, or `None` at the end.
+    fn forget_in_next_key(
+        &mut self,
+        mut cursor: PassCursor,
+        retention: &IdRetention<'_>,
+        budget: &mut Budget,
+    ) -> Option<PassCursor> {
+        let cell = self.with_ids.cells.from(cursor.key).next()?;
+        cursor.key = cell;
+
+        let may_have_old = self
+            .content_at(cell)
+            .is_some_and(|content| match content.view {
+                View::CounterWithIds(counter) => {
+                    budget.spend(Budget::READ * counter.dots().len());
+                    counter.dots().any(|dot| retention.is_over(dot))
+                }
+                _ => content.has_ids(),
+            });
+        let mut is_done = true;
+        if may_have_old {
+            budget.spend(Budget::CHANGE);
+            self.change_object(cell, &mut |object| {
+                is_done = object.forget_ids(&mut cursor, retention, budget);
+            });
+        }
+
+        if !self.content_at(cell).is_some_and(Content::has_ids) {
+            self.with_ids.cells.remove(cell);
+        } else if !is_done {
+            return Some(cursor);
+        }
+        Some(PassCursor {
+            key: cell + 1,
+            ..PassCursor::default()
+        })
+    }
+}
+
+impl Content<'_> {
+    /// Returns true if the key remembers ids of increments or transactions.
+    #[inline]
+    pub(crate) fn has_ids(self) -> bool {
+        match self.view {
+            View::Object(object) => object.ids().is_some() || object.transaction_ids().is_some(),
+            view => matches!(view, View::CounterWithIds(_)),
+        }
+    }
+
+    /// Returns the amount of the increment with an id, or `None` if the id is unknown.
+    pub(crate) fn amount_of_id(self, id: &Digest) -> Option<i64> {
+        match self.view {
+            View::CounterWithIds(counter) => counter.get(id),
+            _ => self.object()?.ids()?.get(id),
         }
     }
 }
 
 impl Object {
+    pub(super) fn of_counter_with_ids(counter: &CounterWithIds) -> Self {
+        Self {
+            scalar: Scalar::of_partials(&counter.sums),
+            ..Self::of_part(counter.to_ids())
+        }
+    }
+
+    /// Returns the known ids of transactions, even if the key has expired.
+    pub(crate) fn transaction_ids(&self) -> Option<&TransactionIds> {
+        self.all_parts().find_map(TransactionIds::of)
+    }
+
+    fn change_transaction_ids(&mut self, mut change: impl FnMut(&mut TransactionIds)) {
+        self.change_all_parts(|part| {
+            if let Some(ids) = TransactionIds::of_mut(part) {
+                change(ids);
+            }
+        });
+    }
+
     /// Returns the known ids. They are never hidden, even if they are stored with the key's expired content.
     pub(crate) fn ids(&self) -> Option<&Ids> {
         self.all_parts().find_map(Ids::of)
@@ -138,11 +291,17 @@ impl Object {
         Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
     }
 
-    /// Examines the next batch of ids, and forgets those whose increments all satisfy `is_over`.
-    pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
+    /// Forgets old ids, and advances the cursor. Returns false if the budget has ended before the last id.
+    fn forget_ids(
+        &mut self,
+        cursor: &mut PassCursor,
+        retention: &IdRetention<'_>,
+        budget: &mut Budget,
+    ) -> bool {
         // The ids of a stock belong to the increments of its shares.
         let shares = self
             .with_expired()
+            .filter(|_| self.ids().is_some_and(Ids::has_exclusions))
             .filter_map(Self::part)
             .flat_map(Fields::counters);
 
@@ -153,12 +312,24 @@ impl Object {
             .collect();
         let sum_of = |dot| oldest_sum_with(dot, (0..).zip(&strings));
 
+        let (mut increment, mut transaction) = (None, None);
         self.change_all_parts(|part| {
             if let Some(ids) = Ids::of_mut(part) {
-                ids.forget(now, is_over, &sum_of);
+                increment = ids.forget(
+                    cursor.increment,
+                    &|dot| retention.is_over(dot),
+                    &sum_of,
+                    budget,
+                );
+            } else if let Some(ids) = TransactionIds::of_mut(part) {
+                transaction = ids.forget(cursor.transaction, retention, budget);
             }
         });
         self.tidy();
+
+        cursor.increment = increment.unwrap_or(u32::MAX);
+        cursor.transaction = transaction.unwrap_or(u32::MAX);
+        increment.or(transaction).is_none()
     }
 }
 

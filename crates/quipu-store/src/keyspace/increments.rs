@@ -233,6 +233,15 @@ impl Keyspace {
         self.pending_decimals.drain(..).chain(whole).collect()
     }
 
+    /// Takes any pending counter. Returns its cell, and this site's sum before its pending increments.
+    pub(crate) fn pop_pending(&mut self) -> Option<(u32, Number)> {
+        let whole = self
+            .pending
+            .pop()
+            .map(|(cell, before)| (cell, before.into()));
+        whole.or_else(|| self.pending_decimals.pop())
+    }
+
     /// Returns true if some increments are not in a frame yet.
     #[inline]
     pub(crate) const fn has_pending(&self) -> bool {

@@ -6,13 +6,15 @@
 //! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
 //! - `packed.rs`: compact keys in a snapshot. `prefetch.rs`: loading the next keys into the CPU cache.
 //! - `expired.rs`: expired values in a key that also has newer ones.
-//! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
+//! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: the keys that remember ids.
+//! - `contested.rs`: the ids of transactions that several sites have run.
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
 //! - `edited.rs`: the strings with logged edits.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
 
 mod compact;
 mod content;
+mod contested;
 mod edited;
 mod entry;
 mod expired;
@@ -36,11 +38,12 @@ use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
 use crate::types::{AnyChange, Change, Fields, Generations};
 pub(crate) use content::{Content, View};
+pub(crate) use contested::ContestedId;
 pub(crate) use edited::EditConflict;
 use edited::EditedStrings;
 use entry::{KeyEntry, SideTables};
 use fields::FieldIndex;
-use ids::CountersWithIds;
+use ids::KeysWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use packed::{PackedKey, PackedKeyReader};
@@ -125,7 +128,7 @@ pub struct Keyspace {
     /// The keys in which fields have expired, with the number of those fields, until the store
     /// reports them.
     expired_fields: Vec<(Vec<u8>, usize)>,
-    with_ids: CountersWithIds,
+    with_ids: KeysWithIds,
     edited: EditedStrings,
     /// The cells of the CRDT states for which sites may hold different contents under the same writer id.
     disputed: BTreeSet<u32>,
@@ -163,7 +166,7 @@ impl Keyspace {
             latest_overridden: 0,
             fields: FieldIndex::default(),
             expired_fields: Vec::new(),
-            with_ids: CountersWithIds::default(),
+            with_ids: KeysWithIds::default(),
             edited: EditedStrings::default(),
             disputed: BTreeSet::new(),
             pending: Vec::new(),
@@ -423,6 +426,7 @@ impl Keyspace {
             is_expiring = change.can_add_value() && object.expiry() != NEVER;
         });
         self.lazy_free = lazy_free;
+        self.with_ids.count(change);
 
         if matches!(change, Change::Edit { .. }) {
             self.limit_edits(cell, author.dot, history);
@@ -626,7 +630,10 @@ impl Keyspace {
     /// Makes a key's collections copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self, key: &[u8]) {
         let has_parts = |content: Content<'_>| match content.view {
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => false,
+            View::Counter(_)
+            | View::CounterWithIds(_)
+            | View::WrittenCounter(_)
+            | View::String(_) => false,
             View::Object(object) => !object.parts.is_empty(),
             _ => true,
         };
@@ -646,7 +653,10 @@ impl Keyspace {
         if let Some(content) = self.content_at(cell)
             && matches!(
                 content.view,
-                View::Counter(_) | View::WrittenCounter(_) | View::String(_)
+                View::Counter(_)
+                    | View::CounterWithIds(_)
+                    | View::WrittenCounter(_)
+                    | View::String(_)
             )
         {
             let before = (true, content.expiry());

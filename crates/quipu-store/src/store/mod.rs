@@ -25,6 +25,7 @@
 //! - `races.rs`: concurrent writes whose replies contradict each other.
 //! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must remove too.
 //! - `batch_errors.rs`: the errors of a batch of commands from an HTTP client.
+//! - `transaction.rs`: the running transaction, if it has an id.
 //! - `save.rs`: an RDB file in progress. `omissions.rs`: the state that it lacks.
 //!
 //! Three more components are in the directories of their features: `draft/state/`, `script/state/` and
@@ -59,6 +60,7 @@ pub(crate) mod split;
 mod sums;
 mod tombstones;
 mod tracking;
+pub(crate) mod transaction;
 pub(crate) mod updates;
 mod watches;
 mod writes;
@@ -76,6 +78,7 @@ use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::protocol::{ErrorReply, OLDER_SITES, Result};
 use crate::replay::state::Replay;
 use crate::script::state::{LIBRARY_FIELD, Libraries, ScriptFlags, ScriptSource, Scripts};
+use crate::types::counter::retention::IdRetention;
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
@@ -101,6 +104,7 @@ use sums::SumReader;
 pub(crate) use sums::{FoldedSum, borrowed};
 use tombstones::Tombstones;
 pub use tracking::{ReadTracker, Stale, StaleKey};
+use transaction::OnceStage;
 use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
@@ -178,6 +182,8 @@ pub struct Store {
     pub(crate) draft: Draft,
     /// The changes that this store passes on to its draft, if it has one.
     pub(crate) draft_sync: DraftSync,
+    /// The progress of the running transaction, if it has an id.
+    pub(crate) once: OnceStage,
     pub(crate) databases: Databases,
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
@@ -262,6 +268,7 @@ impl Store {
             rng: fastrand::Rng::with_seed(seed),
             draft: Draft::default(),
             draft_sync: DraftSync::new(seed),
+            once: OnceStage::Idle,
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
             field_sweeps: FieldSweeps::default(),
@@ -611,10 +618,16 @@ impl Store {
             .collect();
     }
 
-    /// Forgets some of the increment ids whose retention time is over. `others` are the other members. `known_by_all`
+    /// Forgets some of the ids whose retention time is over. `others` are the other members. `known_by_all`
     /// must be causally stable: every member has these changes, and this store has every change that the members had
     /// at that point. While a forgotten site may return, an id stays until that site has reported seeing it.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &Version) {
+        let known = self.history.all_known().to_vec();
+        let last_old = self
+            .history
+            .times
+            .last_older_than(self.id_retention, &known, self.now);
+
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
         let others_may_return = self.former_members_may_return(others);
@@ -623,11 +636,13 @@ impl Store {
             dot.number() <= known_by_all.of(history.id(dot.incarnation()))
                 && group.is_none_or(|group| history.has_seen(group, dot))
         };
-        let is_over = |dot: Dot| {
-            history.time(dot).saturating_add(self.id_retention) <= self.now
-                && (!others_may_return && is_known(dot) || history.stable().has(dot))
-        };
-        self.keys.forget_ids(self.id_retention, &is_over);
+        self.keys.forget_ids(&IdRetention {
+            now: self.now,
+            time: self.id_retention,
+            last_old,
+            is_known_by_members: &is_known,
+            is_stable: &|dot| !others_may_return && is_known(dot) || history.stable().has(dot),
+        });
     }
 
     /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
@@ -675,7 +690,13 @@ impl Store {
 
     /// Returns the reader for the sums of other incarnations.
     pub(crate) fn sums(&self) -> SumReader<'_> {
-        SumReader::new(&self.history, self.me, &self.known_by_all)
+        // A correction must know which runs a counter contains, and a folded sum does not show that.
+        let foldable = if self.keys.has_contested_ids() {
+            &[]
+        } else {
+            &self.known_by_all[..]
+        };
+        SumReader::new(&self.history, self.me, foldable)
     }
 }
 

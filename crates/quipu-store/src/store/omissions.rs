@@ -51,8 +51,7 @@ impl Omissions {
         history: &History,
     ) {
         let key = key_at(name);
-        let object = content.object();
-        if object.is_some_and(|object| object.ids().is_some()) {
+        if content.has_ids() {
             self.add("the IDs that make retries safe", key);
         }
         if !is_visible {

@@ -19,6 +19,7 @@ use super::events::{EventOrigin, FILTER_FIELD, class};
 use super::flush::seen_at;
 use super::missing::{Patched, patched, strings_of};
 use super::races::{find_races, report_forgotten_times, report_survivors};
+use super::transaction::OnceStage;
 use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
@@ -79,14 +80,14 @@ impl Store {
             self.read_reserved();
         }
 
-        // A draft commits each task as a whole.
-        if self.pending_frames.is_full() && !self.draft.is_on() {
+        // A draft commits each task as a whole, and so does any store for a transaction with an id.
+        if self.pending_frames.is_full() && !self.draft.is_on() && !self.once.is_writing() {
             self.seal();
         }
     }
 
     /// Puts the pending increments of a counter into the open frame. `before` is the earlier sum.
-    fn number_increments(&mut self, cell: u32, before: &Number) {
+    pub(super) fn number_increments(&mut self, cell: u32, before: &Number) {
         let number = self.last_number() + 1;
         if let Some(total) = self.keys.number_increments(cell, number)
             && let Some((name, _)) = self.keys.table().at(cell)
@@ -179,6 +180,9 @@ impl Store {
         let number = self.last_number() + 1;
         self.history.set_known(self.me, number);
         self.pending_frames.append(change);
+        if let OnceStage::Count(_, amounts) = &mut self.once {
+            amounts.record(number, change);
+        }
         Dot::new(self.me, number)
     }
 

@@ -53,7 +53,7 @@ impl<'a> SumReader<'a> {
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content.view {
             View::String(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Vec::new(),
-            View::Counter(_) | View::WrittenCounter(_) => {
+            View::Counter(_) | View::CounterWithIds(_) | View::WrittenCounter(_) => {
                 let others = content
                     .view
                     .sums()

@@ -485,7 +485,7 @@ impl Store {
         let is_whole = |scalar: &Scalar| {
             timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now)
         };
-        let has_ids = ids.is_some();
+        let has_ids = content.has_ids();
         let folded = scalar
             .filter(|scalar| is_whole(scalar))
             .filter(|scalar| !(has_ids && self.may_be_duplicated(scalar)))

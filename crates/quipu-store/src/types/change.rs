@@ -334,6 +334,10 @@ impl Change<'_> {
     pub(crate) const fn format(&self) -> u8 {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
+            Self::Part {
+                change: AnyChange::Runs(_),
+                ..
+            } => crate::format::TRANSACTION_IDS,
             Self::Series { .. }
             | Self::Mode { .. }
             | Self::Event { .. }

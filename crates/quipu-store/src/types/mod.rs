@@ -22,7 +22,7 @@
 //! - `string/`, `counter/`: scalars. Every key holds one inline. `counter/` also has two parts: the ids of increments,
 //!   and the flag that protects a source's position from eviction.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
-//! - `stock/`: bounded counters, stored as hashes.
+//! - `stock/`: bounded counters, stored as hashes. `transaction/`: the ids of transactions, an invisible part.
 //! - `removed_sum.rs`: the increments that a change removes, for their tombstones.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
@@ -47,6 +47,7 @@ pub(crate) mod stream;
 pub(crate) mod string;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod transaction;
 pub(crate) mod zset;
 
 use std::fmt;
@@ -62,6 +63,7 @@ use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::Container;
 use change::FieldSum;
 pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, SeenSums, Target};
+pub(crate) use counter::few_ids::CounterWithIds;
 pub(crate) use counter::ids::Ids;
 pub(crate) use counter::source::SourceMarks;
 pub(crate) use hash::{FieldTimes, Fields};
@@ -76,6 +78,7 @@ pub(crate) use string::{
 };
 #[cfg(test)]
 pub(crate) use tests::Notes;
+pub(crate) use transaction::TransactionIds;
 pub(crate) use zset::SortedSet;
 
 /// Passes the list of types to a macro: each with its content, and the name that `TYPE` replies with.
@@ -93,6 +96,7 @@ macro_rules! with_types {
             Ids(Ids) = "string",
             State(Generations) = "state",
             Source(SourceMarks) = "string",
+            Runs(TransactionIds) = "string",
             #[cfg(test)]
             Notes(Notes) = "notes",
         }

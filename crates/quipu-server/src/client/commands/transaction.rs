@@ -3,7 +3,10 @@
 //! A *batch* is a transaction that begins with `QUIPU.FROM`. That command advances the *position* of a source: the
 //! number of its last command that has run. The rest of the transaction runs only if the position has changed. A
 //! retried batch thus runs once.
+//!
+//! A transaction that begins with `QUIPU.ONCE` has an id, and is a *count* or a *decision*: see [`once`].
 
+use quipu_store::once::{self, OnceKind};
 use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
 use super::{OK, Response, Result};
@@ -120,7 +123,13 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
                 site.announce_watched(name);
             }
         }
-        run_queue(server, session, range, queue, grows)?;
+        match once::classify(&queue) {
+            None => run_queue(server, session, range, queue, grows)?,
+            Some(OnceKind::Count { last_write }) => {
+                run_count(server, session, range, &queue, last_write)?;
+            }
+            Some(OnceKind::Decision) => session.decide_here(server, range, queue)?,
+        }
         if writes {
             // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one
             // that their commands have recorded.
@@ -154,20 +163,7 @@ fn run_queue(
     grows: bool,
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
-
-    // Above this limit, commands that can need more memory fail. Redis has no such limit, and risks an OOM kill.
-    let used = |server: &Server| {
-        server
-            .shard(range)
-            .map_or(0, |shard| shard.used_memory(&server.global))
-    };
-    let Config {
-        max_memory,
-        allocated,
-        ..
-    } = server.global.config;
-    let limit = (grows && max_memory > 0 && allocated.is_some())
-        .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
+    let limit = grows.then(|| memory_limit(server, range)).flatten();
 
     let start = session.out().bytes.len();
     session.out().array(queue.len());
@@ -187,20 +183,12 @@ fn run_queue(
             let _ = session.watch(server.shard_mut(range)?.0, args[1]);
         }
 
-        if command.may_grow() && limit.is_some_and(|limit| used(server) > limit) {
-            session.out().error(&Unavailable::OutOfMemory.to_string());
-        } else if let Err(error) =
-            server.check_permission(session.client(), command, &args, CallContext::Exec)
-        {
-            session.out().error(&error.to_string());
-        } else {
-            let call = Routed {
-                range,
-                command,
-                args: &args,
-            };
-            session.route(server, call)?;
-        }
+        let call = Routed {
+            range,
+            command,
+            args: &args,
+        };
+        run_queued(server, session, call, limit)?;
 
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(global);
@@ -229,6 +217,99 @@ fn run_queue(
         Some(batch) => store_errors(server, session, range, &batch),
         None => Ok(()),
     }
+}
+
+/// Runs a count. If its `QUIPU.ONCE` fails, that error is the reply, and nothing else runs.
+fn run_count(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    queue: &[Queued],
+    last_write: usize,
+) -> Result<()> {
+    session.start_transaction(&mut server.shards);
+    let limit = memory_limit(server, range);
+    let run = |server: &mut Server, session: &mut Session, commands: &[Queued]| {
+        commands.iter().try_for_each(|(command, args)| {
+            let args = &borrowed(args);
+            run_queued(
+                server,
+                session,
+                Routed {
+                    range,
+                    command,
+                    args,
+                },
+                limit,
+            )
+        })
+    };
+
+    let start = session.out().bytes.len();
+    session.out().array(queue.len());
+    let begin = session.out().bytes.len();
+
+    server.site_mut(range)?.begin_count();
+    let mut result = run(server, session, &queue[..1]);
+    let is_refused = !server.site(range)?.is_count_accepted();
+    if !is_refused {
+        result = run(server, session, &queue[1..=last_write]);
+    }
+    server.site_mut(range)?.end_count();
+    result?;
+
+    if !is_refused {
+        return run(server, session, &queue[last_write + 1..]);
+    }
+    if session.out().error_at(begin).is_some() {
+        session.out().bytes.drain(start..begin);
+    }
+    Ok(())
+}
+
+/// Runs one command of a transaction, unless its user may not, or it can need memory beyond the `limit`.
+fn run_queued(
+    server: &mut Server,
+    session: &mut Session,
+    call: Routed<'_>,
+    limit: Option<u64>,
+) -> Result<()> {
+    let Routed {
+        range,
+        command,
+        args,
+    } = call;
+    if command.may_grow() && limit.is_some_and(|limit| used_memory(server, range) > limit) {
+        session.out().error(&Unavailable::OutOfMemory.to_string());
+    } else if let Err(error) =
+        server.check_permission(session.client(), command, args, CallContext::Exec)
+    {
+        session.out().error(&error.to_string());
+    } else {
+        session.route(server, call)?;
+    }
+    Ok(())
+}
+
+/// Returns the memory use above which the commands of a new transaction fail, if they can need more. Redis has no such
+/// limit, and risks an OOM kill.
+fn memory_limit(server: &Server, range: u16) -> Option<u64> {
+    let Config {
+        max_memory,
+        allocated,
+        ..
+    } = server.global.config;
+    (max_memory > 0 && allocated.is_some()).then(|| {
+        used_memory(server, range)
+            .max(max_memory)
+            .saturating_add(MAX_EXCESS)
+    })
+}
+
+fn used_memory(server: &Server, range: u16) -> u64 {
+    server
+        .shard(range)
+        .map_or(0, |shard| shard.used_memory(&server.global))
 }
 
 /// Runs the command that stores the errors of a batch, and discards its reply. Does nothing if there is no such

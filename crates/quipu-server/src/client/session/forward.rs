@@ -7,7 +7,7 @@
 
 use quipu_site::forwarding::{
     BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, LeaderStatus,
-    Lookahead, Plan, SentRequest, Step, Wait,
+    Lookahead, Plan, SentRequest, Step, Wait, divide_transaction, to_owned_args,
 };
 use quipu_site::{Outcome, Task};
 use quipu_store::{CommandSpec, Output, elements_of, flag, play, split_replies};
@@ -181,13 +181,7 @@ impl Session {
         let (shard, global) = server.shard_mut(range)?;
         Forwarder::check_transaction(&shard.host.site, &queue)?;
 
-        let mut needs_reads = false;
-        for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
-            let args = borrowed(args);
-            shard.track_reads(global, self.client.id, self.database, command, &args);
-            needs_reads |=
-                shard.track_script(global, self.client.id, self.database, command, &args);
-        }
+        let needs_reads = self.track_queue(shard, global, &queue);
 
         let watched = self
             .transaction
@@ -207,6 +201,51 @@ impl Session {
                 .send_transaction(&mut shard.host.site, &cx, queue, is_muted, now());
         self.register(shard, global, request);
         Ok(())
+    }
+
+    /// Runs a decision with an id whose home is this site. It runs as a task, which records its reply for retries.
+    pub(in crate::client) fn decide_here(
+        &mut self,
+        server: &mut Server,
+        range: u16,
+        queue: Vec<Queued>,
+    ) -> Result<()> {
+        let cx = self.context(server, range);
+        let mut task = Task {
+            watched: Some(Vec::new()),
+            ..self.new_task(server)
+        };
+
+        let (shard, global) = server.shard_mut(range)?;
+        let needs_reads = self.track_queue(shard, global, &queue);
+        let steps = divide_transaction(&mut shard.host.site, &cx, queue, &mut |_, args| {
+            task.commands.push(to_owned_args(args));
+        });
+        if needs_reads {
+            task.ask_for_reads();
+        }
+
+        let reply = shard.drive(global, |host, _| host.run_task(&task));
+        if needs_reads {
+            shard.track_result(global, self.client.id, &task, &reply);
+        }
+        match elements_of(&reply) {
+            Some(elements) => self.write_transaction(server, range, elements, steps),
+            None => play(&reply, &mut self.out),
+        }
+        Ok(())
+    }
+
+    /// Tracks the reads of a transaction for client-side caching. Returns true if its task must list those of scripts.
+    fn track_queue(&self, shard: &mut Shard, global: &Global, queue: &[Queued]) -> bool {
+        let mut needs_reads = false;
+        for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
+            let args = borrowed(args);
+            shard.track_reads(global, self.client.id, self.database, command, &args);
+            needs_reads |=
+                shard.track_script(global, self.client.id, self.database, command, &args);
+        }
+        needs_reads
     }
 
     /// Returns a task for this client that has no key or commands yet.

@@ -53,6 +53,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
         sweep(draft, source);
     }
     draft.seal();
+    draft.keys.contested_mut().clear();
     draft.draft.trimmed_at = now;
     draft.history.times.forget_same_as(&source.history.times);
 
@@ -133,12 +134,7 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
             return false;
         }
 
-        let has_ids = || {
-            content
-                .and_then(Content::object)
-                .and_then(Object::ids)
-                .is_some()
-        };
+        let has_ids = || content.is_some_and(Content::has_ids);
         let has_edits = || {
             content
                 .and_then(Content::object)

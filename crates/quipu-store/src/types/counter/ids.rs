@@ -20,6 +20,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use super::retention::Budget;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::memory;
 use crate::collections::{Container, OVERHEAD, Table};
@@ -28,8 +29,8 @@ use crate::types::change::FieldSum;
 use crate::types::string::record_latest;
 use crate::types::{ApplyContext, Part};
 
-/// Maximum number of ids of a key that are examined at a time.
-const MAX_EXAMINED: u32 = 10_000;
+/// Maximum number of ids in the [compact encoding](super::few_ids), which is searched linearly.
+pub(super) const MAX_FEW_IDS: usize = 64;
 
 /// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
@@ -46,9 +47,9 @@ pub(crate) struct IdChange {
 
 /// An increment that carried an id, and its amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Counted {
-    dot: Dot,
-    by: i64,
+pub(super) struct Counted {
+    pub(super) dot: Dot,
+    pub(super) by: i64,
 }
 
 /// The increments with one id. Only concurrent ones are kept together.
@@ -70,10 +71,7 @@ pub(crate) struct Ids {
     totals: BTreeMap<Incarnation, Number>,
     /// The latest change of each incarnation that a removal of the key had seen.
     removed: Vec<Dot>,
-    /// The cell at which [`Self::forget`] continues, or 0 between two passes.
-    next_cell: u32,
-    /// The time at which the last pass over all ids ended, in milliseconds.
-    last_pass: u64,
+    pub(super) seed: u64,
 }
 
 /// Ids in a snapshot.
@@ -92,6 +90,25 @@ struct IdSnapshot {
 }
 
 impl Ids {
+    pub(super) fn of_few(few: &[(Digest, Counted)], seed: u64) -> Self {
+        let mut ids = Self::new(seed);
+        for (id, counted) in few {
+            ids.table.insert(id, [*counted].into());
+        }
+        ids
+    }
+
+    /// Returns all ids, if they are few and there is no other state.
+    pub(super) fn few(&self) -> Option<impl Iterator<Item = (Digest, Counted)>> {
+        let is_plain =
+            self.duplicates.is_empty() && self.excluded.is_empty() && self.removed.is_empty();
+        (is_plain && (1..=MAX_FEW_IDS).contains(&self.table.end())).then(|| {
+            self.table
+                .iter()
+                .filter_map(|(id, increments)| Some((id.try_into().ok()?, *increments.first()?)))
+        })
+    }
+
     /// Returns the amount that was counted with an id, or `None` if the id is unknown.
     pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
         self.table.get(id)?.first().map(|increment| increment.by)
@@ -125,34 +142,31 @@ impl Ids {
         !self.excluded.is_empty()
     }
 
-    /// Returns true if [`Self::forget`] should run: a pass is unfinished, or a sixteenth of the `retention` time
-    /// has gone by since the last one.
-    pub(crate) const fn are_due(&self, now: u64, retention: u64) -> bool {
-        self.next_cell > 0 || now.abs_diff(self.last_pass) >= retention / 16
-    }
-
-    /// Examines the next batch of ids, and forgets those whose increments all satisfy `is_over`. At the end of a
-    /// pass, also coalesces the excluded increments.
-    pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
-        let from = self.next_cell;
-        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
-        let until = from.saturating_add(MAX_EXAMINED).min(end);
-        for cell in from..until {
+    /// Forgets the ids whose increments all satisfy `is_over`, from the cell `from` on. Returns the next cell if the
+    /// budget ends first. Otherwise it also coalesces the excluded increments.
+    pub(crate) fn forget(
+        &mut self,
+        from: u32,
+        is_over: &dyn Fn(Dot) -> bool,
+        sum_of: SumOf<'_>,
+        budget: &mut Budget,
+    ) -> Option<u32> {
+        let end = self.table.end();
+        for cell in from..u32::try_from(end).unwrap_or(u32::MAX) {
+            if !budget.spend(Budget::READ) && end > MAX_FEW_IDS {
+                return Some(cell);
+            }
             if let Some((_, increments)) = self.table.at(cell)
                 && increments.iter().all(|one| is_over(one.dot))
             {
+                budget.spend(Budget::CHANGE);
                 self.table.remove(cell);
                 self.duplicates.remove(&cell);
             }
         }
 
-        if until < end {
-            self.next_cell = until;
-        } else {
-            self.next_cell = 0;
-            self.last_pass = now;
-            self.coalesce_excluded(is_over, sum_of);
-        }
+        self.coalesce_excluded(is_over, sum_of);
+        None
     }
 
     /// Combines the excluded increments of each sum that satisfy `is_over`, since a removal now removes all of them
@@ -351,8 +365,7 @@ impl Container for Ids {
             excluded: BTreeMap::new(),
             totals: BTreeMap::new(),
             removed: Vec::new(),
-            next_cell: 0,
-            last_pass: 0,
+            seed,
         }
     }
 
@@ -389,8 +402,13 @@ impl Container for Ids {
         false
     }
 
+    /// A few ids go into one chunk of a snapshot, because the compact encoding does not keep their cells.
     fn end(&self) -> usize {
-        self.table.end()
+        if self.table.end() <= MAX_FEW_IDS {
+            1
+        } else {
+            self.table.end()
+        }
     }
 
     fn size_at(&self, cell: u32) -> usize {

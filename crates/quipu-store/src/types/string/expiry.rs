@@ -183,6 +183,17 @@ fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
     }
 }
 
+/// Returns true if an earlier expiry of a field hides the sum with an increment.
+pub(crate) fn hides(field: &Scalar, increment: Dot) -> bool {
+    is_timed(field) && {
+        let timed = TimedField::of(field);
+        let hidden = field
+            .clone()
+            .split_off(&|dot| timed.written_at(dot) < timed.hidden_until);
+        hidden.sum_with(increment).is_some()
+    }
+}
+
 /// Returns true if a field has an expiry of format 7, and so follows the rules of keys.
 #[inline]
 pub(crate) fn is_timed(field: &Scalar) -> bool {

@@ -8,17 +8,22 @@ use serde_bytes::Bytes;
 
 use super::{integer_sum, prepare_increment};
 use crate::format::{IDS, SOURCE_MARKS};
-use crate::keyspace::Object;
 use crate::number::parse_integer;
 use crate::protocol::{
     Args, ErrorReply, ID_CONFLICT, Null, OK, OLDER_SITES, Output, Result, integer, is, reply,
 };
 use crate::store::class::STRING;
+use crate::store::races::can_race;
 use crate::store::{Portable, Store};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::counter::source::{MarkSource, is_of_outbox};
 use crate::types::string::writes::write_decided;
 use crate::types::{AnyChange, Change, Ids, Kind, SourceMarks, Target};
+
+pub(crate) const EMPTY_ID: &str = "ERR the id is empty, so it cannot tell one event from another";
+
+/// The argument of `AFTER` for a source without a position.
+const NO_POSITION: &[u8] = b"-1";
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -51,15 +56,14 @@ pub(crate) fn check_id(
         return Err(format!("{OLDER_SITES}, which knows no ids").into());
     }
     if id.is_empty() {
-        return Err("ERR the id is empty, so it cannot tell one event from another".into());
+        return Err(EMPTY_ID.into());
     }
 
     let id = digest(id);
     let known = store
         .keys
-        .object(key)
-        .and_then(Object::ids)
-        .and_then(|ids| ids.get(&id));
+        .content(key)
+        .and_then(|content| content.amount_of_id(&id));
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(format!("{ID_CONFLICT} {known}").into());
     }
@@ -99,18 +103,27 @@ type SourcePosition = (u64, u64);
 /// position, replies with the stored position.
 pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stored = store.string(args[0])?.map(std::borrow::Cow::into_owned);
-    let last = stored.as_deref().map_or(Ok((0, 0)), parse_position)?;
-    let (position, previous) = match args[1..] {
+    let last = stored.as_deref().map(parse_position).transpose()?;
+    let (position, follows) = match args[1..] {
         [] => return reply(out, stored),
-        [position] => (position, last),
-        [position, after, previous] if is(after, "after") => (position, parse_position(previous)?),
+        [position] => (position, true),
+        [position, after, NO_POSITION] if is(after, "after") => (position, last.is_none()),
+        // The consumers of a log that begins at 1 pass 0 for a new source.
+        [position, after, previous] if is(after, "after") => (
+            position,
+            parse_position(previous)? == last.unwrap_or_default(),
+        ),
         _ => return Err(ErrorReply::MISUSE),
     };
-    if parse_position(position)? <= last || previous != last {
+    if Some(parse_position(position)?) <= last || !follows {
         return reply(out, Null);
     }
 
+    // An outbox has only one sender, which waits for each batch.
     let key = args[0];
+    if !is_of_outbox(key) {
+        require_home(store, key)?;
+    }
     store.open_for_write(key);
     write_decided(store, key, position, false);
     // Flag the key as a source's position, so that it is not evicted.
@@ -122,6 +135,19 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     store.raise(STRING, "set", key);
     reply(out, OK)
+}
+
+/// Fails if an operator has left a key without a home, and other sites could therefore repeat a decision about it.
+pub(crate) fn require_home(store: &Store, key: &[u8]) -> Result {
+    if can_race(store)
+        && store
+            .homes
+            .home_of(key)
+            .is_some_and(|(_, home)| home.site.is_empty())
+    {
+        return Err("ERR this key has no home, so two sites could both run the transaction: give it one with `quipu home`".into());
+    }
+    Ok(())
 }
 
 fn parse_position(text: &[u8]) -> Result<SourcePosition> {

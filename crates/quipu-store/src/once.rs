@@ -1,0 +1,125 @@
+//! The host's part in a transaction that begins with `QUIPU.ONCE`.
+//!
+//! The client's site [classifies](classify) the transaction, and adds the option [`DECIDE`] to a decision. The site
+//! that runs it calls [`begin`], runs the commands while it [may continue](may_continue), and calls [`end`].
+
+use crate::command::CommandSpec;
+use crate::command::key_spec::KeyRange;
+use crate::protocol::is;
+use crate::store::Store;
+use crate::store::transaction::OnceStage;
+use crate::types::transaction::IdHash;
+use crate::types::transaction::commands::id_hash;
+pub use crate::types::transaction::writes::{correct_duplicates, review_duplicates};
+
+/// The option of `QUIPU.ONCE` that makes its transaction a decision.
+pub const DECIDE: &[u8] = b"DECIDE";
+
+/// The length of a call of `QUIPU.ONCE` without options.
+pub const PLAIN_CALL: usize = 3;
+
+const COMMAND: &str = "quipu.once";
+
+/// The commands without keys that may precede a write of a count. Others can seal its frame.
+const SESSION_READS: [&str; 5] = ["ping", "echo", "time", "quipu.token", "quipu.read-after"];
+
+/// Maximum size of the arguments of a count, in bytes. Its frame cannot spill to disk, so a larger transaction runs as
+/// a decision, whose memory the home limits.
+const MAX_COUNT_BYTES: usize = 16 << 20;
+
+/// The kind of a transaction with an id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnceKind {
+    /// It runs where it would run without the id.
+    Count {
+        /// The index of the last write. The commands after it can seal the frame, so they follow [`end`].
+        last_write: usize,
+    },
+    /// It runs at the home of the id's key.
+    Decision,
+}
+
+/// Returns the kind of a transaction, or `None` if it has no id. The kind depends only on the commands, so it is the
+/// same for a retry at any site.
+pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
+    let (_, first) = queue
+        .first()
+        .filter(|(command, _)| command.name == COMMAND)?;
+    let last_write = queue.iter().rposition(|(command, _)| command.writes)?;
+
+    let can_repeat = queue[1..=last_write].iter().all(|(command, call)| {
+        if command.writes {
+            command.repetition(&call[1..]).is_some()
+        } else {
+            command.is_store() && command.key_range != KeyRange::NONE
+                || SESSION_READS.contains(&command.name)
+        }
+    });
+    let bytes: usize = queue.iter().flat_map(|(_, call)| call).map(Vec::len).sum();
+
+    if can_repeat && first.len() == PLAIN_CALL && bytes <= MAX_COUNT_BYTES {
+        Some(OnceKind::Count { last_write })
+    } else {
+        Some(OnceKind::Decision)
+    }
+}
+
+/// Prepares a transaction with these calls. Returns false, and does nothing, if it has no id.
+pub fn begin(store: &mut Store, calls: &[Vec<impl AsRef<[u8]>>]) -> bool {
+    let has_id = |call: &&Vec<_>| {
+        call.first()
+            .is_some_and(|name| is(AsRef::as_ref(name), COMMAND))
+    };
+    match calls.first().filter(has_id) {
+        Some(first) if first.len() > PLAIN_CALL => {
+            let fingerprint = fingerprint(calls);
+            store.once = OnceStage::Announced { fingerprint };
+        }
+        Some(_) => begin_count(store),
+        None => return false,
+    }
+    true
+}
+
+/// Prepares a transaction that is known to be a count.
+pub fn begin_count(store: &mut Store) {
+    let fingerprint = IdHash::default();
+    store.once = OnceStage::Announced { fingerprint };
+}
+
+/// Returns false if `QUIPU.ONCE` has failed, or has found the outcome of an earlier decision.
+pub const fn may_continue(store: &Store) -> bool {
+    !matches!(
+        store.once,
+        OnceStage::Announced { .. } | OnceStage::RepeatedDecision(_)
+    )
+}
+
+/// Ends a transaction, and records its id. `reply` is the recorded reply to `EXEC`, which a count may leave empty.
+/// Returns the reply for the client: the first outcome for a repeated decision, and otherwise `reply`.
+pub fn end(store: &mut Store, reply: Vec<u8>) -> Vec<u8> {
+    store.end_transaction(reply)
+}
+
+/// Hashes the names and keys of the store's commands. A retry thus gets only replies that it has permission to read.
+fn fingerprint(calls: &[Vec<impl AsRef<[u8]>>]) -> IdHash {
+    let mut hasher = sha1_smol::Sha1::new();
+    for call in calls {
+        let call: Vec<&[u8]> = call.iter().map(AsRef::as_ref).collect();
+        let Some(command) = CommandSpec::find(&call).filter(|it| it.takes(call.len())) else {
+            continue;
+        };
+
+        // Clients choose between `EVAL` and `EVALSHA` for each attempt.
+        let name = if command.is_script() {
+            "eval"
+        } else {
+            command.name
+        };
+        for word in [name.as_bytes()].into_iter().chain(command.keys_of(&call)) {
+            hasher.update(&(word.len() as u64).to_le_bytes());
+            hasher.update(word);
+        }
+    }
+    id_hash(&hasher)
+}

@@ -1,0 +1,137 @@
+//! A hash table of transaction ids. A settled count takes 24 bytes, and about 9 in the index.
+
+use std::borrow::Cow;
+use std::hash::BuildHasher;
+
+use foldhash::fast::FixedState;
+
+use super::record::{IdHash, IdRecord};
+use crate::causal::Dot;
+use crate::collections::{Index, Slab};
+
+/// The number of cells that are allocated together. Changing a shared table copies that many.
+const BLOCK: usize = 512;
+
+/// The value of [`IdEntry::record`] for a settled count.
+const NO_RECORD: u32 = u32::MAX;
+
+#[derive(Clone, Copy)]
+struct IdEntry {
+    id: IdHash,
+    /// The cell of the whole record, if that has more than `first`.
+    record: u32,
+    first: Dot,
+}
+
+const _: () = assert!(size_of::<Option<IdEntry>>() == 24);
+
+/// Records by id. Each id has a cell that never changes.
+#[derive(Clone)]
+pub(super) struct IdTable {
+    entries: Slab<Option<IdEntry>, BLOCK>,
+    /// They are boxed, so that little stays allocated after a partition.
+    records: Slab<Option<Box<IdRecord>>, BLOCK>,
+    /// The memory of the boxed records, in bytes.
+    record_bytes: usize,
+    index: Index,
+    hasher: FixedState,
+}
+
+impl IdTable {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            entries: Slab::default(),
+            records: Slab::default(),
+            record_bytes: 0,
+            index: Index::default(),
+            hasher: FixedState::with_seed(seed),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.len() == 0
+    }
+
+    /// Returns an exclusive upper bound of the cells in use.
+    pub(super) fn end(&self) -> u32 {
+        u32::try_from(self.entries.end()).unwrap_or(u32::MAX)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.entries.memory() + self.records.memory() + self.record_bytes + self.index.memory()
+    }
+
+    pub(super) fn find(&self, id: IdHash) -> Option<u32> {
+        let has_id = |cell| self.entry(cell).is_some_and(|entry| entry.id == id);
+        self.index.find(self.hasher.hash_one(id), has_id)
+    }
+
+    pub(super) fn at(&self, cell: u32) -> Option<(IdHash, Cow<'_, IdRecord>)> {
+        let entry = self.entry(cell)?;
+        let record = match entry.record {
+            NO_RECORD => Cow::Owned(IdRecord::settled(entry.first)),
+            at => Cow::Borrowed(self.records.get(at)?.as_deref()?),
+        };
+        Some((entry.id, record))
+    }
+
+    /// Returns the cell of an id. A new id gets a record whose settled run is `first`.
+    pub(super) fn find_or_insert(&mut self, id: IdHash, first: Dot) -> u32 {
+        if let Some(cell) = self.find(id) {
+            return cell;
+        }
+        let record = NO_RECORD;
+        let cell = self.entries.insert(Some(IdEntry { id, record, first }));
+
+        let hashes_of = |cells: &[u32]| {
+            self.entries.prefetch_all(cells.iter().copied());
+            let entries = cells.iter().map(|cell| *self.entries.get(*cell)?);
+            entries
+                .map(|entry| entry.map_or(0, |it| self.hasher.hash_one(it.id)))
+                .collect()
+        };
+        self.index
+            .insert(self.hasher.hash_one(id), cell, &hashes_of);
+        cell
+    }
+
+    /// Changes the record at a cell, if there is one.
+    pub(super) fn change(&mut self, cell: u32, change: impl FnOnce(&mut IdRecord)) {
+        let Some(Some(entry)) = self.entries.get_mut(cell) else {
+            return;
+        };
+        let stored = match std::mem::replace(&mut entry.record, NO_RECORD) {
+            NO_RECORD => None,
+            at => self.records.take(at),
+        };
+        self.record_bytes -= stored.as_ref().map_or(0, |record| record.memory());
+
+        let mut record = stored.map_or_else(|| IdRecord::settled(entry.first), |record| *record);
+        change(&mut record);
+
+        entry.first = record.first;
+        if !record.runs.is_empty() || record.outcome.is_some() {
+            self.record_bytes += record.memory();
+            entry.record = self.records.insert(Some(Box::new(record)));
+        }
+    }
+
+    pub(super) fn remove(&mut self, cell: u32) {
+        if let Some(IdEntry { id, first, .. }) = self.entry(cell) {
+            self.change(cell, |record| *record = IdRecord::settled(first));
+            self.index.remove(self.hasher.hash_one(id), cell);
+            self.entries.take(cell);
+        }
+    }
+
+    /// Makes the table copy-on-write, so that the following clones are cheap.
+    pub(super) fn share(&mut self) {
+        self.entries.share();
+        self.records.share();
+        self.index.share();
+    }
+
+    fn entry(&self, cell: u32) -> Option<IdEntry> {
+        *self.entries.get(cell)?
+    }
+}

@@ -1,0 +1,197 @@
+//! Corrections: ordinary increments that make the concurrent runs of a count add up to one run.
+//!
+//! The rule depends only on the current state. For each counter, the increments of an id that the counter still
+//! contains must add up to those of one run, or to nothing if a run was removed from it. A correction writes the
+//! difference, and then belongs to the id itself. So the same rule repairs a correction that two sites have written, or
+//! that a concurrent removal has made unnecessary.
+//!
+//! The home of a counter corrects it before it runs another command, so no decision sees a surplus. The other sites
+//! take over one after the other if it does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::NodeName;
+
+use super::{CountRun, CounterKind, CounterName, IdRecord, RunChange};
+use crate::causal::{Dot, Version};
+use crate::keyspace::ContestedId;
+use crate::number::Number;
+use crate::store::Store;
+use crate::store::class::{HASH, SORTED_SET, STRING};
+use crate::types::hash::commands::increment_field;
+use crate::types::raft_group::ELECTED;
+use crate::types::string::expiry::hides;
+use crate::types::zset::writes::increment_score;
+use crate::types::{Fields, SortedSet, Visible};
+
+/// The time after which the first member does the work of a home, in milliseconds. The second waits twice as long.
+const TAKEOVER_DELAY: u64 = 2000;
+
+/// Each correction of an id doubles that delay, up to this many times. Sites with slow links could otherwise keep
+/// correcting each other.
+const MAX_DOUBLINGS: usize = 6;
+
+/// Maximum number of contested ids that one review examines.
+const MAX_REVIEWED: usize = 2000;
+
+/// Corrects the counters whose home is this site, for all runs that have arrived since the last call. `is_leader` is
+/// true at the leader of the elected home. Call it between receiving frames and running commands.
+pub fn correct_duplicates(store: &mut Store, is_leader: bool) {
+    let role = (store.homes.revision(), is_leader);
+    for contested in store.keys.contested_mut().take_unchecked(role) {
+        if let Some((key, record)) = store.keys.contested_record(contested) {
+            let mut surplus = surplus(store, &record);
+            surplus.retain(|counter, _| is_home(store, counter.key, is_leader));
+            subtract(store, &key, contested, &surplus);
+        }
+    }
+}
+
+/// Examines some contested ids. Corrects them after removals and for an absent home, and settles those that are
+/// stable. `others` are the other members, and `known_by_all` must be causally stable. Call it at each tick.
+pub fn review_duplicates(
+    store: &mut Store,
+    is_leader: bool,
+    others: &[NodeName],
+    known_by_all: &Version,
+) {
+    let now = store.now();
+    let rank = others
+        .iter()
+        .filter(|name| **name < store.id().node)
+        .count() as u64;
+
+    for contested in store.keys.contested_mut().next_batch(MAX_REVIEWED) {
+        let Some((key, record)) = store.keys.contested_record(contested) else {
+            continue;
+        };
+        let mut surplus = surplus(store, &record);
+        let can_settle = surplus.is_empty()
+            && record.runs.iter().all(|run| {
+                let (author, number) = store.history.wire_id(run.dot);
+                number <= known_by_all.of(author)
+            });
+
+        let has_work = can_settle || !surplus.is_empty();
+        let waited = store.keys.contested_mut().wait(contested, has_work, now);
+        let corrections = record.runs.iter().filter(|run| run.is_correction).count();
+        let takes_over = waited >= (TAKEOVER_DELAY * (rank + 1)) << corrections.min(MAX_DOUBLINGS);
+
+        if can_settle && (takes_over || is_home(store, &key, is_leader)) {
+            store.change_id(&key, RunChange::Settle { id: contested.id });
+        }
+        surplus.retain(|counter, _| takes_over || is_home(store, counter.key, is_leader));
+        subtract(store, &key, contested, &surplus);
+    }
+}
+
+/// A sum for each counter.
+type CounterSums<'a> = BTreeMap<CounterName<'a>, Number>;
+
+/// The part of a run that the counters still contain.
+struct Remainder<'a> {
+    run: &'a CountRun,
+    sums: CounterSums<'a>,
+    /// The counters from which all increments of the run were removed.
+    removed: BTreeSet<CounterName<'a>>,
+}
+
+impl<'a> Remainder<'a> {
+    fn of(run: &'a CountRun, store: &Store) -> Self {
+        let mut sums = CounterSums::new();
+        let mut removed = BTreeSet::new();
+        for amount in run.amounts.iter() {
+            let dot = Dot::decoded(run.dot.incarnation(), amount.number);
+            if contains(store, amount.counter, dot) {
+                add(&mut sums, amount.counter, &amount.by);
+            } else {
+                removed.insert(amount.counter);
+            }
+        }
+
+        removed.retain(|counter| !sums.contains_key(counter));
+        Self { run, sums, removed }
+    }
+}
+
+/// Returns the amounts by which the runs of an id make counters too high. None of them is zero.
+fn surplus<'a>(store: &Store, record: &'a IdRecord) -> CounterSums<'a> {
+    let remainders: Vec<_> = record
+        .runs
+        .iter()
+        .map(|run| Remainder::of(run, store))
+        .collect();
+    let originals = || remainders.iter().filter(|it| !it.run.is_correction);
+
+    // Runs can add to different counters, such as two buckets of a window. A removed run may be billed, so it wins.
+    let winner = originals()
+        .min_by_key(|it| (it.removed.is_empty(), store.history.wire_id(it.run.dot)))
+        .filter(|_| !record.has_settled_run())
+        .map(|it| it.run.dot);
+
+    let mut surplus = CounterSums::new();
+    for Remainder { run, sums, .. } in &remainders {
+        for (counter, sum) in sums {
+            if winner != Some(run.dot) || originals().any(|it| it.removed.contains(counter)) {
+                add(&mut surplus, *counter, sum);
+            }
+        }
+    }
+    surplus.retain(|_, sum| *sum != Number::ZERO);
+    surplus
+}
+
+fn add<'a>(sums: &mut CounterSums<'a>, counter: CounterName<'a>, by: &Number) {
+    let sum = sums.entry(counter).or_insert(Number::ZERO);
+    *sum = sum.plus(by);
+}
+
+/// Returns true unless an increment was removed from its counter, or has expired.
+fn contains(store: &Store, CounterName { kind, key, member }: CounterName<'_>, dot: Dot) -> bool {
+    let scalar = store.get(key).and_then(|content| match kind {
+        CounterKind::String => Some(content.scalar()),
+        CounterKind::Field => {
+            let fields = content.part::<Fields>()?;
+            let is_visible = fields.visible(member, &store.history) != Visible::Nothing;
+            fields
+                .scalar(member)
+                .filter(|field| is_visible && !hides(field, dot))
+        }
+        CounterKind::Score => content.part::<SortedSet>()?.scalar(member),
+    });
+    scalar.is_some_and(|scalar| scalar.sum_with(dot).is_some())
+}
+
+/// Writes a correction of an id under the key `scope`, unless there is no surplus.
+fn subtract(store: &mut Store, scope: &[u8], contested: ContestedId, surplus: &CounterSums<'_>) {
+    if surplus.is_empty() {
+        return;
+    }
+
+    store.begin_count(scope, contested.id);
+    for (&CounterName { kind, key, member }, sum) in surplus {
+        let by = Number::ZERO.minus(sum);
+        store.refresh(key);
+        match kind {
+            CounterKind::String => {
+                store.increment(key, &by);
+                store.raise(STRING, "incrby", key);
+            }
+            CounterKind::Field => {
+                increment_field(store, key, member, by);
+                store.raise(HASH, "hincrby", key);
+            }
+            CounterKind::Score => {
+                increment_score(store, key, member, by);
+                store.raise(SORTED_SET, "zincr", key);
+            }
+        }
+    }
+    store.end_correction();
+}
+
+fn is_home(store: &Store, key: &[u8], is_leader: bool) -> bool {
+    store.homes.home_of(key).is_some_and(|(_, home)| {
+        home.site == store.id().node.as_str() || is_leader && home.site == ELECTED
+    })
+}
