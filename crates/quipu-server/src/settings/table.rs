@@ -369,7 +369,7 @@ const CLIENTS: &[Setting] = &[
 #[rustfmt::skip]
 const COMMANDS: &[Setting] = &[
     setting("remember-ids", "SECONDS")
-        .help("How long the idempotency IDs of QUIPU.INCRBY are remembered, in seconds")
+        .help("How long the idempotency IDs of QUIPU.ONCE and QUIPU.INCRBY are remembered, in seconds")
         .default("86400, a day")
         .see("[Idempotent increments](../server/counting.md#idempotent-increments)")
         .field(fixed!(config.remember_ids, parse::<u32>))
