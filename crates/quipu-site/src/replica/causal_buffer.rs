@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
+use quipu_store::{Frame, FrameError, Receipt, Rope, Store, Version};
 
 use crate::settings::Settings;
 
@@ -99,6 +99,25 @@ impl CausalBuffer {
         learned.retain(|frame| frame.incarnation == store.id());
         store.pending_frames.put_back(learned);
         Ok(())
+    }
+
+    /// Removes the last frame of the author with the most waiting frames, among those that `available` includes. Each
+    /// author keeps its first frame.
+    pub(super) fn evict(&mut self, available: &Version) -> Option<Frame> {
+        let is_available = |frame: &Frame| frame.last <= available.of(frame.incarnation);
+        let queues = self.early.values_mut().filter(|frames| {
+            frames.len() > 1 && frames.values().next_back().is_some_and(is_available)
+        });
+        let (_, frame) = queues.max_by_key(|frames| frames.len())?.pop_last()?;
+        self.bytes -= frame.bytes.len();
+        Some(frame)
+    }
+
+    /// Returns true if a frame of an author waits, and begins before the change with this number.
+    pub(crate) fn has_frame_before(&self, author: ReplicaId, change: u64) -> bool {
+        self.early
+            .get(&author)
+            .is_some_and(|frames| frames.range(..change).next().is_some())
     }
 
     /// Returns the number of waiting frames.

@@ -358,6 +358,12 @@ impl Cx<'_> {
         Ok(())
     }
 
+    /// Removes a frame that `available` includes from the buffer, if that is full.
+    pub(crate) fn evict_buffered(&mut self, available: &Version) -> Option<Frame> {
+        let is_full = self.replica.buffer.is_full(self.replica.settings());
+        is_full.then(|| self.replica.buffer.evict(available))?
+    }
+
     /// Applies the buffered frames that a merge has unblocked.
     pub(crate) fn retry_buffered(&mut self) {
         let learned = self.replica.buffer.retry(self.store);

@@ -8,11 +8,16 @@
 //! At either limit it *skips* frames. If it lacks the snapshot, the next session loads that. Otherwise the site goes on to
 //! its fence, appends its own frames, and reads the messages after the snapshot again.
 //!
+//! If no snapshot has the missing changes, reading again would not help. The site then stays in its session, and *evicts*
+//! the latest waiting frames. They count as skipped once the frames before them are applied.
+//!
 //! A site whose own frames have filled its disk has no room for others, or for a snapshot. It skips all frames, and *appends
 //! first*.
 
+use std::collections::BTreeMap;
+
 use quipu_crdt::ReplicaId;
-use quipu_store::Frame;
+use quipu_store::{Frame, Version};
 
 use super::error::LoadError;
 use super::save::Title;
@@ -33,6 +38,10 @@ pub(super) struct LogCatchUp {
     need: SnapshotNeed,
     /// True if frames before the read position are neither applied nor buffered.
     has_skipped: bool,
+    /// The first evicted change of each author.
+    evicted: BTreeMap<ReplicaId, u64>,
+    /// The latest changes that were read. Later ones came over links, and cannot be read again.
+    read: Version,
     /// True once the site has served clients since its start.
     has_served: bool,
     /// The incarnation of the store that has received the other frames.
@@ -59,6 +68,24 @@ enum SnapshotNeed {
 impl LogCatchUp {
     pub(super) const fn has_skipped(&self) -> bool {
         self.has_skipped
+    }
+
+    /// Returns true if frames that were read are neither applied nor buffered.
+    pub(super) fn lacks_frames(&self) -> bool {
+        self.has_skipped || !self.evicted.is_empty()
+    }
+
+    /// Counts the evicted frames as skipped, if one of them is the next of its author.
+    fn check_evicted(&mut self, cx: &Cx<'_>) {
+        let buffer = cx.replica.buffer();
+        if self
+            .evicted
+            .iter()
+            .any(|(author, first)| !buffer.has_frame_before(*author, *first))
+        {
+            self.evicted.clear();
+            self.has_skipped = true;
+        }
     }
 
     pub(super) const fn has_served(&self) -> bool {
@@ -144,6 +171,7 @@ impl SharedLog {
 
     /// Notices that the store was unloaded, reloaded, or replaced by a peer's snapshot. The buffered frames are then lost.
     pub(super) fn check_store(&mut self, cx: &Cx<'_>) {
+        self.catch_up.check_evicted(cx);
         self.catch_up.has_served |= !cx.replica.is_loading();
         let previous = self.catch_up.store.replace(cx.store.id());
         if cx.replica.is_unloaded() || previous.is_some_and(|previous| previous != cx.store.id()) {
@@ -170,9 +198,9 @@ impl SharedLog {
 
     /// Returns true if the site has no room for a frame, and records that it must read the frame again.
     pub(super) fn skips(&mut self, frame: &Frame, cx: &Cx<'_>) -> bool {
+        self.catch_up.read.raise(frame.incarnation, frame.last);
         let lacks_memory = || {
-            let can_refetch =
-                || self.lacks_snapshot(cx.store) || self.has_gap() && self.loss.must_reread();
+            let can_refetch = || self.can_refetch(cx);
             self.catch_up.has_skipped
                 || cx.replica.buffer().is_full(cx.replica.settings()) && can_refetch()
         };
@@ -181,6 +209,26 @@ impl SharedLog {
             || lacks_memory() && is_early(frame, cx.store);
         self.catch_up.has_skipped |= skips;
         skips
+    }
+
+    /// Evicts the waiting frames beyond the buffer's limit, unless [`Self::skips`] keeps that limit.
+    pub(super) fn limit_buffer(&mut self, cx: &mut Cx<'_>) {
+        if !cx.replica.buffer().is_empty() && !self.can_refetch(cx) {
+            while let Some(frame) = cx.evict_buffered(&self.catch_up.read) {
+                let first = self
+                    .catch_up
+                    .evicted
+                    .entry(frame.incarnation)
+                    .or_insert(frame.first);
+                *first = frame.first.min(*first);
+            }
+        }
+        self.catch_up.check_evicted(cx);
+    }
+
+    /// Returns true if a new session may find the changes for which frames wait.
+    fn can_refetch(&self, cx: &Cx<'_>) -> bool {
+        self.lacks_snapshot(cx.store) || self.has_gap() && self.loss.must_reread()
     }
 
     /// Returns true if the site should load the snapshot without reading on to its fence.

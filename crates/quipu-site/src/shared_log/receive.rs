@@ -176,6 +176,7 @@ impl SharedLog {
         }
 
         self.content.record_seen(&last, cx.now);
+        self.limit_buffer(cx);
         Ok(())
     }
 }

@@ -175,7 +175,7 @@ impl SharedLog {
     /// Tracks whether removed messages have left a gap. If this site has missed them, it starts over in a new session.
     pub(super) fn update_gap(&mut self, cx: &mut Cx<'_>) {
         if !self.has_gap() {
-            let read = if self.lacks_snapshot(cx.store) || self.catch_up.has_skipped() {
+            let read = if self.lacks_snapshot(cx.store) || self.catch_up.lacks_frames() {
                 None
             } else {
                 Some(self.read.position)

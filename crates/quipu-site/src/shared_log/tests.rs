@@ -227,7 +227,8 @@ impl World {
                 EngineReply::Full
             }
             EngineRequest::Append(after, message)
-                if after == own && self.max_message.is_none_or(|max| message.len() <= max) =>
+                if [0, after].contains(&own)
+                    && self.max_message.is_none_or(|max| message.len() <= max) =>
             {
                 self.last += 1;
                 messages.push(StoredMessage {
@@ -323,6 +324,46 @@ fn a_site_that_has_missed_the_messages_writes_no_snapshot_while_their_author_is_
     assert_eq!(world.sites[0].forget("tokyo"), Ok(true));
     world.run(1);
     assert!(!world.sites[0].has_shared_log_gap());
+}
+
+#[test]
+fn frames_behind_a_purge_wait_within_a_limit_and_arrive_when_the_gap_closes() {
+    for is_closed_by_snapshot in [true, false] {
+        let mut world = World::with(&["paris", "tokyo"]);
+        world.stop(1);
+        world.sites[0].call("INCR n");
+        world.run(1);
+        let purged = std::mem::take(&mut world.messages);
+        world.nodes[1].is_down = false;
+        world.run(2);
+        // Paris keeps its session, and does not notice the purge.
+        assert!(world.sites[1].has_shared_log_gap());
+
+        for round in 0..30 {
+            world.sites[0].call(&format!("SET k{round} {}", "x".repeat(200_000)));
+            world.run(1);
+            let replica = &world.sites[1].replica;
+            assert!(!replica.buffer().is_full(replica.settings()), "{round}");
+        }
+        world.sites[1].call("SET own v");
+        world.run(1);
+        assert!(world.has(0, "own") && !world.has(1, "k0"));
+
+        if is_closed_by_snapshot {
+            world.write_snapshot(0);
+        } else {
+            for stored in purged {
+                world.last += 1;
+                world.messages.push(StoredMessage {
+                    position: world.last,
+                    site: "relay".into(),
+                    ..stored
+                });
+            }
+        }
+        world.run(10);
+        assert!(world.has(1, "k29"), "{is_closed_by_snapshot}");
+    }
 }
 
 #[test]
