@@ -1,9 +1,10 @@
 //! A shared log with a size limit. The limits are set in NATS, because the flag accepts no small ones.
 
-use quipu_testkit::{Site, temp_dir};
+use quipu_testkit::{Site, TIMEOUT, temp_dir, wait_for};
+use serde_json::Value;
 
-use crate::nats::Nats;
-use crate::nats_setups::start_nats;
+use crate::nats::{Nats, try_request};
+use crate::nats_setups::{start_nats, start_nats_as};
 use crate::shared_log::until_all;
 
 /// Overwrites one key with about this many megabytes, and counts the writes in `n`.
@@ -82,4 +83,71 @@ fn a_log_without_a_limit_stays_within_the_storage_of_its_account() {
     let paris = Site::start("paris", &format!("{} --fsync log", Nats::option_at(port)));
     until_all(&[&paris], "EXISTS n", ":0");
     write_megabytes(&paris, 20);
+}
+
+fn max_bytes(info: &Value) -> Option<u64> {
+    info["config"]["max_bytes"].as_u64()
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_flag_adds_and_lowers_the_limits_of_an_existing_log() {
+    let nats = Nats::start();
+    let mut paris = Site::start("paris", &nats.option());
+    until_all(&[&paris], "SET k v", "+OK");
+
+    for megabytes in [256, 128] {
+        paris.options = format!("{} --shared-log-max-bytes {megabytes}mb", nats.option());
+        paris.kill();
+        paris.restart();
+        for stream in ["shop-0", "OBJ_shop"] {
+            let info = || nats.request(&format!("$JS.API.STREAM.INFO.{stream}"), "");
+            wait_for("the limit", || {
+                max_bytes(&info()).filter(|limit| *limit == megabytes << 20)
+            });
+        }
+    }
+    until_all(&[&Site::start("tokyo", &nats.option())], "EXISTS k", ":1");
+}
+
+/// Checks that two ranges stay within the storage of a NATS program, which also limits pull requests.
+fn check_small_server(program: &str) {
+    let dir = temp_dir();
+    let conf =
+        "jetstream { store_dir: one, max_file_store: 16MB, limits { max_request_batch: 5 } }";
+    let (_nats, port) = start_nats_as(program, &dir, conf);
+    let options = format!(
+        "--ranges 2 --fsync log --secret one {}",
+        Nats::option_at(port)
+    );
+    let paris = Site::start("paris", &options);
+
+    let limits = ["shop-2-0-0", "shop-2-1-0", "OBJ_shop-2-0", "OBJ_shop-2-1"].map(|stream| {
+        let subject = format!("$JS.API.STREAM.INFO.{stream}");
+        wait_for("a limit", || {
+            max_bytes(&try_request(port, &subject, "", TIMEOUT)?)
+        })
+    });
+    assert!(
+        (6 << 20..15 << 20).contains(&limits.iter().sum::<u64>()),
+        "{limits:?}"
+    );
+
+    until_all(&[&paris], "SET page x", "+OK");
+    until_all(&[&paris], "SET n 0", "+OK");
+    write_megabytes(&paris, 4);
+    drop(paris);
+    until_all(&[&Site::start("tokyo", &options)], "GET n", "\"80\"");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_streams_fit_into_the_oldest_nats() {
+    check_small_server("nats-server");
+}
+
+#[test]
+#[ignore = "needs nats-server-2.12"]
+fn the_streams_fit_into_the_newest_nats() {
+    check_small_server("nats-server-2.12");
 }

@@ -39,6 +39,7 @@ mod http_limits;
 mod large_values;
 mod log_faults;
 mod log_limits;
+mod log_secret;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod lua;
 mod messages;

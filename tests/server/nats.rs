@@ -207,7 +207,12 @@ impl NatsCluster {
 }
 
 /// Sends a NATS request, and returns the JSON reply if one arrives in time.
-fn try_request(port: u16, subject: &str, body: &str, timeout: Duration) -> Option<Value> {
+pub(crate) fn try_request(
+    port: u16,
+    subject: &str,
+    body: &str,
+    timeout: Duration,
+) -> Option<Value> {
     let mut stream = try_connect(port).ok()?;
     stream.set_read_timeout(Some(timeout)).ok()?;
 

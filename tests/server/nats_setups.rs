@@ -2,10 +2,13 @@
 
 use std::fs;
 
-use quipu_testkit::{Process, TempDir, free_port, free_ports, quipu_command, temp_dir};
+use quipu_testkit::{
+    Process, Site, TIMEOUT, TempDir, free_port, free_ports, quipu_command, temp_dir,
+};
 
+use crate::nats::{Nats, try_request};
 use crate::tls::create_certificates;
-use crate::{spawn_server, spawn_tool};
+use crate::{check_concurrently, spawn_server, spawn_tool};
 
 /// An nkey that exists only for this test.
 const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
@@ -13,11 +16,16 @@ const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTO
 
 /// Starts a NATS server with a configuration, and returns it with its port.
 pub(crate) fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
+    start_nats_as("nats-server", dir, conf)
+}
+
+/// Like [`start_nats`], for the release with this program name.
+pub(crate) fn start_nats_as(program: &str, dir: &TempDir, conf: &str) -> (Process, u16) {
     let port = free_port();
     fs::write(dir.path().join(format!("{port}.conf")), conf).unwrap();
     let server = spawn_tool(
         dir,
-        "nats-server",
+        program,
         &format!("-a 127.0.0.1 -p {port} -c {port}.conf"),
     );
     server.client(port);
@@ -187,4 +195,61 @@ fn sites_begin_with_tls_at_any_of_several_addresses_if_nats_does_not_greet() {
     let distrustful = spawn_server(&dir, &format!("--port 0 {log}"));
     check_replication(&dir, &format!("{log} --tls-ca-cert-file ca.crt"));
     distrustful.until_logged("not signed by a trusted CA");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_missing_permission_is_reported_with_its_subject() {
+    let cases = [
+        ("publish", "shop.0.paris"),
+        ("publish", "shop.keys"),
+        ("publish", "$JS.API.STREAM.CREATE.OBJ_shop"),
+        ("publish", "$JS.API.CONSUMER.MSG.NEXT.>"),
+        ("subscribe", "shop.dial.paris"),
+        ("subscribe", "_INBOX.>"),
+    ];
+    check_concurrently(cases, |(action, subject)| {
+        let dir = temp_dir();
+        let user = format!(
+            r#"user: ann, password: s3cret, permissions {{ {action} {{ deny: "{subject}" }} }}"#
+        );
+        let (_nats, port) = start_nats(
+            &dir,
+            &format!("jetstream {{ store_dir: one }}\nauthorization {{ users: [{{ {user} }}] }}"),
+        );
+
+        let paris = Site::start("paris", &format!("--secret one {}", Nats::option_at(port)));
+        paris
+            .process
+            .until_logged(&format!("to \"{}", subject.trim_end_matches('>')));
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_site_reads_without_a_consumer_and_deletes_its_own() {
+    let nats = Nats::start();
+    nats.request(
+        "$JS.API.STREAM.CREATE.shop-0",
+        r#"{"name":"shop-0","subjects":["shop.0.*"],"max_consumers":1}"#,
+    );
+    let mut paris = Site::start("paris", &nats.option());
+    paris.client().until("SET k v", |reply| reply == "+OK");
+
+    let tokyo = Site::start("tokyo", &nats.option());
+    let mut client = tokyo.client();
+    client.until("GET k", |reply| reply == "\"v\"");
+    client.until("INFO replication", |info| info.contains("max_consumers"));
+    paris.stop();
+    client.until("INFO replication", |info| !info.contains("max_consumers"));
+}
+
+#[test]
+#[ignore = "needs nats-server-2.12"]
+fn asynchronous_persistence_gets_a_warning() {
+    let dir = temp_dir();
+    let (_nats, port) = start_nats_as("nats-server-2.12", &dir, "jetstream { store_dir: one }");
+    let stream = r#"{"name":"shop-0","subjects":["shop.0.*"],"persist_mode":"async"}"#;
+    try_request(port, "$JS.API.STREAM.CREATE.shop-0", stream, TIMEOUT).unwrap();
+    Site::start("paris", &Nats::option_at(port)).until_reported("shop-0 has persist_mode async");
 }

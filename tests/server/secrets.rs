@@ -7,10 +7,10 @@ use quipu_testkit::{Site, temp_dir, wait_for};
 use crate::settings::startup_error;
 
 /// The contents of the file during a rotation.
-const STEPS: [&str; 4] = ["old", "old\nnew", "new\nold", "new"];
+pub(crate) const STEPS: [&str; 4] = ["old", "old\nnew", "new\nold", "new"];
 
 /// Starts a site with a file of secrets. Other sites cannot dial it, unless they have it as a peer.
-fn start(name: &str, secrets: &str, options: &str) -> Site {
+pub(crate) fn start(name: &str, secrets: &str, options: &str) -> Site {
     let dir = temp_dir();
     fs::write(dir.path().join("secrets"), secrets).unwrap();
     Site::start_in(
@@ -25,7 +25,7 @@ fn peer(site: &Site) -> String {
 }
 
 /// Replaces the secrets of a running site, and waits until it has loaded them.
-fn replace(site: &Site, secrets: &str) {
+pub(crate) fn replace(site: &Site, secrets: &str) {
     let ids = || {
         site.client()
             .info("everything", "cluster_secret_ids")

@@ -38,6 +38,8 @@ pub enum StartError {
     Listen(SocketAddr, io::Error),
     /// Other machines can reach the client address, and the password or the cluster's secret is missing.
     Open,
+    /// The server does not have the cluster's secret.
+    Secret(String),
     /// The certificates cannot be used.
     Tls(Box<dyn Error + Send + Sync>),
     /// The file of users cannot be used.
@@ -119,6 +121,7 @@ impl fmt::Display for StartError {
                 "other machines can reach this address: set --requirepass (or --aclfile) and --secret",
             ),
             Self::Tls(error) | Self::Layout(error) | Self::Users(error) => write!(f, "{error}"),
+            Self::Secret(message) => f.write_str(message),
             Self::OpenHttp => f.write_str(
                 "other machines can reach the address of --http: set --requirepass (or --aclfile)",
             ),

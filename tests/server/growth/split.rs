@@ -1,5 +1,6 @@
 //! `quipu split`.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use quipu_testkit::Client;
@@ -332,6 +333,33 @@ fn a_split_is_refused_if_no_machine_has_some_range() {
     expect_exit(&ann, &line, 254, "have the ranges 2:");
     ann.restart();
     until_field(&ann, "ranges_caught_up", "0,1");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_refused_split_changes_no_file() {
+    let nats = Nats::start();
+    let [mut ann, mut bob] = ["ann", "bob"].map(|name| {
+        let machine = Machine::start(&format!("--site {name} {}", nats.option()));
+        until_reply(machine.port, "SET foo 1", |reply| reply == "+OK");
+        machine
+    });
+    bob.stop();
+    assert_eq!(cluster_call(ann.port, "INCR bar"), ":1");
+    ann.stop();
+
+    let files = || -> BTreeMap<_, _> {
+        let entries = fs::read_dir(bob.dir.path().join("data"))
+            .unwrap()
+            .map(Result::unwrap);
+        entries
+            .map(|entry| (entry.file_name(), entry.metadata().unwrap().len()))
+            .collect()
+    };
+    let before = files();
+    let line = format!("split --data data --ranges 2 --timeout 0 {}", nats.option());
+    expect_exit(&bob, &line, 254, "ann may have writes");
+    assert_eq!(files(), before);
 }
 
 fn expect_elected(port: u16) {

@@ -267,6 +267,7 @@ async fn reload_secrets(server: ServerHandle) {
 
         match &result {
             Ok(true) => {
+                global.signer.set_secrets(&global.config);
                 let ids = global.config.secret_ids();
                 global
                     .logger

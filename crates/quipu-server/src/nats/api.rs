@@ -4,15 +4,16 @@
 //! back, and its own reply has not. It is then sent again, and the first reply counts. A slow connection delays the
 //! echo too, and so causes no repetition. Every write has a condition, which lets only one copy take effect.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::header::NATS_EXPECTED_LAST_SUBJECT_SEQUENCE;
-use async_nats::jetstream::{Context, ContextBuilder, ErrorCode};
-use async_nats::{Client, HeaderMap, Request, RequestErrorKind, Subject};
+use async_nats::jetstream::stream::RawMessage;
+use async_nats::jetstream::{Context, ContextBuilder, ErrorCode, message};
+use async_nats::{Client, HeaderMap, PublishError, Request, RequestErrorKind, Subject};
 use axum::body::Bytes;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use serde::Deserialize;
@@ -20,8 +21,13 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::connection::{NatsConnection, TIMEOUT};
+use super::engine::parse_address;
 use super::error::{FailureKind, NatsError, failed};
+use super::risks::Risk;
+use super::signer::{Signer, signature};
 use super::traffic::Traffic;
+use crate::config::network::SharedLog;
+use crate::slots::Range;
 
 /// The time that a reply gets before the echo, and again after it.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -39,6 +45,7 @@ pub(super) struct StreamMessage {
     pub(super) sequence: u64,
     pub(super) subject: Subject,
     pub(super) payload: Bytes,
+    pub(super) signature: String,
 }
 
 /// A message that is stored only if the last one of its subject has the sequence number `after`, or 0 for none.
@@ -65,6 +72,12 @@ pub(super) enum WriteOutcome {
 pub(super) struct JetStream {
     pub(super) connection: NatsConnection,
     pub(super) traffic: Traffic,
+    pub(super) signer: Arc<Signer>,
+    /// The name of the shared log, without a range.
+    pub(super) name: String,
+    /// True once NATS has denied this connection the keyring.
+    pub(super) is_keyring_denied: Cell<bool>,
+    warnings: RefCell<BTreeMap<Risk, String>>,
     /// The prefix of the subjects, which depends on the domain.
     prefix: String,
     is_clustered: bool,
@@ -73,10 +86,18 @@ pub(super) struct JetStream {
 }
 
 impl JetStream {
-    pub(super) fn new(connection: NatsConnection, domain: Option<&str>) -> Self {
+    pub(super) fn new(
+        connection: NatsConnection,
+        settings: &SharedLog,
+        signer: &Arc<Signer>,
+    ) -> Self {
         Self {
+            signer: Arc::clone(signer),
+            name: parse_address(&settings.address).0,
+            is_keyring_denied: Cell::new(false),
+            warnings: RefCell::default(),
             traffic: Traffic::new(connection.client().statistics()),
-            prefix: domain.map_or_else(
+            prefix: settings.domain.as_ref().map_or_else(
                 || "$JS.API".to_owned(),
                 |domain| format!("$JS.{domain}.API"),
             ),
@@ -103,6 +124,56 @@ impl JetStream {
         format!("{}.{operation}", self.prefix)
     }
 
+    /// Returns the streams with the log and the snapshot of a range.
+    pub(super) fn streams_of(&self, range: Option<Range>) -> [String; 2] {
+        let name = match range {
+            Some(Range { number, count }) => format!("{}-{count}-{number}", self.name),
+            None => self.name.clone(),
+        };
+        [format!("{name}-0"), format!("OBJ_{name}")]
+    }
+
+    /// Returns the stream and the subject of a *register*: a stream that keeps only its last message.
+    pub(super) fn register(&self, register: &str) -> (String, String) {
+        (
+            format!("{}-{register}", self.name),
+            format!("{}.{register}", self.name),
+        )
+    }
+
+    pub(super) fn set_warning(&self, risk: Risk, warning: Option<String>) {
+        let mut warnings = self.warnings.borrow_mut();
+        warnings.remove(&risk);
+        warnings.extend(warning.map(|warning| (risk, warning)));
+    }
+
+    pub(super) fn has_warning(&self, risk: Risk) -> bool {
+        self.warnings.borrow().contains_key(&risk)
+    }
+
+    /// Returns the risks that were found on this connection, and the errors of NATS that no request has reported.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let is_request = |subject: &str| {
+            subject.starts_with(&self.prefix)
+                || subject == self.register(super::admission::REGISTER).1
+        };
+        let mut warnings = self.connection.errors(is_request);
+        warnings.extend(self.warnings.borrow().values().cloned());
+        warnings
+    }
+
+    /// Signs and sends a message that is not stored.
+    pub(super) async fn publish(
+        &self,
+        subject: String,
+        payload: Vec<u8>,
+    ) -> Result<(), PublishError> {
+        let headers = self.signer.sign(&subject, &payload);
+        self.client()
+            .publish_with_headers(subject, headers, payload.into())
+            .await
+    }
+
     /// Calls an operation that is safe to repeat.
     pub(super) async fn call(
         &self,
@@ -110,7 +181,11 @@ impl JetStream {
         body: Value,
         what: &'static str,
     ) -> Result<Value, NatsError> {
-        check(self.request(operation, body, what).await?, what)
+        check(
+            self.request(operation, body, what).await?,
+            what,
+            &self.subject(operation),
+        )
     }
 
     /// Returns the settings and the state of a stream, or `None` if it does not exist.
@@ -125,7 +200,7 @@ impl JetStream {
         if error_code(&reply) == Some(ErrorCode::STREAM_NOT_FOUND) {
             return Ok(None);
         }
-        check(reply, what).map(Some)
+        check(reply, what, stream).map(Some)
     }
 
     /// Returns the last message of a subject.
@@ -155,13 +230,13 @@ impl JetStream {
         .await
     }
 
-    /// Stores a message at most once.
+    /// Signs a message, and stores it at most once.
     pub(super) async fn store(
         &self,
         write: &ConditionalWrite<'_>,
         what: &'static str,
     ) -> Result<WriteOutcome, NatsError> {
-        let mut headers = HeaderMap::new();
+        let mut headers = self.signer.sign(write.subject, &write.payload);
         headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, write.after.to_string());
         if write.is_rollup {
             headers.insert("Nats-Rollup", "sub");
@@ -176,8 +251,8 @@ impl JetStream {
                 return Ok(WriteOutcome::Full);
             }
             if !description(&reply).starts_with("wrong last sequence") {
-                let reply =
-                    check(reply, what).map_err(|error| error.with_kind(FailureKind::Refused))?;
+                let reply = check(reply, what, write.subject)
+                    .map_err(|error| error.with_kind(FailureKind::Refused))?;
                 return u64::deserialize(&reply["seq"])
                     .map(WriteOutcome::Stored)
                     .map_err(failed(what));
@@ -227,16 +302,21 @@ impl JetStream {
             return Ok(None);
         }
 
-        let message = &check(reply, what)?["message"];
-        let text = |field: &str| message[field].as_str().unwrap_or_default();
+        let raw = RawMessage::deserialize(&check(reply, what, stream)?["message"])
+            .map_err(failed(what))?;
+        let (sequence, subject) = (raw.sequence, raw.subject.as_str().into());
+        // No member sends malformed headers, so such a message counts as empty.
+        let message = message::StreamMessage::try_from(raw).ok();
         Ok(Some(StreamMessage {
-            sequence: u64::deserialize(&message["seq"]).map_err(failed(what))?,
-            subject: text("subject").into(),
-            payload: STANDARD.decode(text("data")).map_err(failed(what))?.into(),
+            sequence,
+            subject,
+            signature: signature(message.as_ref().map(|message| &message.headers)),
+            payload: message.map(|message| message.payload).unwrap_or_default(),
         }))
     }
 
-    async fn request(
+    /// Like [`JetStream::call`], but returns an error of JetStream as a reply.
+    pub(super) async fn request(
         &self,
         operation: &str,
         body: Value,
@@ -257,11 +337,8 @@ impl JetStream {
         let attempt = || async move {
             let mut request = Request::new().payload(payload.clone()).timeout(None);
             request.headers = headers.cloned();
-            match self
-                .client()
-                .send_request(subject.to_owned(), request)
-                .await
-            {
+            let reply = self.client().send_request(subject.to_owned(), request);
+            match self.connection.unless_denied(subject, reply).await? {
                 Ok(reply) => serde_json::from_slice(&reply.payload).map_err(failed(what)),
                 // Only the leader of a stream listens to its subjects.
                 Err(error)
@@ -270,7 +347,10 @@ impl JetStream {
                 {
                     Ok(Value::Null)
                 }
-                Err(error) => Err(failed(what)(error)),
+                Err(error) => Err(NatsError::new(format!(
+                    "{} ({subject})",
+                    failed(what)(error)
+                ))),
             }
         };
         if !self.is_clustered && !self.is_replicated.get() {
@@ -292,24 +372,29 @@ impl JetStream {
             }
         }
         Err(NatsError::new(format!(
-            "{what}: the NATS cluster has no leader; most of its nodes must be running"
+            "{what}: the NATS cluster has no leader for {subject}; most of its nodes must be running, and have \
+             free storage"
         )))
     }
 }
 
-fn check(reply: Value, what: &str) -> Result<Value, NatsError> {
+/// Converts an error in the reply about a subject or a stream.
+pub(super) fn check(reply: Value, what: &str, about: &str) -> Result<Value, NatsError> {
     if reply["error"].is_null() {
-        Ok(reply)
-    } else {
-        Err(NatsError::new(format!("{what}: {}", description(&reply))))
+        return Ok(reply);
     }
+    let kind = match error_code(&reply) {
+        Some(ErrorCode::STREAM_NOT_FOUND) => FailureKind::NoStream,
+        _ => FailureKind::Other,
+    };
+    Err(NatsError::new(format!("{what}: {} ({about})", description(&reply))).with_kind(kind))
 }
 
-fn error_code(reply: &Value) -> Option<ErrorCode> {
+pub(super) fn error_code(reply: &Value) -> Option<ErrorCode> {
     ErrorCode::deserialize(reply.get("error")?.get("err_code")?).ok()
 }
 
-fn description(reply: &Value) -> &str {
+pub(super) fn description(reply: &Value) -> &str {
     reply["error"]["description"].as_str().unwrap_or_default()
 }
 

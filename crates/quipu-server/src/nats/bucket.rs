@@ -20,12 +20,12 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use super::SHORT_TIMEOUT;
 use super::api::{ConditionalWrite, JetStream, MAX_LOOKUPS, WriteOutcome};
 use super::error::{FailureKind, NatsError, failed};
 use super::object::{ObjectProgress, ObjectReader, format_digest};
 use super::reader::StreamReader;
-use super::risks::{checked_config, replica_warning};
+use super::risks::{Risk, checked_config, stream_warning};
+use super::{SHORT_TIMEOUT, admission};
 use crate::clock::instant;
 use crate::net::framing::frame;
 use crate::net::resp::hex;
@@ -66,7 +66,6 @@ pub(super) struct Bucket {
     known: RefCell<Option<String>>,
     /// True if the latest upload has exceeded a limit.
     is_too_small: Cell<bool>,
-    replica_warning: RefCell<Option<String>>,
     /// The unfinished snapshots, and the time since which they have not changed.
     unfinished: RefCell<(ChunkCounts, Instant)>,
 }
@@ -121,9 +120,10 @@ impl Bucket {
                 max_bytes: log.max_bytes,
                 ..Default::default()
             };
-            api.context()
-                .create_object_store(config)
-                .await
+            let subject = api.subject(&format!("STREAM.CREATE.{stream}"));
+            api.connection
+                .unless_denied(&subject, api.context().create_object_store(config))
+                .await?
                 .map_err(|error| match failed(NO_BUCKET)(error) {
                     error if log.max_bytes > 0 => NatsError::new(format!(
                         "{error}; it needs {} bytes, like the log: see --shared-log-max-bytes",
@@ -144,20 +144,13 @@ impl Bucket {
             had_snapshot: Cell::new(false),
             known: RefCell::default(),
             is_too_small: Cell::new(false),
-            replica_warning: RefCell::default(),
             unfinished: RefCell::new((Vec::new(), instant())),
         })
     }
 
-    pub(super) fn stream(&self) -> &str {
-        &self.stream
-    }
-
-    /// Returns the risks that an operator should know.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
-        let size = self.is_too_small.get().then(|| TOO_SMALL.to_owned());
-        size.into_iter()
-            .chain(self.replica_warning.borrow().clone())
+    /// Returns a warning if the latest snapshot did not fit.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.is_too_small.get().then(|| TOO_SMALL.to_owned())
     }
 
     /// Returns true if the bucket has a snapshot that the site has neither loaded nor written.
@@ -464,10 +457,11 @@ impl Bucket {
 
     /// Returns the sequence number and the content of the meta message, or 0 and null if there is none.
     async fn fetch_meta(&self) -> Result<(u64, Value), NatsError> {
-        let message = self
+        let mut message = self
             .api
             .last_message(&self.stream, &self.meta_subject(), CANNOT_READ)
             .await?;
+        admission::screen(&self.api, &self.stream, message.as_mut_slice()).await?;
         // A meta message that cannot be read names no snapshot.
         let parse = |payload: &[u8]| serde_json::from_slice(payload).unwrap_or_default();
         Ok(message.map_or((0, Value::Null), |message| {
@@ -483,7 +477,8 @@ impl Bucket {
             .call(&format!("STREAM.INFO.{}", self.stream), request, NO_BUCKET)
             .await?;
         checked_config(&info)?;
-        self.replica_warning.replace(replica_warning(&info));
+        self.api
+            .set_warning(Risk::BucketSettings, stream_warning(&info));
 
         let prefix = self.subject("");
         let subjects = info["state"]["subjects"].as_object().into_iter().flatten();

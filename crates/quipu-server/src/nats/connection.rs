@@ -3,6 +3,7 @@
 //! A move keeps the client with its subscriptions, but loses the messages in flight. `api.rs` repeats those requests,
 //! and tunnels notice the gap in their numbers.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -36,18 +37,29 @@ const MORE_RECONNECTS: usize = 2;
 /// The silence after which a node of a cluster is asked for an echo, and the time that it gets to answer.
 const QUIET: Duration = Duration::from_millis(300);
 
+/// The number of different errors of NATS that a connection remembers.
+const MAX_ERRORS: usize = 16;
+
+/// The beginnings of the errors for missing permissions. The quoted subject follows.
+const PUBLISH_DENIED: &str = "Permissions Violation for Publish to ";
+const SUBSCRIPTION_DENIED: &str = "Permissions Violation for Subscription to ";
+
+/// The beginning of the subjects of replies.
+const INBOX: &str = "_INBOX.";
+
 const NO_THREAD: &str = "cannot run the client of NATS";
 
 /// The events of the client so far.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct ClientEvents {
     disconnections: u64,
     /// True if the current node is in lame duck mode.
     is_draining: bool,
     /// True if the client has given up, or has dropped messages of a slow subscription.
     has_failed: bool,
-    /// The number of requests for the layout that NATS has dropped for lack of a permission.
-    layout_denials: u64,
+    /// The latest errors that NATS has sent, each with the value of `error_count` at its latest occurrence.
+    errors: BTreeMap<String, u64>,
+    error_count: u64,
 }
 
 impl ClientEvents {
@@ -57,20 +69,39 @@ impl ClientEvents {
                 self.disconnections += 1;
                 self.is_draining = false;
             }
+            Event::Connected if self.disconnections > 0 => self
+                .errors
+                .retain(|text, _| text.starts_with(SUBSCRIPTION_DENIED)),
             Event::LameDuckMode => self.is_draining = true,
             Event::Closed | Event::SlowConsumer(_) => self.has_failed = true,
-            Event::ServerError(ServerError::Other(text)) if denies_layout(text) => {
-                self.layout_denials += 1;
-            }
+            Event::ServerError(ServerError::Other(text)) => self.record_error(text),
             _ => {}
+        }
+    }
+
+    fn record_error(&mut self, text: &str) {
+        // Each inbox has a random name.
+        let text = text.split_once(INBOX).map_or_else(
+            || text.to_owned(),
+            |(start, _)| format!("{start}{INBOX}>\""),
+        );
+        self.error_count += 1;
+        self.errors.insert(text, self.error_count);
+
+        if self.errors.len() > MAX_ERRORS {
+            let oldest = self.errors.values().min().copied();
+            self.errors.retain(|_, count| Some(*count) != oldest);
         }
     }
 }
 
-/// Returns true for a permission error that names the stream or the subject of the layout.
-fn denies_layout(error: &str) -> bool {
-    error.starts_with("Permissions Violation for Publish")
-        && (error.contains("-layout\"") || error.contains(".layout\""))
+/// Describes an error that NATS has sent.
+fn explain(error: &str) -> String {
+    if error.starts_with(PUBLISH_DENIED) || error.starts_with(SUBSCRIPTION_DENIED) {
+        format!("NATS reports: {error}: give its user that permission")
+    } else {
+        format!("NATS reports: {error}")
+    }
 }
 
 /// A connection to one of the servers of NATS.
@@ -152,21 +183,60 @@ impl NatsConnection {
         self.wait_for(|events| events.disconnections > before).await;
     }
 
-    /// Completes when NATS next denies a request for the layout, which then gets no reply. Returns false if the client
-    /// has ended instead.
-    pub(super) async fn layout_denied(&self) -> bool {
-        let denials = || self.events.borrow().layout_denials;
-        let before = denials();
-        self.wait_for(|events| events.layout_denials > before).await;
-        denials() > before
+    /// Runs a request to a subject. Fails as soon as NATS reports a missing permission, because no reply will come.
+    pub(super) async fn unless_denied<T>(
+        &self,
+        subject: &str,
+        request: impl Future<Output = T>,
+    ) -> Result<T, NatsError> {
+        let before = self.events.borrow().error_count;
+        tokio::select! {
+            biased;
+            reply = request => Ok(reply),
+            Some(error) = self.denial(subject, before) => Err(error),
+        }
+    }
+
+    /// Returns the errors that NATS has sent, except the denials of subjects whose requests report them.
+    pub(super) fn errors(&self, is_request: impl Fn(&str) -> bool) -> Vec<String> {
+        let is_reported = |error: &str| {
+            error
+                .strip_prefix(PUBLISH_DENIED)
+                .is_some_and(|subject| is_request(subject.trim_matches('"')))
+        };
+        let events = self.events.borrow();
+        events
+            .errors
+            .keys()
+            .filter(|error| !is_reported(error))
+            .map(|error| explain(error))
+            .collect()
+    }
+
+    /// Waits until NATS denies all replies, or a subject after this many errors. Returns `None` if the client has ended.
+    async fn denial(&self, subject: &str, after: u64) -> Option<NatsError> {
+        let find = |events: &ClientEvents| {
+            events.errors.iter().find_map(|(text, count)| {
+                let denies = |start, subject| {
+                    text.strip_prefix(start)
+                        .is_some_and(|rest: &str| rest.trim_matches('"') == subject)
+                };
+                if *count > after && denies(PUBLISH_DENIED, subject) {
+                    return Some(NatsError::new(explain(text)).with_kind(FailureKind::Denied));
+                }
+                denies(SUBSCRIPTION_DENIED, "_INBOX.>").then(|| NatsError::new(explain(text)))
+            })
+        };
+        self.wait_for(|events| find(events).is_some()).await;
+        find(&self.events.borrow())
     }
 
     /// Completes when everything that was sent before has reached the node, or is lost.
     pub(super) async fn echo(&self) {
-        // The node itself answers that nobody listens.
-        let request = self
-            .client
-            .send_request(self.client.new_inbox(), Request::new().timeout(None));
+        // The request is its own reply. "No responders" would not come while somebody subscribes to all subjects.
+        let inbox = self.client.new_inbox();
+        let request = Request::new().inbox(inbox.clone()).timeout(None);
+        let request = self.client.send_request(inbox, request);
         tokio::select! {
             _ = request => {}
             () = self.interrupted() => {}
@@ -187,7 +257,10 @@ impl NatsConnection {
             () = self.wait_for(|events| events.has_failed || events.disconnections > 0 && !may_move) => {}
             () = leave_failing_nodes, if self.client.server_info().cluster.is_some() => {}
         }
-        NatsError::new("the connection was lost").with_kind(FailureKind::Transient)
+        match self.errors(|_| true).join("; ").as_str() {
+            "" => NatsError::new("the connection was lost").with_kind(FailureKind::Transient),
+            errors => NatsError::new(format!("the connection was lost; {errors}")),
+        }
     }
 
     async fn wait_for(&self, condition: impl FnMut(&ClientEvents) -> bool) {

@@ -5,14 +5,19 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use async_nats::jetstream::consumer::pull::BatchConfig;
 use async_nats::jetstream::consumer::{AckPolicy, Config, DeliverPolicy};
-use async_nats::jetstream::{self, Context};
+use async_nats::jetstream::{self, Context, ErrorCode};
 use async_nats::{Message, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
+use serde::Deserialize;
 use serde_json::json;
+use tokio::time::sleep;
 
-use super::api::{JetStream, StreamMessage};
+use super::api::{JetStream, StreamMessage, check, error_code};
 use super::error::{FailureKind, NatsError, failed};
+use super::risks::Risk;
+use super::signer::signature;
 
 /// The limits of one pull request.
 pub(super) const MAX_BYTES: usize = 2 << 20;
@@ -29,7 +34,14 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 const FAST_HEARTBEAT: Duration = Duration::from_millis(400);
 
 /// The descriptions of the status of a pull request that has reached a limit.
-const LIMIT_REACHED: [&str; 2] = ["Message Size Exceeds MaxBytes", "Batch Completed"];
+const BYTES_EXCEEDED: &str = "Message Size Exceeds MaxBytes";
+const BATCH_COMPLETED: &str = "Batch Completed";
+
+/// The time between two attempts to create a consumer, while NATS allows no further one.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+const NO_CONSUMER: &str =
+    "NATS allows no further consumer, so this site polls the log: raise max_consumers";
 
 pub(super) const CANNOT_READ: &str = "cannot read";
 const LOST: &str = "a delivery was lost";
@@ -42,6 +54,10 @@ pub(super) struct Consumer {
     subject: String,
     inbox: String,
     messages: Subscriber,
+    /// The subject that deletes this consumer.
+    deletion: String,
+    /// The number of messages of a pull request.
+    batch: usize,
     /// The number of messages that this consumer has received.
     delivered: u64,
     /// The messages and bytes that the current pull request can still deliver.
@@ -75,9 +91,22 @@ impl Consumer {
 
         // NATS chooses a name and a node for each copy of this request, so one of them avoids a failed node.
         let request = json!({ "stream_name": stream, "config": config });
-        let info = api
-            .call(&format!("CONSUMER.CREATE.{stream}"), request, CANNOT_READ)
-            .await?;
+        let operation = format!("CONSUMER.CREATE.{stream}");
+        let info = loop {
+            let reply = api
+                .request(&operation, request.clone(), CANNOT_READ)
+                .await?;
+            // The consumer of a killed process counts until it expires.
+            let is_at_limit = error_code(&reply) == Some(ErrorCode::MAXIMUM_CONSUMERS_LIMIT);
+            api.set_warning(Risk::Consumers, is_at_limit.then(|| NO_CONSUMER.to_owned()));
+            if !is_at_limit {
+                break check(reply, CANNOT_READ, &api.subject(&operation))?;
+            }
+            sleep(RETRY_INTERVAL).await;
+        };
+
+        // NATS gives each consumer its `max_request_batch`, and refuses larger requests.
+        let max_batch = usize::deserialize(&info["config"]["max_batch"]);
         let name = info["name"].as_str().unwrap_or_default();
         let subject = api.subject(&format!("CONSUMER.MSG.NEXT.{stream}.{name}"));
 
@@ -90,6 +119,8 @@ impl Consumer {
 
         Ok(Self {
             context: api.context(),
+            deletion: api.subject(&format!("CONSUMER.DELETE.{stream}.{name}")),
+            batch: max_batch.map_or(MAX_MESSAGES, |max| max.clamp(1, MAX_MESSAGES)),
             api,
             subject,
             inbox,
@@ -103,11 +134,12 @@ impl Consumer {
     /// Waits for the next messages, and returns at least one. Fails if the heartbeats stop.
     pub(super) async fn read(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
         let api = Rc::clone(&self.api);
+        let subject = self.subject.clone();
         let mut batch = Vec::new();
         while batch.is_empty() {
             let mut next = tokio::select! {
                 biased;
-                next = api.traffic.wait(self.next()) => next?,
+                next = api.connection.unless_denied(&subject, api.traffic.wait(self.next())) => next??,
                 _ = api.overdue(FAST_HEARTBEAT), if api.is_replicated.get() => return Err(interrupted(LOST)),
             };
             while let Some(message) = next {
@@ -126,23 +158,26 @@ impl Consumer {
     /// Waits for a message or a status. Sends a new pull request if the previous one is used up.
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending_messages == 0 || self.pending_bytes == 0 {
-            let expires = EXPIRES.as_nanos();
             let heartbeat = if self.api.is_replicated.get() {
                 FAST_HEARTBEAT
             } else {
                 HEARTBEAT
             };
-            let heartbeat = heartbeat.as_nanos();
-            let request = format!(
-                r#"{{"batch":{MAX_MESSAGES},"max_bytes":{MAX_BYTES},"expires":{expires},"idle_heartbeat":{heartbeat}}}"#
-            );
+            let request = BatchConfig {
+                batch: self.batch,
+                max_bytes: MAX_BYTES,
+                expires: Some(EXPIRES),
+                idle_heartbeat: heartbeat,
+                ..BatchConfig::default()
+            };
+            let request = serde_json::to_vec(&request).map_err(failed(CANNOT_READ))?;
             let sent = self.api.client().publish_with_reply(
                 self.subject.clone(),
                 self.inbox.clone(),
                 request.into(),
             );
             sent.await.map_err(failed(CANNOT_READ))?;
-            self.pending_messages = MAX_MESSAGES;
+            self.pending_messages = self.batch;
             self.pending_bytes = MAX_BYTES;
         }
 
@@ -173,7 +208,9 @@ impl Consumer {
                     Err(interrupted(LOST))
                 };
             }
-            status if status == StatusCode::TIMEOUT || LIMIT_REACHED.contains(&description) => {
+            // The next request was sent after the last message of this one.
+            _ if description == BATCH_COMPLETED => return Ok(None),
+            status if status == StatusCode::TIMEOUT || description == BYTES_EXCEEDED => {
                 self.pending_messages = 0;
                 self.pending_bytes = 0;
                 return Ok(None);
@@ -205,7 +242,20 @@ impl Consumer {
             sequence: info.stream_sequence,
             subject: message.subject.clone(),
             payload: message.payload.clone(),
+            signature: signature(message.headers.as_ref()),
         }))
+    }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        let request = self.api.client().publish_with_reply(
+            self.deletion.clone(),
+            self.inbox.clone(),
+            "".into(),
+        );
+        // If the client cannot take the request at once, NATS deletes the consumer after its inactivity.
+        let _ = request.now_or_never();
     }
 }
 

@@ -4,12 +4,13 @@
 //!
 //! A *session* is one [`NatsConnection`] to NATS. After an error, a new session replaces it.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use async_nats::jetstream::Context;
 use async_nats::jetstream::stream::{Config, State};
-use async_nats::{Client, ServerInfo};
+use async_nats::{Client, PublishError, ServerInfo};
 use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
@@ -20,6 +21,7 @@ use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
+use super::admission::{self, Standing};
 use super::api::{ConditionalWrite, JetStream, WriteOutcome};
 use super::backlog::Backlog;
 use super::bucket::Bucket;
@@ -28,13 +30,14 @@ use super::consumer::MAX_BYTES;
 use super::error::{FailureKind, NatsError, failed};
 use super::layout::LayoutStore;
 use super::object::ObjectProgress;
-use super::provision;
 use super::reader::StreamReader;
 use super::risks::{
-    REPLICAS, can_replicate, check_replicas, check_retention, checked_config, replica_warning,
+    REPLICAS, Risk, can_replicate, check_replicas, check_retention, checked_config, stream_warning,
     version_warning,
 };
+use super::signer::Signer;
 use super::traffic::Traffic;
+use super::{limits, provision};
 use crate::clock::monotonic;
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
@@ -93,12 +96,14 @@ pub(crate) struct Engine {
     /// The subject to which this site appends.
     subject: String,
     only_reads: bool,
-    /// The stream's share of the account's storage, in bytes. It stands in for a missing size limit.
-    share: Option<i64>,
+    range: Option<Range>,
+    /// The value of `--shared-log-max-bytes`.
+    max_bytes: Option<u64>,
+    /// The stream's share of the storage, in bytes. It stands in for a missing size limit.
+    share: Cell<Option<u64>>,
+    /// The NATS server for which the size limits were chosen. `None` while they must be chosen again.
+    limited_at: Cell<Option<String>>,
     reader: Mutex<Option<StreamReader>>,
-    replica_warning: RefCell<Option<String>>,
-    /// The reason why the streams do not have the configured size limit.
-    limit_warning: Option<String>,
     /// The number of messages that are missing after the first one, and the position of the last of them.
     deleted: Cell<(u64, u64)>,
 }
@@ -187,10 +192,11 @@ async fn check_ranges(
 
 impl Engine {
     /// Connects to the shared log of a range, or to that of all keys. Creates its stream and its snapshot bucket if
-    /// they are missing. Fails if their settings could lose data.
+    /// they are missing. Fails if their settings could lose data, or this process lacks the cluster's secret.
     pub(crate) async fn connect(
         settings: &SharedLog,
         tls: &Tls,
+        signer: &Arc<Signer>,
         site: NodeName,
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
@@ -202,7 +208,7 @@ impl Engine {
         }
 
         let connection = NatsConnection::open(settings, tls, &servers, site).await?;
-        let api = Rc::new(JetStream::new(connection, settings.domain.as_deref()));
+        let api = Rc::new(JetStream::new(connection, settings, signer));
         let server_info = api.client().server_info();
 
         let stream = format!("{name}-0");
@@ -210,11 +216,17 @@ impl Engine {
         let streams = 2 * i64::from(range.map_or(1, |range| range.count));
         // The creation explains an error better.
         let lookup = api.find_stream(&stream, "NATS").await;
+        match lookup {
+            Ok(_) => admission::admit(&api).await?,
+            Err(error) if error.kind == FailureKind::Denied => return Err(error),
+            Err(_) => {}
+        }
+
         let found = if let Ok(Some(info)) = &lookup {
             checked_config(info)?
         } else {
             let context = api.context();
-            let admitted = Box::pin(LayoutStore::new(&api, settings).admits(range)).await;
+            let admitted = Box::pin(LayoutStore::new(&api).admits(range)).await;
             let explain = |error| match error {
                 LayoutError::Unreadable(_) if lookup.is_err() => NatsError::new(format!(
                     "NATS has no stream for the shared log: {error}; check that JetStream is enabled, and behind a \
@@ -226,7 +238,7 @@ impl Engine {
                 check_ranges(&context, &base_name, &stream, range).await?;
             }
             let config = new_stream(&name, settings, &server_info);
-            Box::pin(provision::get_or_create(&context, config, streams)).await?
+            Box::pin(provision::get_or_create(&api, config, streams)).await?
         };
         check_retention(&found)?;
         check_replicas(&server_info.version, found.num_replicas)?;
@@ -234,9 +246,7 @@ impl Engine {
 
         let author = (!settings.only_reads).then_some(site.as_str());
         let bucket = Box::pin(Bucket::open(&api, &name, &found, author)).await?;
-        let raised = provision::raise_limits(&api, [bucket.stream(), &stream], settings).await;
         bucket.check().await?;
-        let share = provision::fetch_share(&api, found.num_replicas, streams).await;
 
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
@@ -247,10 +257,11 @@ impl Engine {
             stream,
             bucket,
             only_reads: settings.only_reads,
-            share,
+            range,
+            max_bytes: settings.max_bytes,
+            share: Cell::default(),
+            limited_at: Cell::default(),
             reader: Mutex::default(),
-            replica_warning: RefCell::default(),
-            limit_warning: raised.err().map(|error| error.to_string()),
             deleted: Cell::default(),
         })
     }
@@ -265,8 +276,63 @@ impl Engine {
     }
 
     /// Returns the access to the layout over this connection.
-    pub(crate) fn layout_store(&self, settings: &SharedLog) -> LayoutStore {
-        LayoutStore::new(&self.api, settings)
+    pub(crate) fn layout_store(&self) -> LayoutStore {
+        LayoutStore::new(&self.api)
+    }
+
+    pub(crate) fn signer(&self) -> &Arc<Signer> {
+        &self.api.signer
+    }
+
+    /// Signs and sends a message that is not stored.
+    pub(crate) async fn publish(
+        &self,
+        subject: String,
+        payload: Vec<u8>,
+    ) -> Result<(), PublishError> {
+        self.api.publish(subject, payload).await
+    }
+
+    /// Fails if this process lacks the cluster's secret. A site with a `standing` also updates the keyring.
+    pub(crate) async fn check_keyring(&self, standing: Option<Standing>) -> Result<(), NatsError> {
+        match standing {
+            Some(standing) => admission::maintain(&self.api, standing).await,
+            None => admission::refresh(&self.api).await,
+        }
+    }
+
+    /// Sets the size limits of the streams, unless that is done for this NATS server. A failure becomes a warning.
+    pub(crate) async fn apply_limits(&self) {
+        let server = Some(self.client().server_info().server_id);
+        if self.limited_at.replace(server.clone()) == server && self.bucket.warning().is_none() {
+            return;
+        }
+
+        let set_share = |share| self.share.set(Some(share));
+        let result = match self.max_bytes {
+            Some(limit) => Box::pin(limits::apply_flag(&self.api, self.range, limit)).await,
+            None => Box::pin(limits::apply_default(&self.api, self.range, &set_share)).await,
+        };
+        let error = result.err();
+        if error
+            .as_ref()
+            .is_some_and(|error| error.kind != FailureKind::Denied)
+        {
+            self.limited_at.take();
+        }
+
+        let error = error.filter(|error| error.kind != FailureKind::Transient);
+        self.api.set_warning(
+            Risk::Limit,
+            error.map(|error| format!("the shared log may outgrow NATS: {error}")),
+        );
+    }
+
+    /// Deletes the consumers, after the session has ended.
+    pub(crate) async fn stop_reading(&self) {
+        self.reader.lock().await.take();
+        self.bucket.end_loading().await;
+        self.api.connection.echo().await;
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -286,12 +352,11 @@ impl Engine {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let own = [
             version_warning(&self.client().server_info().version),
-            self.replica_warning.borrow().clone(),
-            self.limit_warning.clone(),
+            self.bucket.warning(),
         ];
         own.into_iter()
             .flatten()
-            .chain(self.bucket.warnings())
+            .chain(self.api.warnings())
             .collect()
     }
 
@@ -353,10 +418,15 @@ impl Engine {
         }
 
         let mut news = vec![EngineReply::Removed(self.deleted.get().1.max(first - 1))];
-        let limit = Some(config.max_bytes)
-            .filter(|bytes| *bytes > 0)
-            .or(self.share);
-        if let Some(limit) = limit.map(i64::unsigned_abs) {
+        let limit = u64::try_from(config.max_bytes)
+            .ok()
+            .filter(|bytes| *bytes > 0);
+        if let Some(limit) = limit
+            .or(self.share.get())
+            .into_iter()
+            .chain(self.max_bytes)
+            .min()
+        {
             news.push(EngineReply::Usage {
                 used: state.bytes,
                 limit,
@@ -376,7 +446,8 @@ impl Engine {
         check_replicas(&self.client().server_info().version, config.num_replicas)?;
 
         self.api.is_replicated.set(config.num_replicas > 1);
-        self.replica_warning.replace(replica_warning(&info));
+        self.api
+            .set_warning(Risk::LogSettings, stream_warning(&info));
         let state = State::deserialize(&info["state"]).map_err(failed("NATS"))?;
         Ok((config, state))
     }
@@ -445,7 +516,11 @@ impl Engine {
         loop {
             match self.api.store(&write, "cannot append").await? {
                 WriteOutcome::Stored(position) => return Ok(NatsReply::Appended(position)),
-                WriteOutcome::Full => return Ok(NatsReply::Full),
+                WriteOutcome::Full => {
+                    // The limit of the account may be new.
+                    self.limited_at.take();
+                    return Ok(NatsReply::Full);
+                }
                 WriteOutcome::Conflict(0) if after < self.info(false).await?.1.first_sequence => {
                     write.after = 0;
                 }

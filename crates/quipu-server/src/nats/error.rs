@@ -17,8 +17,14 @@ pub(crate) enum FailureKind {
     DuplicateSite,
     /// NATS has refused to store something, and will probably do so again.
     Refused,
-    /// The user lacks the permission for the layout.
+    /// The NATS user may not publish to the subject of a request.
     Denied,
+    /// The stream of a request does not exist.
+    NoStream,
+    /// This process lacks the cluster's secret, and must stop.
+    WrongSecret,
+    /// The keyring has admitted this process before, and now needs a secret that it lacks.
+    Excluded,
     Other,
 }
 

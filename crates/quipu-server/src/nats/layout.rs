@@ -1,24 +1,24 @@
 //! The [`Layout`] in NATS: the last message of a stream of its own, which is replaced by compare-and-swap.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
-use async_nats::Client;
-use async_nats::jetstream::stream::Config;
+use async_nats::{Client, PublishError};
 use quipu_crdt::NodeName;
 use quipu_site::ownership::{self, Layout, LayoutError, LayoutFailure};
 use serde_json::json;
 
 use super::api::{ConditionalWrite, JetStream, WriteOutcome};
 use super::connection::NatsConnection;
-use super::engine::{new_stream, parse_address};
+use super::engine::parse_address;
 use super::error::{FailureKind, NatsError, failed};
-use super::provision;
+use super::signer::Signer;
+use super::{admission, provision};
 use crate::config::network::{SharedLog, Tls};
 use crate::slots::Range;
-use crate::tasks::Boxed;
 
-/// The size limit of the stream, in bytes. It has room for the layout and its successor.
-const MAX_BYTES: i64 = 1 << 20;
+/// The last part of the names of the stream and its subject.
+pub(super) const REGISTER: &str = "layout";
 
 const CANNOT_READ: &str = "cannot read the layout in NATS";
 const CANNOT_WRITE: &str = "cannot store the layout in NATS";
@@ -35,14 +35,15 @@ impl From<NatsError> for LayoutFailure {
 /// The access to the layout of one shared log.
 pub(crate) struct LayoutStore {
     api: Rc<JetStream>,
-    settings: SharedLog,
-    /// The name of the shared log.
-    name: String,
 }
 
 impl LayoutStore {
     /// Opens a connection. It creates nothing in NATS.
-    pub(crate) async fn connect(settings: &SharedLog, tls: &Tls) -> Result<Self, NatsError> {
+    pub(crate) async fn connect(
+        settings: &SharedLog,
+        tls: &Tls,
+        signer: &Arc<Signer>,
+    ) -> Result<Self, NatsError> {
         let (_, servers) = parse_address(&settings.address);
         let connection = Box::pin(NatsConnection::open(
             settings,
@@ -51,18 +52,34 @@ impl LayoutStore {
             NodeName::new("layout"),
         ))
         .await?;
-        let api = JetStream::new(connection, settings.domain.as_deref());
+        let api = JetStream::new(connection, settings, signer);
         api.is_replicated
             .set(api.client().server_info().cluster.is_some());
-        Ok(Self::new(&Rc::new(api), settings))
+        Ok(Self::new(&Rc::new(api)))
     }
 
-    pub(super) fn new(api: &Rc<JetStream>, settings: &SharedLog) -> Self {
+    pub(super) fn new(api: &Rc<JetStream>) -> Self {
         Self {
             api: Rc::clone(api),
-            settings: settings.clone(),
-            name: parse_address(&settings.address).0,
         }
+    }
+
+    pub(crate) fn signer(&self) -> &Signer {
+        &self.api.signer
+    }
+
+    /// Signs a message, and sends it to the machines of a split.
+    pub(crate) async fn publish(&self, payload: Vec<u8>) -> Result<(), PublishError> {
+        self.api.publish(self.split_subject(), payload).await
+    }
+
+    /// Returns an error that NATS has sent about the messages of a split, if there is one.
+    pub(crate) fn split_error(&self) -> Option<NatsError> {
+        let errors = self.api.connection.errors(|_| false);
+        errors
+            .into_iter()
+            .find(|error| error.contains(&self.split_subject()))
+            .map(NatsError::new)
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -71,18 +88,21 @@ impl LayoutStore {
 
     /// Returns the subject on which the machines of a split meet.
     pub(crate) fn split_subject(&self) -> String {
-        format!("{}.split", self.name)
+        format!("{}.split", self.api.name)
     }
 
-    /// Returns the layout and its revision, or `None` and 0.
+    /// Returns the layout and its revision, which is 0 if none was stored. The layout of a stranger counts as lost.
     pub(crate) async fn read(&self) -> Result<(Option<Layout>, u64), NatsError> {
-        self.unless_denied(Box::pin(self.fetch())).await
+        Box::pin(self.fetch())
+            .await
+            .map_err(|error| self.explain(error))
     }
 
     /// Replaces the layout with this revision. Returns false if another server has replaced it first.
     pub(crate) async fn replace(&self, revision: u64, layout: &Layout) -> Result<bool, NatsError> {
-        self.unless_denied(Box::pin(self.store(revision, layout)))
+        Box::pin(self.store(revision, layout))
             .await
+            .map_err(|error| self.explain(error))
     }
 
     /// Reads the layout for [`ownership::admits`].
@@ -99,7 +119,7 @@ impl LayoutStore {
 
     /// Returns true if a range, or the unsharded cluster, has a log.
     pub(crate) async fn has_log(&self, range: Option<Range>) -> Result<bool, NatsError> {
-        let [log, _] = self.streams_of(range);
+        let [log, _] = self.api.streams_of(range);
         self.exists(&log).await
     }
 
@@ -107,7 +127,7 @@ impl LayoutStore {
     pub(crate) async fn delete_log(&self, range: Option<Range>) -> Result<(), NatsError> {
         const FAILED: &str = "cannot delete the streams of a range that was split";
 
-        for stream in self.streams_of(range) {
+        for stream in self.api.streams_of(range) {
             let deleted = self
                 .api
                 .call(&format!("STREAM.DELETE.{stream}"), json!({}), FAILED)
@@ -121,30 +141,31 @@ impl LayoutStore {
         Ok(())
     }
 
-    /// Runs a request, and fails with [`FailureKind::Denied`] as soon as NATS reports a missing permission.
-    async fn unless_denied<T>(
-        &self,
-        request: Boxed<'_, Result<T, NatsError>>,
-    ) -> Result<T, NatsError> {
-        tokio::select! {
-            biased;
-            true = self.api.connection.layout_denied() => {
-                let (stream, subject) = (self.stream(), self.subject());
-                let text = format!("NATS denies access to the layout: allow the stream {stream} and the subject {subject}");
-                Err(NatsError::new(text).with_kind(FailureKind::Denied))
-            }
-            result = request => result,
+    /// Adds all permissions that the layout needs to a denial.
+    fn explain(&self, error: NatsError) -> NatsError {
+        if error.kind != FailureKind::Denied {
+            return error;
         }
+        let (stream, subject) = self.api.register(REGISTER);
+        let text = format!(
+            "NATS denies access to the layout: allow the stream {stream} and the subject {subject}; {error}"
+        );
+        NatsError::new(text).with_kind(error.kind)
     }
 
     async fn fetch(&self) -> Result<(Option<Layout>, u64), NatsError> {
-        let stream = self.stream();
+        admission::admit(&self.api).await?;
+        let (stream, subject) = self.api.register(REGISTER);
         if self.exists(&stream).await?
-            && let Some(message) = self
+            && let Some(mut message) = self
                 .api
-                .last_message(&stream, &self.subject(), CANNOT_READ)
+                .last_message(&stream, &subject, CANNOT_READ)
                 .await?
         {
+            admission::screen(&self.api, &stream, std::slice::from_mut(&mut message)).await?;
+            if message.payload.is_empty() {
+                return Ok((None, message.sequence));
+            }
             let layout = serde_json::from_slice(&message.payload).map_err(failed(CANNOT_READ))?;
             return Ok((Some(layout), message.sequence));
         }
@@ -153,19 +174,13 @@ impl LayoutStore {
 
     async fn store(&self, revision: u64, layout: &Layout) -> Result<bool, NatsError> {
         if revision == 0 {
-            let config = Config {
-                name: self.stream(),
-                subjects: vec![self.subject()],
-                max_messages_per_subject: 1,
-                max_bytes: MAX_BYTES,
-                ..new_stream(&self.name, &self.settings, &self.client().server_info())
-            };
-            Box::pin(provision::get_or_create(&self.api.context(), config, 1)).await?;
+            provision::create_register(&self.api, REGISTER).await?;
         }
 
+        let (stream, subject) = self.api.register(REGISTER);
         let write = ConditionalWrite {
-            stream: &self.stream(),
-            subject: &self.subject(),
+            stream: &stream,
+            subject: &subject,
             after: revision,
             payload: serde_json::to_vec(layout)
                 .map_err(failed(CANNOT_WRITE))?
@@ -183,22 +198,5 @@ impl LayoutStore {
 
     async fn exists(&self, stream: &str) -> Result<bool, NatsError> {
         Ok(self.api.find_stream(stream, CANNOT_READ).await?.is_some())
-    }
-
-    /// Returns the streams with the log and the snapshot of a range.
-    fn streams_of(&self, range: Option<Range>) -> [String; 2] {
-        let name = match range {
-            Some(Range { number, count }) => format!("{}-{count}-{number}", self.name),
-            None => self.name.clone(),
-        };
-        [format!("{name}-0"), format!("OBJ_{name}")]
-    }
-
-    fn stream(&self) -> String {
-        format!("{}-layout", self.name)
-    }
-
-    fn subject(&self) -> String {
-        format!("{}.layout", self.name)
     }
 }

@@ -3,11 +3,13 @@
 //! - `engine.rs` executes the site's requests. `bucket.rs` holds the snapshot, and `object.rs` reads its parts.
 //! - `api.rs` repeats requests during elections. `reader.rs` reads a stream, usually through `consumer.rs`.
 //! - `connection.rs` moves between the nodes of a cluster, and `login.rs` authenticates.
-//! - `provision.rs` creates the stream, and `risks.rs` checks its settings.
+//! - `provision.rs` creates the stream, `limits.rs` limits its size, and `risks.rs` checks its settings.
+//! - `signer.rs` signs messages. `keyring.rs` says which signatures count, and `admission.rs` keeps that in NATS.
 //! - `thread.rs` runs the client beside the main thread, and `backlog.rs` measures the lag behind the log.
 //! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a [`NatsSession`].
 //! - `layout.rs` stores the layout of a sharded cluster.
 
+pub(crate) mod admission;
 mod api;
 mod backlog;
 mod bucket;
@@ -15,12 +17,15 @@ mod connection;
 mod consumer;
 pub(crate) mod engine;
 pub(crate) mod error;
+mod keyring;
 pub(crate) mod layout;
+mod limits;
 mod login;
 mod object;
 mod provision;
 mod reader;
 mod risks;
+pub(crate) mod signer;
 mod thread;
 pub(crate) mod traffic;
 
@@ -111,11 +116,7 @@ impl NatsSession {
     pub(crate) fn send_request(self: Rc<Self>, site: &str, request: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
-            _ = timeout(
-                SHORT_TIMEOUT,
-                self.engine.client().publish(subject, request.into()),
-            )
-            .await;
+            _ = timeout(SHORT_TIMEOUT, self.engine.publish(subject, request)).await;
         });
     }
 
@@ -134,6 +135,8 @@ impl NatsSession {
     pub(crate) async fn leave(&self) {
         self.close_tunnels_of(self).await;
         self.finish();
+        // If this fails, NATS deletes the consumers after a timeout.
+        let _ = timeout(SHORT_TIMEOUT, self.engine.stop_reading()).await;
     }
 
     /// Ends the tunnels of this session or an earlier one. Until then, the other sites accept no new link.

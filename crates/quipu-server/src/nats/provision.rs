@@ -1,15 +1,17 @@
 //! The creation of a shared log's stream, within what the NATS server and the account allow.
 
+use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::context::CreateStreamErrorKind;
 use async_nats::jetstream::stream::{Config, DiscardPolicy};
-use async_nats::jetstream::{Context, ErrorCode};
 use serde_json::Value;
-use tokio::time::timeout;
 
-use super::SHORT_TIMEOUT;
 use super::api::JetStream;
-use super::error::{NatsError, failed};
+use super::engine::new_stream;
+use super::error::{FailureKind, NatsError, failed};
 use crate::config::network::SharedLog;
+
+/// The size limit of a register, in bytes. It has room for a message and its successor.
+const REGISTER_BYTES: i64 = 1 << 20;
 
 /// The largest size limit that is chosen for an account that requires one, in bytes.
 const DEFAULT_MAX_BYTES: i64 = 1 << 30;
@@ -20,16 +22,19 @@ const DEFAULT_MAX_BYTES: i64 = 1 << 30;
 /// Departs from `config` if NATS refuses it: uses one replica if several are not supported, and chooses a size limit
 /// if the account requires one. A stream that is created with a size limit refuses new messages when it is full.
 pub(super) async fn get_or_create(
-    context: &Context,
+    api: &JetStream,
     mut config: Config,
     streams: i64,
 ) -> Result<Config, NatsError> {
+    let context = api.context();
+    let subject = api.subject(&format!("STREAM.CREATE.{}", config.name));
     loop {
         if config.max_bytes > 0 {
             config.discard = DiscardPolicy::New;
         }
 
-        let error = match context.get_or_create_stream(config.clone()).await {
+        let created = context.get_or_create_stream(config.clone());
+        let error = match api.connection.unless_denied(&subject, created).await? {
             Ok(stream) => return Ok(stream.cached_info().config.clone()),
             Err(error) => error,
         };
@@ -52,9 +57,10 @@ pub(super) async fn get_or_create(
             }
             Some(_) if config.max_bytes > 0 => {
                 return Err(NatsError::new(format!(
-                    "{error}; it needs {} bytes: see --shared-log-max-bytes",
-                    config.max_bytes
-                )));
+                    "{error}; {} needs {} bytes: see --shared-log-max-bytes",
+                    config.name, config.max_bytes
+                ))
+                .with_kind(FailureKind::Refused));
             }
             Some(ErrorCode::CLUSTER_NO_PEERS) => {
                 return Err(NatsError::new(format!(
@@ -73,34 +79,25 @@ pub(super) async fn get_or_create(
     }
 }
 
-/// Raises the size limits of streams to the configured one. It lowers none, because NATS would remove messages.
-pub(super) async fn raise_limits(
-    api: &JetStream,
-    streams: [&str; 2],
-    settings: &SharedLog,
-) -> Result<(), NatsError> {
-    const FAILED: &str = "cannot raise a stream's limit to --shared-log-max-bytes";
-    let Some(wanted) = settings.max_bytes.filter(|_| !settings.only_reads) else {
+/// Creates a [register](JetStream::register), unless it exists.
+pub(super) async fn create_register(api: &JetStream, register: &str) -> Result<(), NatsError> {
+    let (name, subject) = api.register(register);
+    if api.find_stream(&name, "NATS").await?.is_some() {
         return Ok(());
-    };
-
-    for stream in streams {
-        // As JSON, the settings keep the fields that only a newer NATS knows.
-        if let Some(mut info) = api.find_stream(stream, FAILED).await?
-            && info["config"]["max_bytes"]
-                .as_u64()
-                .is_some_and(|limit| (1..wanted).contains(&limit))
-        {
-            info["config"]["max_bytes"] = wanted.into();
-            api.call(
-                &format!("STREAM.UPDATE.{stream}"),
-                info["config"].take(),
-                FAILED,
-            )
-            .await?;
-        }
     }
-    Ok(())
+
+    let config = Config {
+        name,
+        subjects: vec![subject],
+        max_messages_per_subject: 1,
+        max_bytes: REGISTER_BYTES,
+        ..new_stream(
+            &api.name,
+            &SharedLog::default(),
+            &api.client().server_info(),
+        )
+    };
+    Box::pin(get_or_create(api, config, 1)).await.map(drop)
 }
 
 /// Returns the size limit of a new stream, for an account that requires one.
@@ -110,7 +107,7 @@ fn default_max_bytes(account: &Value, replicas: usize, streams: i64) -> i64 {
 }
 
 /// Returns the size with which all streams together take at most half of the account's storage, if that is limited.
-fn share_of_account(account: &Value, replicas: usize, streams: i64) -> Option<i64> {
+pub(super) fn share_of_account(account: &Value, replicas: usize, streams: i64) -> Option<i64> {
     let limits = &account["tiers"]
         .get(format!("R{replicas}"))
         .unwrap_or(account)["limits"];
@@ -122,13 +119,6 @@ fn share_of_account(account: &Value, replicas: usize, streams: i64) -> Option<i6
         .into_iter()
         .chain(limit("storage_max_stream_bytes"))
         .min()
-}
-
-/// Returns the size that a stream without a limit should stay below, so that snapshots still fit into the account. Returns
-/// `None` if NATS does not tell in time, as during an election or without the permission.
-pub(super) async fn fetch_share(api: &JetStream, replicas: usize, streams: i64) -> Option<i64> {
-    let account = timeout(SHORT_TIMEOUT, api.call("INFO", Value::Null, "NATS")).await;
-    share_of_account(&account.ok()?.ok()?, replicas, streams)
 }
 
 #[cfg(test)]

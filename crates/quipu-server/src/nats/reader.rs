@@ -2,6 +2,7 @@
 //!
 //! A consumer lives on one node. Its replacement needs the leader of the whole cluster, which has an election of its
 //! own, and can land on the failed node again. Meanwhile, single messages are fetched from the leader of the stream.
+//! The same happens while NATS allows no further consumer.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,9 +10,11 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
+use super::admission;
 use super::api::{JetStream, MAX_LOOKUPS, RETRY_DELAY, StreamMessage};
 use super::consumer::{CANNOT_READ, Consumer, interrupted};
-use super::error::NatsError;
+use super::error::{FailureKind, NatsError};
+use super::risks::Risk;
 use crate::tasks::Boxed;
 
 /// The interval at which the end of a stream is polled while there is no consumer.
@@ -76,6 +79,7 @@ impl StreamReader {
             messages.retain(|message| message.sequence > self.position);
             if let Some(last) = messages.last() {
                 self.advance(last);
+                admission::screen(&self.api, &self.stream, &mut messages).await?;
                 return Ok(messages);
             }
         }
@@ -84,7 +88,9 @@ impl StreamReader {
     /// Fetches the next message if there is one, without reading ahead.
     pub(super) async fn read_one(&mut self) -> Result<Option<StreamMessage>, NatsError> {
         let message = self.fetch_after(self.position).await?;
-        Ok(message.inspect(|message| self.advance(message)))
+        let mut message = message.inspect(|message| self.advance(message));
+        admission::screen(&self.api, &self.stream, message.as_mut_slice()).await?;
+        Ok(message)
     }
 
     fn advance(&mut self, last: &StreamMessage) {
@@ -98,7 +104,11 @@ impl StreamReader {
         let mut start = match self.delivery.take() {
             Some(Delivery::Running(mut consumer)) => {
                 let result = consumer.read().await;
-                if result.is_err() && is_replicated {
+                if is_replicated
+                    && result
+                        .as_ref()
+                        .is_err_and(|error| error.kind != FailureKind::Denied)
+                {
                     return self.verify_last().await.map(|()| Vec::new());
                 }
                 self.delivery = Some(Delivery::Running(consumer));
@@ -118,7 +128,7 @@ impl StreamReader {
 
         let (delivery, messages) = tokio::select! {
             consumer = &mut start => (Delivery::Running(Box::new(consumer?)), Vec::new()),
-            messages = self.poll(), if is_replicated => (Delivery::Starting(start), messages?),
+            messages = self.poll() => (Delivery::Starting(start), messages?),
         };
         self.delivery = Some(delivery);
         Ok(messages)
@@ -126,6 +136,10 @@ impl StreamReader {
 
     /// Waits for messages without a consumer. It asks for more at once while it finds them, to keep up with several writers.
     async fn poll(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
+        while !self.api.is_replicated.get() && !self.api.has_warning(Risk::Consumers) {
+            sleep(POLL_INTERVAL).await;
+        }
+
         loop {
             let positions = (self.position..).take((self.polled + 1).min(MAX_FETCHES));
             let found = try_join_all(positions.map(|position| self.fetch_after(position))).await?;

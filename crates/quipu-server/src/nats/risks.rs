@@ -13,6 +13,32 @@ pub(super) const REPLICAS: usize = 3;
 /// The releases in which Jepsen saw crashes delete whole streams.
 const LOSE_STREAMS: [&str; 3] = ["2.10.20", "2.10.21", "2.10.22"];
 
+/// The topic of a warning. A connection has at most one warning on each.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Risk {
+    Keyring,
+    Stranger,
+    LogSettings,
+    BucketSettings,
+    Limit,
+    Consumers,
+}
+
+/// Returns the warnings about the settings in the description of a stream.
+pub(super) fn stream_warning(info: &Value) -> Option<String> {
+    let stream = info["config"]["name"].as_str()?;
+    let persistence = (info["config"]["persist_mode"] == "async").then(|| {
+        format!(
+            "the stream {stream} has persist_mode async, so a crash of NATS loses confirmed messages: create it \
+             without that setting"
+        )
+    });
+    replica_warning(info)
+        .into_iter()
+        .chain(persistence)
+        .reduce(|first, second| format!("{first}; {second}"))
+}
+
 /// Returns a warning about a release of NATS that is known to lose streams.
 pub(super) fn version_warning(version: &str) -> Option<String> {
     let release = version.split(['-', '+']).next()?;
@@ -22,7 +48,7 @@ pub(super) fn version_warning(version: &str) -> Option<String> {
 }
 
 /// Returns a warning if a stream is in a cluster, and does not survive the loss of a node. `info` describes the stream.
-pub(super) fn replica_warning(info: &Value) -> Option<String> {
+fn replica_warning(info: &Value) -> Option<String> {
     let stream = info["config"]["name"].as_str()?;
     let replicas = info["config"]["num_replicas"].as_u64()?;
     // A single leaf node names a cluster after itself.

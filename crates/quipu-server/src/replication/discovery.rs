@@ -47,7 +47,9 @@ pub(crate) async fn exchange(
             },
             announcement = announcements.next() => {
                 let Some(announcement) = announcement else { return Ok(()) };
-                receive(&mut shard.server().borrow_mut(), &announcement.payload);
+                if session.engine.signer().accepts(&announcement) {
+                    receive(&mut shard.server().borrow_mut(), &announcement.payload);
+                }
             }
         }
     }
@@ -77,10 +79,7 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
 
     if let (Some(announcement), Some(subject)) = (announcement, session.engine.discovery_subject())
     {
-        let sent = session
-            .engine
-            .client()
-            .publish(subject.clone(), announcement.into());
+        let sent = session.engine.publish(subject.clone(), announcement);
         sent.await.map_err(failed(FAILED))?;
     }
     Ok(())

@@ -32,6 +32,9 @@ const TAG: u8 = 0x7e;
 const MIN_BATCH: usize = 16 << 10;
 const MAX_BATCH: usize = 512 << 10;
 
+/// The room for the signature of a message, in bytes.
+const MAX_HEADERS: usize = 512;
+
 /// The time by which a batch may delay the other traffic of the connection, in milliseconds.
 const MAX_DELAY: u64 = 200;
 
@@ -108,7 +111,9 @@ pub(crate) async fn publish_all(
         let has_receiver = if format >= BATCH_FORMAT {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
-            let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();
+            let fits = |message: &&Rc<[u8]>| {
+                message.len() + MAX_HEADERS <= session.engine.client().max_payload()
+            };
             for message in messages.iter().filter(|message| !fits(message)) {
                 feed.record_dropped(message, shard.global().broker.channels());
             }
@@ -194,9 +199,12 @@ impl BatchSender<'_> {
         let mut unreceived = 0;
 
         for message in messages {
-            let sent = client.publish_with_reply(
-                subject(self.session),
+            let subject = subject(self.session);
+            let headers = self.session.engine.signer().sign(&subject, &message);
+            let sent = client.publish_with_reply_and_headers(
+                subject,
                 self.inbox.clone(),
+                headers,
                 message.into(),
             );
             sent.await.map_err(failed(FAILED))?;
@@ -273,6 +281,10 @@ pub(crate) async fn receive_all(
 
     let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
+        if !session.engine.signer().accepts(&message) {
+            continue;
+        }
+
         let disconnect_all = || shard.global().broker.channels().disconnect_all();
         let receive = |site: &str, message: &[u8]| {
             shard.with(|shard, global| {

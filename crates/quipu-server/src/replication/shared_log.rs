@@ -4,6 +4,7 @@
 //! NATS with its tasks. When the connection ends or a request fails, the site asks for a new session.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_site::{EngineReply, EngineRequest, IN_SYNC, Input};
@@ -13,10 +14,12 @@ use tokio::time::sleep;
 use super::{discovery, read_replicas, tunnel, witness};
 use crate::clock::delay;
 use crate::config::network::SharedLog;
+use crate::error::StartError;
 use crate::nats::NatsSession;
+use crate::nats::admission::{Claim, Standing};
 use crate::nats::engine::Engine;
 use crate::nats::error::{FailureKind, NatsError};
-
+use crate::nats::signer::SIGNATURES;
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
@@ -25,6 +28,9 @@ use crate::tasks::{Boxed, POLL_INTERVAL, TICK, spawn};
 
 /// The interval at which a session checks the connection, and the settings of the streams.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The shortest time between two attempts to set the size limits of the streams.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The time after which a witness connects again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
@@ -119,9 +125,10 @@ async fn begin_session(
     let site = shard.get()?.host.site.name();
     let range = shard.global().config.range(shard.range());
     let tls = shard.global().config.tls.clone();
+    let signer = Arc::clone(&shard.global().signer);
     let is_new = shard.get()?.host.site.cluster() == 0 && !shard.global().config.is_witness();
     let connect = async {
-        let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
+        let engine = Box::pin(Engine::connect(shared_log, &tls, &signer, site, range)).await?;
         let state = engine.positions().await?;
         if is_new && range.is_some() && state.1 == 0 {
             let directory = shard.global().config.directory(shard.range());
@@ -133,7 +140,10 @@ async fn begin_session(
                     directory.join(SKIPPED).display()
                 )));
             }
-            engine.layout_store(shared_log).check_can_found().await?;
+            engine.layout_store().check_can_found().await?;
+        }
+        if signer.has_secret() {
+            engine.check_keyring(standing(shard, state.1 == 0)?).await?;
         }
         let (_, news) = engine.check_log().await?;
         Ok::<_, NatsError>((engine, state, news))
@@ -142,6 +152,7 @@ async fn begin_session(
     let (engine, (first, last, own), news) = match Box::pin(connect).await {
         Ok(connected) => connected,
         Err(error) => {
+            stop_if_refused(shard, &error);
             shard
                 .get()?
                 .logger
@@ -158,6 +169,7 @@ async fn begin_session(
     }
     shard.get()?.set_nats(&session);
     spawn_in_session(shard, &session, monitor_session);
+    spawn_in_session(shard, &session, monitor_keyring);
     if shared_log.only_reads {
         spawn_in_session(shard, &session, |shard, session| {
             read_replicas::receive_all(shard, session, was_down)
@@ -170,6 +182,7 @@ async fn begin_session(
         spawn_in_session(shard, &session, witness::link_all);
         spawn_in_session(shard, &session, read_replicas::publish_all);
         spawn_in_session(shard, &session, discovery::exchange);
+        spawn_in_session(shard, &session, apply_limits);
     }
 
     notify_site(shard, EngineReply::Began { first, last, own }).await?;
@@ -200,6 +213,77 @@ async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result
     tokio::select! {
         error = session.engine.wait_until_lost() => Err(error),
         result = check => result,
+    }
+}
+
+/// Checks the keyring periodically, and after each change of the secrets. Fails if it no longer admits this process.
+async fn monitor_keyring(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+    let mut reloads = session.engine.signer().watch_secrets();
+    loop {
+        tokio::select! {
+            () = sleep(delay(CHECK_INTERVAL)) => {}
+            _ = reloads.changed() => {}
+        }
+
+        // Once signatures are required, one shard checks for the whole process.
+        let is_covered = {
+            let server = shard.server().borrow();
+            let first = server.shards.first();
+            first.range() != shard.range() && first.follows_shared_log()
+        };
+        let signer = session.engine.signer();
+        if is_covered && (signer.requires_signatures() || !signer.has_secret()) {
+            continue;
+        }
+
+        // The log works on while only the stream of the keyring is unavailable.
+        if let Err(error) = session.engine.check_keyring(standing(&shard, false)?).await
+            && matches!(error.kind, FailureKind::WrongSecret | FailureKind::Excluded)
+        {
+            return Err(error);
+        }
+    }
+}
+
+/// Describes a site for the keyring. Returns `None` for a witness or a read replica, which never change it.
+fn standing(shard: &ShardHandle, is_log_empty: bool) -> Result<Option<Standing>, ShardMoved> {
+    shard.with(|shard, global| {
+        let site = &shard.host.site;
+        let claim = if is_log_empty {
+            Claim::EmptyLog
+        } else if site.is_loading() || !shard.follows_shared_log() {
+            Claim::None
+        } else if site.members().keys().all(|name| {
+            name == site.name().as_str() || shard.links.get(name.as_str().into()).is_some()
+        }) {
+            Claim::Linked
+        } else {
+            Claim::Unlinked
+        };
+
+        let config = &global.config;
+        (!config.is_witness() && !config.is_read_replica()).then(|| Standing {
+            range: config.range(shard.range()),
+            claim,
+            is_upgraded: site.cluster() == 0 || site.format() >= SIGNATURES,
+        })
+    })
+}
+
+/// Stops the server if an error says that it lacks the cluster's secret.
+fn stop_if_refused(shard: &ShardHandle, error: &NatsError) {
+    if error.kind == FailureKind::WrongSecret {
+        let mut server = shard.server().borrow_mut();
+        server.failure = Some(StartError::Secret(error.to_string()));
+        server.stop.notify_one();
+    }
+}
+
+/// Keeps the streams within the storage of NATS. That needs the leader of its cluster, so no session waits for it.
+async fn apply_limits(_: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+    loop {
+        session.engine.apply_limits().await;
+        sleep(delay(LIMIT_INTERVAL)).await;
     }
 }
 
@@ -262,17 +346,20 @@ async fn supervise(
     }
 
     session.finish();
+    stop_if_refused(&shard, &error);
     shard.with(|shard, global| {
         // A last append of this site's killed process can arrive while the session begins, and looks like a second site
         // with the same name. So that error is logged only once the session is open.
         let has_worked = shard.host.site.shared_log_confirmed_offset().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;
-        session.set_back_off(is_duplicate || error.kind == FailureKind::Refused);
+        session.set_back_off(
+            is_duplicate || matches!(error.kind, FailureKind::Refused | FailureKind::Denied),
+        );
         let is_logged = match error.kind {
             FailureKind::Transient => !has_worked,
             FailureKind::DuplicateSite => is_duplicate,
-            FailureKind::Refused | FailureKind::Denied | FailureKind::Other => true,
+            _ => true,
         };
         if is_logged {
             shard.logger.log_link_state(SHARED_LOG, &error.to_string());

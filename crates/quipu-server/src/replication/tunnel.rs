@@ -4,20 +4,25 @@
 //!
 //! Each message asks for a reply, only so that NATS reports at once if the other process has ended.
 //!
+//! Messages are signed, because any user of NATS could otherwise write into a tunnel after its handshake. Only a witness,
+//! which has no data, may still run a release that does not sign.
+//!
 //! A [`NatsSession`] is one connection to NATS, which is replaced after an error. Its tunnels end with it.
 
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
 use quipu_crdt::NodeName;
-use quipu_site::{Input, Message};
+use quipu_site::{Hello, Input, Message, Role};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
 use super::handshake::{self, Transport};
 use crate::nats::error::{NatsError, failed};
+use crate::nats::signer::{SIGNATURES, Signer};
 use crate::nats::{NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
 use crate::server::ShardHandle;
@@ -64,7 +69,13 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     let answer = with_timeout(answer).await?;
 
     let remote = String::from_utf8_lossy(&answer.payload).into_owned();
-    Ok(spawn_tunnel(session, messages, [local, remote.into()]))
+    let is_witness = !shard.get()?.host.site.members().contains_key(site);
+    Ok(spawn_tunnel(
+        session,
+        messages,
+        [local, remote.into()],
+        is_witness,
+    ))
 }
 
 /// Accepts the links of other sites until the session ends. It also receives the requests of read replicas, which
@@ -86,13 +97,14 @@ pub(crate) async fn accept_all(
             .as_ref()
             .and_then(|headers| headers.get(REPLY_TO))
             .map(ToString::to_string);
-        let (Some(remote), Some(reply)) = (remote, call.reply) else {
+        let (Some(remote), Some(reply)) = (remote, call.reply.clone()) else {
             // A read replica lacks a value or has a conflict, and is answered via the shared log. While a script is
             // paused, the request is dropped, and the replica asks again.
             if matches!(
                 Message::decode(&call.payload),
                 Some(Message::MissingValue(_) | Message::EditConflict(_))
             ) && !shard.global().script.is_paused()
+                && session.engine.signer().accepts(&call)
             {
                 shard
                     .step(Input::Received(NodeName::new(""), &call.payload))
@@ -111,7 +123,14 @@ pub(crate) async fn accept_all(
             .await
             .map_err(failed(CANNOT_LINK))?;
 
-        let (reader, writer) = spawn_tunnel(Rc::clone(&session), messages, [local, remote.into()]);
+        let is_older_witness = Hello::decode(&call.payload)
+            .is_ok_and(|hello| hello.role == Role::Witness && hello.formats.1 < SIGNATURES);
+        let (reader, writer) = spawn_tunnel(
+            Rc::clone(&session),
+            messages,
+            [local, remote.into()],
+            is_older_witness,
+        );
         // The other end logs any error.
         spawn(handshake::accept(
             shard.clone(),
@@ -129,6 +148,7 @@ fn spawn_tunnel(
     session: Rc<NatsSession>,
     messages: Subscriber,
     [local, remote]: [Subject; 2],
+    may_be_unsigned: bool,
 ) -> Tunnel {
     session.add_tunnel(remote.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
@@ -138,10 +158,11 @@ fn spawn_tunnel(
     let mut pump = session.engine.runtime().spawn({
         let client = client.clone();
         let remote = remote.clone();
+        let signer = Arc::clone(session.engine.signer());
         async move {
             tokio::select! {
-                _ = send_all(&client, reader, [&local, &remote]) => {}
-                _ = receive_all(messages, writer) => {}
+                _ = send_all(&client, &signer, reader, [&local, &remote]) => {}
+                _ = receive_all(messages, &signer, may_be_unsigned, writer) => {}
             }
         }
     });
@@ -165,6 +186,7 @@ fn spawn_tunnel(
 /// Publishes the link's outgoing bytes as numbered messages to the subject `remote`.
 async fn send_all(
     client: &Client,
+    signer: &Signer,
     mut reader: DuplexStream,
     [local, remote]: [&Subject; 2],
 ) -> io::Result<()> {
@@ -175,21 +197,33 @@ async fn send_all(
             break;
         }
         let message = [&number.to_le_bytes(), &buffer[..length]].concat();
+        let headers = signer.sign(remote, &message);
         let sent = client
-            .publish_with_reply(remote.clone(), local.clone(), message.into())
+            .publish_with_reply_and_headers(remote.clone(), local.clone(), headers, message.into())
             .await;
         sent.map_err(io::Error::other)?;
     }
     Ok(())
 }
 
-/// Passes received bytes to the link, until a message is missing or empty. An empty message means that the other end
-/// has closed the tunnel, or no longer listens.
-async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::Result<()> {
+/// Passes received bytes to the link, until a message is missing, forged or empty. An empty message means that the other
+/// end has closed the tunnel, or no longer listens.
+async fn receive_all(
+    mut messages: Subscriber,
+    signer: &Signer,
+    mut may_be_unsigned: bool,
+    mut writer: DuplexStream,
+) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else {
             break;
         };
+        // A witness that has signed once signs always.
+        may_be_unsigned &= message.headers.is_none();
+        if !may_be_unsigned && !signer.accepts(&message) {
+            break;
+        }
+
         match message.payload.split_first_chunk() {
             Some((head, bytes)) if u32::from_le_bytes(*head) == number => {
                 timeout(SHORT_TIMEOUT, writer.write_all(bytes)).await??;

@@ -228,8 +228,8 @@ const SHARED_LOG: &[Setting] = &[
         .get(|server| shared_log(server).map(|log| &log.domain).show()),
 
     setting("shared-log-max-bytes", "SIZE")
-        .help("Size limit of each stream that the server creates in NATS, such as 10gb; also raises a lower limit")
-        .default("none, unless the account requires one")
+        .help("Size limit of each stream of the shared log in NATS, such as 10gb; also applies to existing streams")
+        .default("a share of the storage of NATS")
         .at_start(|config, text| values::stream_size(text).map(|size| setters::shared_log(config).max_bytes = Some(size)))
         .get(|server| shared_log(server).map(|log| &log.max_bytes).show()),
 

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::script::PausedScript;
 use crate::config::Config;
@@ -10,6 +11,7 @@ use crate::logging::Logger;
 use crate::metrics::counters::Counters;
 use crate::metrics::latency::Latency;
 use crate::migration::state::Migration;
+use crate::nats::signer::Signer;
 use crate::pubsub::broker::Broker;
 use crate::pubsub::tracking::Tracking;
 use crate::registry::Clients;
@@ -29,6 +31,7 @@ pub(crate) struct Global {
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
     pub(crate) keepalives: Keepalives,
+    pub(crate) signer: Arc<Signer>,
     /// The memory that all ranges exclude from `maxmemory`, in bytes.
     pub(super) excluded_total: Rc<Cell<u64>>,
     /// True once the advice to make a fixed home an elected one has been logged, or an elected home was seen. One
@@ -39,6 +42,7 @@ pub(crate) struct Global {
 impl Global {
     pub(crate) fn new(config: Config, logger: Logger) -> Self {
         Self {
+            signer: Signer::new(&config),
             config,
             clients: Clients::new(logger.clone()),
             logger,

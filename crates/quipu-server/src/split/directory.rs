@@ -288,7 +288,9 @@ impl SplitDir {
                 .map(|(field, value)| field.len() + value.len());
             let of_each =
                 SHARD_OVERHEAD + (store.snapshot_head().len() + metadata.sum::<usize>()) as u64;
-            let received = parent.data.wal_end() - parent.loaded_until;
+            // Pending frames go to the WAL and to the children.
+            let received =
+                parent.data.wal_end() - parent.loaded_until + 2 * parent.data.pending_bytes();
             parent.snapshot_size + received + of_each * u64::from(self.to / parent.count.max(1))
         };
         self.parents.iter().map(size_of).sum()

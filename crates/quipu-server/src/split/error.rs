@@ -7,7 +7,7 @@ use quipu_site::ownership::LayoutError;
 
 use crate::config::service::MAX_RANGES;
 use crate::error::StartError;
-use crate::nats::error::NatsError;
+use crate::nats::error::{FailureKind, NatsError};
 use crate::offline::OfflineError;
 
 /// The cure for a state that only running servers can resolve.
@@ -25,6 +25,11 @@ pub enum SplitError {
     Layout(#[from] LayoutError),
     #[error("{0}; repeat the split when NATS works")]
     Nats(String),
+    #[error(
+        "the shared log needs the cluster's current secret: add the --config or the --secret-file of the server, or set \
+         QUIPU_SECRET"
+    )]
+    WrongSecret,
     #[error("--ranges must be from 1 to {MAX_RANGES}")]
     OutOfRange,
     #[error("--ranges must be a multiple of {0}, the present number of ranges")]
@@ -69,7 +74,10 @@ pub enum SplitError {
 
 impl From<NatsError> for SplitError {
     fn from(error: NatsError) -> Self {
-        Self::Nats(error.to_string())
+        match error.kind {
+            FailureKind::WrongSecret => Self::WrongSecret,
+            _ => Self::Nats(error.to_string()),
+        }
     }
 }
 

@@ -5,6 +5,9 @@
 //!
 //! Sites that stop in turn always differ a little, because the later ones take over homes and stocks, and extend
 //! locks. The members pass each other all frames that they lack, as running servers would.
+//!
+//! A refusal must change nothing, so these frames stay in memory, and reports are only *proposals* at first. A member
+//! *commits* its version to disk when the whole group has passed all checks. The range is retired when all have committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -29,6 +32,7 @@ use crate::config::network::SharedLog;
 use crate::nats::engine::{Engine, NatsReply};
 use crate::nats::error::{NatsError, failed};
 use crate::nats::layout::LayoutStore;
+use crate::nats::signer::Signer;
 use crate::slots::{Range, format_ranges};
 
 /// The interval between two reports of a member.
@@ -51,6 +55,7 @@ const FAILED: &str = "cannot reach the other machines";
 /// A message between the machines of a split.
 #[derive(Serialize, Deserialize)]
 enum SplitMessage {
+    /// The state of a member that has committed.
     Report(MemberReport),
     /// Frames that a member lacks, sent once. If they are lost, the split times out.
     Frames {
@@ -66,6 +71,8 @@ enum SplitMessage {
         member: MemberId,
         part: FramePart,
     },
+    /// The state that a member would commit. Release 0.1.5 ignores it, and commits at once.
+    Proposal(MemberReport),
 }
 
 /// A member, as its directory and its range.
@@ -79,6 +86,10 @@ struct Meeting<'a> {
     from: u16,
     /// The reports of other machines, with their times.
     remote: BTreeMap<MemberId, (Instant, MemberReport)>,
+    /// True once the local directories write their frames to disk.
+    has_committed: bool,
+    /// The members at other machines that have not committed.
+    uncommitted: BTreeSet<MemberId>,
     /// The local directories that have passed their frames to a member.
     supplied: BTreeSet<(u64, MemberId)>,
     /// The large frames that are arriving, by their sender and their receiver.
@@ -103,6 +114,8 @@ pub(super) async fn agree(
         store,
         from,
         remote: BTreeMap::new(),
+        has_committed: false,
+        uncommitted: BTreeSet::new(),
         supplied: BTreeSet::new(),
         partial: PartialFrames::default(),
     };
@@ -157,13 +170,18 @@ impl Meeting<'_> {
                 .flat_map(SplitDir::reports)
                 .collect();
             if self.is_retired(&own).await? {
-                return Ok(());
+                return self.commit();
             }
 
             // A report lets the others retire the range.
             check_space(self.directories)?;
             for report in &own {
-                self.publish(&SplitMessage::Report(report.clone())).await?;
+                let kind = if self.has_committed {
+                    SplitMessage::Report
+                } else {
+                    SplitMessage::Proposal
+                };
+                self.publish(&kind(report.clone())).await?;
             }
 
             self.remote
@@ -174,9 +192,32 @@ impl Meeting<'_> {
                 .map(|(_, report)| report.clone())
                 .collect();
             let all: Vec<_> = own.iter().chain(&remote).collect();
-            let is_late = begin.elapsed() > self.plan.timeout;
+            let grace = if self.has_committed {
+                NATS_TIMEOUT
+            } else {
+                Duration::ZERO
+            };
+            let is_late = begin.elapsed() > self.plan.timeout.saturating_add(grace);
+            let has_committed = |report: &MemberReport| {
+                !self.uncommitted.contains(&(report.directory, report.range))
+            };
+            let (committed, proposed): (Vec<_>, Vec<_>) =
+                remote.iter().partition(|report| has_committed(report));
 
             match evaluate(own.iter().map(|report| report.range).collect(), &all)? {
+                Agreement::Reached(_) if !self.has_committed => {
+                    self.commit()?;
+                    continue;
+                }
+                Agreement::Reached(digests)
+                    if proposed
+                        .iter()
+                        .any(|report| digests.contains_key(&report.range)) =>
+                {
+                    if is_late {
+                        return Err(SplitError::TimedOut);
+                    }
+                }
                 Agreement::Reached(digests) => {
                     let is_final = |report: &MemberReport| {
                         report.is_complete
@@ -189,13 +230,23 @@ impl Meeting<'_> {
                     return self.retire(&digests).await;
                 }
                 Agreement::Awaits(sites) if is_late || messages.is_none() => {
-                    return Err(SplitError::Absent(sites));
+                    let denial = self.store.and_then(LayoutStore::split_error);
+                    return Err(denial.map_or(SplitError::Absent(sites), Into::into));
                 }
                 Agreement::Awaits(sites) => {
                     (self.plan.progress)(format!("waiting for `quipu split` at {sites}"));
                 }
                 Agreement::Differs if is_late => return Err(SplitError::TimedOut),
-                Agreement::Differs => self.supply(&all).await?,
+                Agreement::Differs => {
+                    self.supply(&all).await?;
+                    // Release 0.1.5 passes frames only to members that have committed.
+                    if committed
+                        .iter()
+                        .any(|report| own.iter().any(|own| own.range == report.range))
+                    {
+                        self.commit()?;
+                    }
+                }
             }
 
             match &mut messages {
@@ -203,6 +254,20 @@ impl Meeting<'_> {
                 None => tokio::time::sleep(INTERVAL).await,
             }
         }
+    }
+
+    /// Makes the versions of the local directories durable. This is their first change.
+    fn commit(&mut self) -> Result<(), SplitError> {
+        if !std::mem::replace(&mut self.has_committed, true) {
+            for parent in self
+                .directories
+                .iter_mut()
+                .flat_map(|directory| &mut directory.parents)
+            {
+                parent.data.sync().map_err(unusable(&parent.path))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the ranges that are neither in these directories nor retired.
@@ -250,7 +315,11 @@ impl Meeting<'_> {
         {
             let message = message.ok_or_else(|| NatsError::new(FAILED))?;
             // A later release may use another format. Its members then count as absent.
-            if let Ok(message) = postcard::from_bytes(&message.payload) {
+            if self
+                .store
+                .is_some_and(|store| store.signer().accepts(&message))
+                && let Ok(message) = postcard::from_bytes(&message.payload)
+            {
                 self.receive(message)?;
             }
         }
@@ -259,10 +328,17 @@ impl Meeting<'_> {
 
     fn receive(&mut self, message: SplitMessage) -> Result<(), SplitError> {
         match message {
-            SplitMessage::Report(report) if self.is_local(report.directory) => {}
+            SplitMessage::Report(report) | SplitMessage::Proposal(report)
+                if self.is_local(report.directory) => {}
             SplitMessage::Report(report) => {
-                self.remote
-                    .insert((report.directory, report.range), (instant(), report));
+                let member = (report.directory, report.range);
+                self.uncommitted.remove(&member);
+                self.remote.insert(member, (instant(), report));
+            }
+            SplitMessage::Proposal(report) => {
+                let member = (report.directory, report.range);
+                self.uncommitted.insert(member);
+                self.remote.insert(member, (instant(), report));
             }
             SplitMessage::Frames {
                 directory,
@@ -285,7 +361,7 @@ impl Meeting<'_> {
         Ok(())
     }
 
-    /// Applies frames to a member durably, if it is local.
+    /// Applies frames to a member, if it is local.
     fn apply(
         &mut self,
         (directory, range): MemberId,
@@ -309,7 +385,10 @@ impl Meeting<'_> {
                 .receive(frame.into_vec().into())
                 .map_err(failed)?;
         }
-        parent.data.sync().map_err(failed)
+        if self.has_committed {
+            parent.data.sync().map_err(failed)?;
+        }
+        Ok(())
     }
 
     /// Passes each member the frames that it lacks and that a local directory has.
@@ -369,11 +448,7 @@ impl Meeting<'_> {
         let bytes = postcard::to_allocvec(message)
             .map_err(|error| NatsError::new(format!("{FAILED}: {error}")))?;
         let sent = async {
-            store
-                .client()
-                .publish(store.split_subject(), bytes.into())
-                .await
-                .map_err(failed(FAILED))?;
+            store.publish(bytes).await.map_err(failed(FAILED))?;
             store.client().flush().await.map_err(failed(FAILED))
         };
         timeout(NATS_TIMEOUT, sent).await.map_err(failed(FAILED))?
@@ -426,7 +501,7 @@ impl Meeting<'_> {
     }
 }
 
-/// Lets a parent apply its shared log, and makes its version durable.
+/// Lets a parent apply its shared log in memory.
 async fn catch_up(
     parent: &mut ParentRange,
     store: Option<&LayoutStore>,
@@ -445,7 +520,7 @@ async fn catch_up(
             result => result?,
         }
     }
-    parent.data.sync().map_err(unusable(&parent.path))
+    Ok(())
 }
 
 /// Applies the frames in a parent's shared log, and records all changes that the log has.
@@ -465,6 +540,7 @@ async fn read_log(parent: &mut ParentRange, plan: &SplitPlan<'_>) -> Result<(), 
     let engine = Box::pin(Engine::connect(
         &settings,
         &plan.config.tls,
+        &Signer::load(plan.config)?,
         site,
         parent.range(),
     ))

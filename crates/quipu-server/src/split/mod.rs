@@ -21,6 +21,7 @@ use tokio::task::LocalSet;
 
 use crate::config::Config;
 use crate::nats::layout::LayoutStore;
+use crate::nats::signer::Signer;
 use crate::tasks::event_loop;
 pub(crate) use directory::has_inherited_outboxes;
 use directory::{SplitDir, check_space};
@@ -32,7 +33,7 @@ pub struct SplitPlan<'a> {
     pub directories: &'a [PathBuf],
     /// The new number of ranges.
     pub ranges: u16,
-    /// The settings of the server. Only those of the shared log and of TLS are used.
+    /// The settings of the server. Only those of the shared log, of TLS and of the secret are used.
     pub config: &'a Config,
     /// The longest time to wait for the other members.
     pub timeout: Duration,
@@ -95,7 +96,9 @@ async fn prepare(
 ) -> Result<(), SplitError> {
     check_space(directories)?;
     let store = match &plan.config.shared_log {
-        Some(settings) => Some(LayoutStore::connect(settings, &plan.config.tls).await?),
+        Some(settings) => Some(
+            LayoutStore::connect(settings, &plan.config.tls, &Signer::load(plan.config)?).await?,
+        ),
         None => None,
     };
 

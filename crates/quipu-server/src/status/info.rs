@@ -638,6 +638,10 @@ fn replication(server: &Server, info: &mut Info) {
             "shared_log_warnings",
             super::shared_log_warnings(server).join("; "),
         );
+        info.add_flag(
+            "shared_log_signed",
+            server.global.signer.requires_signatures(),
+        );
     }
     if let Some(error) = error {
         info.add("shared_log_problem", error.to_string());

@@ -24,6 +24,8 @@ pub struct SplitParent<F: Files> {
     content: Opened,
     writer: WalWriter<F>,
     is_torn: bool,
+    /// The frames of other members that are applied, but not in the WAL yet.
+    pending: Vec<Frame>,
     /// The records of the changes that the store has made by itself, such as the removal of leftovers. The children
     /// replicate them.
     own_records: Rope,
@@ -55,26 +57,22 @@ impl<F: Files> SplitParent<F> {
             content: found.content,
             writer: WalWriter::new(files, found.tail),
             is_torn: found.is_torn,
+            pending: Vec::new(),
             own_records: Rope::default(),
             reserved: OnceLock::new(),
         })
     }
 
-    /// Applies a frame of another member, unless it is known. [`Self::sync`] makes it durable.
+    /// Applies a frame of another member, unless it is known. No file changes before [`Self::sync`].
     pub fn receive(&mut self, frame: Rope) -> io::Result<()> {
         let Opened { store, waiting, .. } = &mut self.content;
-        let mut received = Rope::default();
         for frame in waiting.receive(store, frame).map_err(io::Error::other)? {
-            let is_own = frame.incarnation == store.id();
-            let records = if is_own {
-                &mut self.own_records
+            if frame.incarnation == store.id() {
+                append_record(&mut self.own_records, &frame.bytes);
             } else {
-                &mut received
-            };
-            append_record(records, &frame.bytes);
+                self.pending.push(frame);
+            }
         }
-
-        self.writer.add(&received);
         Ok(())
     }
 
@@ -82,6 +80,12 @@ impl<F: Files> SplitParent<F> {
     pub fn sync(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.is_torn) {
             identity::mark_behind(self.writer.files(), true)?;
+        }
+
+        for frame in std::mem::take(&mut self.pending) {
+            let mut record = Rope::default();
+            append_record(&mut record, &frame.bytes);
+            self.writer.add(&record);
         }
         self.writer.write()?;
         self.writer.sync()
@@ -170,6 +174,14 @@ impl<F: Files> SplitParent<F> {
         self.writer.end()
     }
 
+    /// Returns the size of the frames that [`Self::sync`] would write.
+    pub fn pending_bytes(&self) -> u64 {
+        self.pending
+            .iter()
+            .map(|frame| frame.bytes.len() as u64)
+            .sum()
+    }
+
     /// Returns the changes that the directory has.
     pub fn version(&self) -> Version {
         let me = self.store().id();
@@ -192,7 +204,7 @@ impl<F: Files> SplitParent<F> {
         !self.content.waiting.is_empty() || entries.any(is_open)
     }
 
-    /// Returns the frames of the synced WAL that a version lacks, or `None` if they have more than `limit` bytes.
+    /// Returns the frames that a version lacks, or `None` if they have more than `limit` bytes.
     pub fn frames_beyond(&self, version: &Version, limit: usize) -> io::Result<Option<Vec<Frame>>> {
         let mut frames = Vec::new();
         let mut size = 0;
@@ -207,6 +219,7 @@ impl<F: Files> SplitParent<F> {
         Ok((size <= limit).then_some(frames))
     }
 
+    /// Visits the frames of the WAL, and then the pending ones.
     fn scan_wal(&self, visit: &mut dyn FnMut(Frame)) -> io::Result<()> {
         for base in self.writer.segments() {
             let file = self.writer.files().open(&file_name("log", *base))?;
@@ -226,6 +239,7 @@ impl<F: Files> SplitParent<F> {
                     .for_each(&mut *visit);
             }
         }
+        self.pending.iter().cloned().for_each(visit);
         Ok(())
     }
 

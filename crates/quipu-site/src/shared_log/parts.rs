@@ -13,8 +13,9 @@ use crate::protocol::{MonotonicTime, Reason, StoredMessage};
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
 
-/// The largest limit for a part, in bytes. A message has one more byte, its flags.
-const MAX_MESSAGE: usize = 768 << 10;
+/// The largest limit for a part, in bytes. A message has one more byte, its flags. NATS returns a single message in
+/// Base64, which must stay below its limit of 1 MB.
+const MAX_MESSAGE: usize = 512 << 10;
 
 /// The flags of a message: it is the first part of its payload, the last one, or both.
 const FIRST: u8 = 1;

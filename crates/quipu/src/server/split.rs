@@ -39,6 +39,10 @@ pub struct SplitCommand {
     #[arg(long, value_name = "URL", alias = "log")]
     shared_log: Option<String>,
 
+    /// File with the cluster's secret, which the shared log requires if the servers have one
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<String>,
+
     /// The server's configuration file, for its data directory, its shared log, and the credentials and certificates
     /// for NATS. The server's environment variables apply too
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
@@ -86,9 +90,15 @@ impl SplitCommand {
     }
 
     fn server_settings(&self) -> Result<Config, Exit> {
-        let flag = |url: &String| ("shared-log".to_owned(), url.clone());
+        let flags = [
+            ("shared-log", &self.shared_log),
+            ("secret-file", &self.secret_file),
+        ];
+        let flags = flags
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value.clone()?)));
         let sources = Sources {
-            flags: self.shared_log.iter().map(flag).collect(),
+            flags: flags.collect(),
             variable: &|name| env::var(name).ok(),
             file: self.config.clone(),
             read_text: |path| text_file::read(path).map_err(io::Error::other),

@@ -9,6 +9,7 @@ pub(crate) mod start;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_site::ownership::{LayoutError, LayoutFailure, OwnershipEffect, OwnershipEvent};
@@ -174,7 +175,8 @@ async fn connect(server: &ServerHandle) -> Result<LayoutStore, NatsError> {
     let settings = server.borrow().global.config.shared_log.clone();
     let settings = settings.ok_or_else(|| NatsError::new("there is no shared log"))?;
     let tls = server.borrow().global.config.tls.clone();
-    LayoutStore::connect(&settings, &tls).await
+    let signer = Arc::clone(&server.borrow().global.signer);
+    LayoutStore::connect(&settings, &tls, &signer).await
 }
 
 fn fail(server: &mut Server, error: LayoutError) {

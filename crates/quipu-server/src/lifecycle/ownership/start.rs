@@ -10,7 +10,9 @@ use tokio::time::timeout;
 use crate::config::Config;
 use crate::config::holding::Holding;
 use crate::error::StartError;
+use crate::nats::error::FailureKind;
 use crate::nats::layout::LayoutStore;
+use crate::nats::signer::Signer;
 use crate::offline::check_finished;
 use crate::slots::format_ranges;
 use crate::storage::ranges::{ASSIGNED, DataRoot};
@@ -125,19 +127,24 @@ fn read_root(config: &Config, count: u16) -> Result<DataRoot, StartError> {
     }
 }
 
-/// Returns the layout, if NATS has one and answers in time. The running server reports a failure.
+/// Returns the layout, if NATS has one and answers in time. Fails for a wrong secret. The running server reports other
+/// failures.
 fn fetch(config: &Config) -> Result<Option<Layout>, StartError> {
     let Some(settings) = &config.shared_log else {
         return Ok(None);
     };
+    let signer = Signer::load(config)?;
     let read = async {
-        LayoutStore::connect(settings, &config.tls)
-            .await
-            .ok()?
+        LayoutStore::connect(settings, &config.tls, &signer)
+            .await?
             .read()
             .await
-            .ok()?
-            .0
     };
-    Ok(event_loop()?.block_on(async { timeout(START_TIMEOUT, read).await.ok().flatten() }))
+    match event_loop()?.block_on(async { timeout(START_TIMEOUT, read).await }) {
+        Ok(Ok((layout, _))) => Ok(layout),
+        Ok(Err(error)) if error.kind == FailureKind::WrongSecret => {
+            Err(StartError::Secret(error.to_string()))
+        }
+        _ => Ok(None),
+    }
 }

@@ -1,0 +1,179 @@
+//! The cluster's secret on the shared log.
+
+use quipu_testkit::{Site, temp_dir, wait_for};
+
+use crate::nats::Nats;
+use crate::secrets::{STEPS, replace, start};
+use crate::shared_log::until_all;
+use crate::{run_quipu, spawn_server};
+
+const REFUSAL: &str = "does not have the cluster's secret";
+
+#[track_caller]
+fn expect_refusal(nats: &Nats, options: &str) {
+    let dir = temp_dir();
+    let server = spawn_server(
+        &dir,
+        &format!("--port 0 --site stranger {options} {}", nats.option()),
+    );
+    assert_eq!(server.until_exited(), Some(254), "{options}");
+    assert!(server.log().contains(REFUSAL), "{}", server.log());
+}
+
+fn until_info(site: &Site, text: &str) {
+    site.client()
+        .until("INFO replication", |info| info.contains(text));
+}
+
+/// Sets a key, and waits until the log has it.
+fn store(site: &Site, key: &str) {
+    until_all(&[site], &format!("SET {key} v"), "+OK");
+    until_info(site, "shared_log:link=up,lag_bytes=0");
+}
+
+/// Starts a new site, and waits until it has two keys.
+fn expect_keys(nats: &Nats, secret: &str, keys: &str) {
+    until_all(
+        &[&start("late", secret, &nats.option())],
+        &format!("EXISTS {keys}"),
+        ":2",
+    );
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_server_without_the_secret_stops_and_leaves_nothing_in_nats() {
+    let nats = Nats::start();
+    let paris = start("paris", "one", &nats.option());
+    store(&paris, "k");
+    drop(paris);
+
+    let streams = || nats.request("$JS.API.STREAM.NAMES", "")["streams"].take();
+    let before = streams();
+    expect_refusal(&nats, "");
+    for role in ["", "--read-only", "--witness", "--ranges 2"] {
+        expect_refusal(&nats, &format!("--secret two {role}"));
+    }
+
+    let log = nats.request("$JS.API.STREAM.INFO.shop-0", "");
+    assert_eq!(
+        (streams(), log["state"]["num_subjects"].as_u64()),
+        (before, Some(1))
+    );
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn members_ignore_unsigned_messages_and_restore_their_keyring() {
+    let nats = Nats::start();
+    let options = format!("--ranges 1 {}", nats.option());
+    let paris = start("paris", "one", &options);
+    store(&paris, "{a}1");
+
+    let last = |stream: &str| {
+        nats.request(&format!("$JS.API.STREAM.INFO.{stream}"), "")["state"]["last_seq"].as_u64()
+    };
+    wait_for("the layout", || {
+        nats.request("$JS.API.STREAM.NAMES", "")
+            .to_string()
+            .contains("shop-layout")
+            .then_some(())
+    });
+    for register in ["keys", "layout"] {
+        let junk = nats.request(&format!("shop.{register}"), "junk")["seq"].as_u64();
+        wait_for("the repair", || {
+            (last(&format!("shop-{register}")) > junk).then_some(())
+        });
+    }
+
+    // This is a complete payload, which would stop every reader as corrupt.
+    nats.request("shop-1-0.0.stranger", "\u{3}junk");
+    until_info(&paris, "shop-1-0.0.stranger was ignored");
+    nats.request("$O.shop-1-0.C.forged", "junk");
+    nats.request("$O.shop-1-0.M.MA==", r#"{"nuid":"forged","chunks":1}"#);
+
+    store(&paris, "{a}2");
+    until_all(
+        &[&start("tokyo", "one", &options)],
+        "EXISTS {a}1 {a}2",
+        ":2",
+    );
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_rotation_keeps_the_old_messages_and_stops_a_server_with_the_old_secret() {
+    for is_nats_down in [false, true] {
+        let mut nats = Nats::start();
+        let paris = start("paris", STEPS[0], &nats.option());
+        store(&paris, "before");
+        let outdated = start("tokyo", STEPS[0], &nats.option());
+        until_all(&[&outdated], "EXISTS before", ":1");
+
+        if is_nats_down {
+            nats.stop();
+        }
+        for secrets in &STEPS[1..] {
+            replace(&paris, secrets);
+        }
+        if is_nats_down {
+            nats.restart();
+        }
+        outdated.process.until_logged("has retired this one");
+        assert_eq!(outdated.process.until_exited(), Some(254));
+
+        store(&paris, "after");
+        drop(paris);
+        expect_refusal(&nats, "--secret old");
+        expect_keys(&nats, "new", "before after");
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn an_unsigned_log_stays_readable_once_it_is_protected() {
+    let nats = Nats::start();
+    let mut paris = Site::start("paris", &nats.option());
+    store(&paris, "before");
+    paris.stop();
+
+    paris.options = format!("--secret one {}", nats.option());
+    paris.restart();
+    until_info(&paris, "shared_log_signed:1");
+    store(&paris, "after");
+    drop(paris);
+
+    expect_refusal(&nats, "--secret two");
+    expect_keys(&nats, "one", "before after");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_split_needs_the_secret() {
+    let nats = Nats::start();
+    let mut paris = start("paris", "one", &nats.option());
+    store(&paris, "k");
+    paris.stop();
+
+    let split = format!("split --data data --ranges 2 {}", nats.option());
+    let (code, output) = run_quipu(&paris.dir, &split);
+    assert!(
+        code == Some(254) && output.contains("--secret-file"),
+        "{output}"
+    );
+    let (code, output) = run_quipu(&paris.dir, &format!("{split} --secret-file secrets"));
+    assert_eq!(code, Some(0), "{output}");
+
+    expect_refusal(&nats, "--secret two --ranges 2");
+    paris.options += " --ranges 2";
+    paris.restart();
+    until_all(
+        &[&start(
+            "tokyo",
+            "one",
+            &format!("--ranges 2 {}", nats.option()),
+        )],
+        "EXISTS k",
+        ":1",
+    );
+}
