@@ -171,7 +171,7 @@ fn an_id_counts_again_after_it_expires() {
 fn a_malformed_call_gets_an_error_with_the_usage() {
     let site = Site::start("paris", "");
     let incrby_usage = "-ERR QUIPU.INCRBY is called with key n ID id";
-    let window_usage = "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [LAST seconds]";
+    let window_usage = "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [AT ms] [LAST seconds]";
     site.client().expect(&[
         ("QUIPU.INCRBY likes 1 xyz", incrby_usage),
         ("QUIPU.INCRBY likes 1 NR xyz", incrby_usage),
@@ -183,7 +183,7 @@ fn a_malformed_call_gets_an_error_with_the_usage() {
         ("QUIPU.WINDOW ADD views 1 AT", window_usage),
         (
             "QUIPU.WINDOW HELP",
-            "*[+QUIPU.WINDOW <subcommand> [<arg> ...]. Subcommands are: +ADD key n [AT ms] [LAST seconds] +COUNT key [LAST seconds]]",
+            "*[+QUIPU.WINDOW <subcommand> [<arg> ...]. Subcommands are: +ADD key n [AT ms] [LAST seconds] +COUNT key [AT ms] [LAST seconds]]",
         ),
         ("GET", "-ERR wrong number of arguments for 'get' command"),
     ]);

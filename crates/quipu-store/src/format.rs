@@ -130,5 +130,8 @@ pub const TOMBSTONES: u8 = 9;
 /// The first format with ids of transactions, and whose snapshots have the milestones by which ids age.
 pub(crate) const TRANSACTION_IDS: u8 = 9;
 
+/// The first format in which a window records a change of its length.
+pub(crate) const RESIZED_WINDOWS: u8 = 9;
+
 /// The first format in which stocks have debts and parked units.
 pub(crate) const STOCK_RECOVERY: u8 = 9;

@@ -466,7 +466,7 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
     (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)
-        .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
+        .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [AT ms] [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::is_query).also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),

@@ -42,7 +42,7 @@ fn the_events_of_both_sites_add_up_including_late_ones() {
                 Reply::Integer(10)
             );
             assert_eq!(
-                sites.call(site, "QUIPU.WINDOW COUNT views LAST 60"),
+                sites.call(site, "QUIPU.WINDOW COUNT views LAST 600"),
                 Reply::Integer(6)
             );
             assert_eq!(
@@ -99,7 +99,7 @@ fn a_window_keeps_its_length() {
         assert_eq!(sites.call(1, "QUIPU.WINDOW COUNT day"), Reply::Integer(5));
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 1"), Reply::Integer(6));
         assert_eq!(
-            sites.call(1, "QUIPU.WINDOW COUNT day LAST 3600"),
+            sites.call(1, "QUIPU.WINDOW COUNT day LAST 14400"),
             Reply::Integer(1)
         );
         sites.heal();
@@ -188,4 +188,136 @@ fn add_and_count_agree_on_a_bucket_that_began_before_the_window() {
     let late = format!("QUIPU.WINDOW ADD views 5 AT {}", NOW - 3_599_999);
     assert_eq!(sites.call(0, &late), Reply::Integer(1));
     assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT views"), Reply::Integer(1));
+}
+
+/// A window that gets events at random times, and the exact list of those times.
+struct Model {
+    sites: Sites,
+    events: Vec<u64>,
+    now: u64,
+    rng: fastrand::Rng,
+}
+
+impl Model {
+    fn new(seed: u64) -> Self {
+        Self {
+            sites: sites(FORMAT),
+            events: Vec::new(),
+            now: NOW,
+            rng: fastrand::Rng::with_seed(seed),
+        }
+    }
+
+    /// Adds events to a window of `length` seconds. About 100 of them fill it.
+    fn add(&mut self, events: usize, length: u64) {
+        for _ in 0..events {
+            let line = format!("QUIPU.WINDOW ADD w 1 LAST {length}");
+            self.sites.call(self.rng.usize(..2), &line);
+            self.sites.heal();
+            self.events.push(self.now);
+
+            self.now += self.rng.u64(..=20 * length);
+            self.sites.set_time(self.now);
+        }
+    }
+
+    /// Counts a span, and returns false if it is refused. Panics if an end is off by more than a tenth of the span.
+    fn answers(&mut self, span: u64, at: Option<u64>) -> bool {
+        let option = at.map(|at| format!(" AT {at}")).unwrap_or_default();
+        let line = format!("QUIPU.WINDOW COUNT w LAST {span}{option}");
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let mut replies = Replies::default();
+        execute(
+            &mut self.sites.stores[0],
+            Database::STORED,
+            &args,
+            &mut replies,
+        );
+
+        let count = match replies.take().remove(0) {
+            Reply::Integer(count) => usize::try_from(count).unwrap(),
+            Reply::Error(error) if error.contains("span") => return false,
+            other => panic!("{line}: {other:?}"),
+        };
+
+        let end = at.unwrap_or(self.now);
+        let (start, tenth) = (end - 1000 * span, 100 * span);
+        let until = |time: u64| self.events.partition_point(|event| *event <= time);
+        let close = until(end) - until(start + tenth)..=until(end + tenth) - until(start);
+        assert!(close.contains(&count), "{line}: {count}, not {close:?}");
+        true
+    }
+}
+
+#[test]
+fn a_span_is_counted_closely_or_refused() {
+    for length in [1, 7, 60, 100, 3600, 86_400, 2_592_001] {
+        let mut model = Model::new(length);
+        model.add(150, length);
+
+        let shortest = length.div_ceil(6);
+        for span in [1, shortest.max(2) - 1, shortest, length, length + 1] {
+            let is_promised = (shortest..=length).contains(&span);
+            assert_eq!(model.answers(span, None), is_promised, "{span} of {length}");
+        }
+
+        for _ in 0..100 {
+            model.add(1, length);
+            let span = model.rng.u64(1..=length);
+            let age = model.rng.u64(..1000 * length);
+            assert_eq!(model.answers(span, None), span >= shortest);
+
+            let is_promised = span >= shortest && age + 1000 * span <= 1000 * length;
+            assert!(model.answers(span, Some(model.now - age)) || !is_promised);
+        }
+    }
+}
+
+#[test]
+fn a_span_that_ends_in_the_future_is_refused() {
+    let mut model = Model::new(1);
+    model.add(10, 60);
+    assert!(model.answers(60, Some(model.now + 1000)));
+    assert!(!model.answers(60, Some(model.now + 1001)));
+}
+
+#[test]
+fn a_span_is_counted_closely_or_refused_after_a_change_of_the_length() {
+    for (old, new) in [(60, 3600), (3600, 7200), (86_400, 3600), (3600, 60)] {
+        let mut model = Model::new(old);
+        model.add(150, old);
+        for _ in 0..130 {
+            model.add(1, new);
+            model.answers(new / 6, None);
+            model.answers(new, None);
+        }
+
+        assert!(model.answers(new, None), "{old} to {new}");
+        assert_eq!(model.sites.call(0, "HEXISTS w since"), Reply::Integer(0));
+    }
+}
+
+#[test]
+fn a_window_that_has_dropped_nothing_can_grow_without_refusals() {
+    let mut model = Model::new(1);
+    model.add(20, 60);
+    model.add(1, 3600);
+    assert!(model.answers(3600, None));
+}
+
+#[test]
+fn a_bucket_that_survives_a_removal_keeps_the_length_of_its_window() {
+    for length in [7, 60, 86_400] {
+        let mut sites = sites(FORMAT);
+        sites.stores[1].expect_others(true);
+        let add = format!("QUIPU.WINDOW ADD w 1 LAST {length}");
+        sites.call(0, &add);
+        sites.heal();
+
+        sites.call(0, "DEL w");
+        sites.call(1, &add);
+        sites.heal();
+        let count = format!("QUIPU.WINDOW COUNT w LAST {length}");
+        assert_eq!(sites.call(0, &count), Reply::Integer(1));
+    }
 }

@@ -4,24 +4,31 @@
 //! counter. So the events of all sites add up, including those that arrive late. The command that starts a bucket
 //! removes the old ones, and extends the key's TTL. One more field holds the length of the window, unless that is
 //! the default of an hour. A command that changes the length extends the TTL too.
+//!
+//! A count takes or leaves whole buckets, so each end of a span can be off by one bucket. `COUNT` refuses a span for
+//! which that is more than a tenth, or whose events the window does not have.
 
 use std::ops::Range;
 
-use crate::keyspace::{Content, NEVER};
+use crate::format::RESIZED_WINDOWS;
+use crate::keyspace::{Content, Expiry, NEVER};
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::store::class::HASH;
 use crate::types::hash::commands::{increment_field, pairs};
 
-/// The length of a new window in seconds, unless a command sets another.
-const DEFAULT_SECONDS: i64 = 3600;
+/// The length of a new window, unless a command sets another.
+const DEFAULT_LENGTH: Length = Length { seconds: 3600 };
 
 /// The longest window: ten years, in seconds.
 const MAX_SECONDS: i64 = 10 * 366 * 24 * 3600;
 
 /// The field with the length of a window in seconds.
 const LENGTH_FIELD: &[u8] = b"last";
+
+/// The field with the time from which the buckets are complete and fine enough, after the length has changed.
+const SINCE_FIELD: &[u8] = b"since";
 
 /// The accepted timestamps, in milliseconds: the years 1973 to 5138. A current timestamp in seconds or microseconds
 /// lies outside this range.
@@ -33,56 +40,75 @@ const MAX_CLIENT_SKEW: u64 = 600_000;
 /// The number of buckets in a window. A hash with that many fields still fits into a block.
 const BUCKETS: u64 = 60;
 
+/// The number of buckets in the shortest span that `COUNT` accepts.
+const MIN_SPAN_BUCKETS: u64 = 10;
+
+/// The length of a window or of a span.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Length {
+    seconds: u64,
+}
+
+impl Length {
+    fn new(seconds: i64) -> Option<Self> {
+        (1..=MAX_SECONDS).contains(&seconds).then_some(Self {
+            seconds: seconds.unsigned_abs(),
+        })
+    }
+
+    /// Returns the length of the window whose buckets have a [lifetime](Self::lifetime), if there is one.
+    fn with_lifetime(lifetime: u64) -> Option<Self> {
+        let seconds = lifetime.checked_mul(BUCKETS)? / (BUCKETS + 1) / 1000;
+        Self::new(seconds.cast_signed()).filter(|length| length.lifetime() == lifetime)
+    }
+
+    const fn millis(self) -> u64 {
+        1000 * self.seconds
+    }
+
+    /// The length of a bucket, in milliseconds.
+    const fn width(self) -> u64 {
+        self.millis().div_ceil(BUCKETS)
+    }
+
+    /// The time for which a bucket is kept after it begins, in milliseconds.
+    const fn lifetime(self) -> u64 {
+        self.millis() + self.width()
+    }
+}
+
 /// The options of the commands.
+#[derive(Default)]
 struct WindowOptions {
-    /// The time of the event, in milliseconds.
-    at: u64,
-    /// The length of the window, in seconds.
-    seconds: i64,
+    /// The time of the event, or the end of the span, in milliseconds.
+    at: Option<u64>,
+    last: Option<Length>,
 }
 
 impl WindowOptions {
-    fn parse(args: &[&[u8]], now: u64, window: &TimeWindow) -> Result<Self> {
+    fn parse(args: &[&[u8]], now: u64) -> Result<Self> {
         let (pairs, []) = args.as_chunks::<2>() else {
             return Err(ErrorReply::MISUSE);
         };
 
-        let mut options = Self {
-            at: now,
-            seconds: window.seconds,
-        };
+        let mut options = Self::default();
         for [option, value] in pairs {
             match integer(value)? {
-                time if is(option, "at") => options.at = event_time(time, now)?,
-                length @ 1..=MAX_SECONDS if is(option, "last") => options.seconds = length,
-                _ if is(option, "last") => {
-                    return Err("ERR LAST takes 1 to 316224000 seconds (ten years)".into());
+                time if is(option, "at") => options.at = Some(timestamp(time, now)?),
+                seconds if is(option, "last") => {
+                    let length = Length::new(seconds)
+                        .ok_or("ERR LAST takes 1 to 316224000 seconds (ten years)")?;
+                    options.last = Some(length);
                 }
                 _ => return Err(ErrorReply::MISUSE),
             }
         }
         Ok(options)
     }
-
-    /// The length of the window, in milliseconds.
-    const fn length(&self) -> u64 {
-        1000 * self.seconds.unsigned_abs()
-    }
-
-    /// The length of a bucket, in milliseconds.
-    const fn width(&self) -> u64 {
-        self.length().div_ceil(BUCKETS)
-    }
-
-    /// The time for which a bucket is kept after it begins, in milliseconds.
-    const fn lifetime(&self) -> u64 {
-        self.length() + self.width()
-    }
 }
 
-/// Validates the argument of `AT`, and returns it clamped to `now`. Fails if it is not in milliseconds, or too far
-/// in the future.
-fn event_time(time: i64, now: u64) -> Result<u64> {
+/// Validates the argument of `AT`. Fails if it is not in milliseconds, or too far in the future.
+fn timestamp(time: i64, now: u64) -> Result<u64> {
     let plausible = u64::try_from(time)
         .ok()
         .filter(|time| PLAUSIBLE_MILLIS.contains(time));
@@ -92,7 +118,7 @@ fn event_time(time: i64, now: u64) -> Result<u64> {
     if time > now + MAX_CLIENT_SKEW {
         return Err("ERR AT is more than ten minutes ahead of the server's clock".into());
     }
-    Ok(time.min(now))
+    Ok(time)
 }
 
 /// `QUIPU.WINDOW`: adds to a window, or counts what is in it.
@@ -112,33 +138,38 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let by = integer(args[1])?;
     let now = store.now();
     let window = TimeWindow::read(store, key)?;
-    let options = WindowOptions::parse(&args[2..], now, &window)?;
-    let since = now.saturating_sub(options.length());
-    let sum = window.sum(since);
+    let options = WindowOptions::parse(&args[2..], now)?;
+    let at = options.at.map_or(now, |at| at.min(now));
+    let length = options.last.unwrap_or(window.length);
+    let since = now.saturating_sub(length.millis());
+    let sum = window.sum(since, NEVER);
 
     // An event that comes too late belongs to no window.
-    if options.at + options.length() <= now {
+    if at + length.millis() <= now {
         return reply(out, sum);
     }
 
-    let begin = options.at - options.at % options.width();
-    let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
+    let begin = at - at % length.width();
+    let is_new = window.begins().all(|known| known != begin);
+    let is_resized = length != window.length && Some(length) != window.lost_length(store, key);
     let new_sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
 
     store.open_for_write(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
     // Another site may have removed the length field meanwhile, so each new bucket writes it again.
-    if options.seconds != window.seconds || is_new && options.seconds != DEFAULT_SECONDS {
-        store.write_field(key, LENGTH_FIELD, options.seconds.to_string().as_bytes());
+    if length != window.length || is_new && length != DEFAULT_LENGTH {
+        store.write_field(key, LENGTH_FIELD, length.seconds.to_string().as_bytes());
     }
     if is_new {
-        remove_old_buckets(store, key, &window, &options);
+        remove_old_fields(store, key, &window, length);
     }
-    if is_new || options.seconds != window.seconds {
+    if is_resized {
+        record_resize(store, key, &window, length);
+    }
+    if is_new || length != window.length {
         // The bucket of a late event is not the newest one.
-        let begins = window.buckets.iter().map(|(known, _)| *known);
-        let newest = begins.fold(begin, u64::max).min(now);
-        extend_ttl(store, key, newest + options.lifetime());
+        let newest = window.begins().fold(begin, u64::max).min(now);
+        extend_ttl(store, key, newest + length.lifetime());
     }
     store.raise(HASH, "hincrby", key);
 
@@ -146,15 +177,44 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, if begin > since { new_sum } else { sum })
 }
 
-/// Removes the buckets that have left the window.
-fn remove_old_buckets(store: &mut Store, key: &[u8], window: &TimeWindow, options: &WindowOptions) {
+/// Removes the buckets that have left the window, and the record of a resize that has.
+fn remove_old_fields(store: &mut Store, key: &[u8], window: &TimeWindow, length: Length) {
     let now = store.now();
-    for (begin, _) in window
-        .buckets
-        .iter()
-        .filter(|(begin, _)| begin + options.lifetime() <= now)
-    {
+    let is_old = |time: u64| time + length.lifetime() <= now;
+
+    for begin in window.begins().filter(|begin| is_old(*begin)) {
         store.clear_field(key, begin.to_string().as_bytes());
+    }
+    if window.complete_since.is_some_and(is_old) {
+        store.clear_field(key, SINCE_FIELD);
+    }
+}
+
+/// Records the time from which a window can count spans with its new length.
+fn record_resize(store: &mut Store, key: &[u8], window: &TimeWindow, length: Length) {
+    let Some(oldest) = window.begins().min() else {
+        return;
+    };
+    let now = store.now();
+    let created = store
+        .get(key)
+        .and_then(|content| content.expiries().iter().map(Expiry::start).min());
+
+    let since = if length < window.length {
+        // The existing buckets are too wide.
+        now
+    } else if oldest.min(created.unwrap_or(0)) + window.length.millis()
+        <= now + window.length.width()
+    {
+        // The window has been full, and has dropped the earlier events.
+        now.saturating_sub(window.length.millis())
+    } else {
+        return;
+    };
+
+    // Earlier releases take a hash with this field for no window.
+    if store.format() >= RESIZED_WINDOWS && Some(since) > window.complete_since {
+        store.write_field(key, SINCE_FIELD, since.to_string().as_bytes());
     }
 }
 
@@ -166,56 +226,124 @@ fn extend_ttl(store: &mut Store, key: &[u8], until: u64) {
     }
 }
 
-/// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
+/// `QUIPU.WINDOW COUNT key [AT ms] [LAST seconds]`: the sum of the buckets that began within a span, which ends at `AT`.
 fn count(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let window = TimeWindow::read(store, args[0])?;
     let now = store.now();
-    let options = WindowOptions::parse(&args[1..], now, &window)?;
-    reply(out, window.sum(now.saturating_sub(options.length())))
+    let options = WindowOptions::parse(&args[1..], now)?;
+    let span = options.last.unwrap_or(window.length);
+    let end = options.at.unwrap_or(now);
+
+    // A missing key has no length to check against.
+    let has_span = options.last.is_some() || options.at.is_some();
+    if has_span && !window.buckets.is_empty() {
+        let check = |length| window.check_span(length, span, end, now);
+        check(window.length)
+            .or_else(|error| window.lost_length(store, args[0]).map_or(Err(error), check))?;
+    }
+
+    // Without `AT`, the buckets of a site whose clock is ahead count too.
+    let until = options.at.unwrap_or(NEVER);
+    reply(out, window.sum(end.saturating_sub(span.millis()), until))
 }
 
 /// The content of a window.
 struct TimeWindow {
     /// The start time in milliseconds and the count of each bucket.
     buckets: Vec<(u64, i64)>,
-    /// The length of the window.
-    seconds: i64,
+    length: Length,
+    /// The value of [`SINCE_FIELD`].
+    complete_since: Option<u64>,
 }
 
 impl TimeWindow {
     /// Reads the window under a key. A missing key is an empty window. Fails with `WRONGTYPE` if the hash has any
     /// other field, so that an ordinary hash is never changed like a window.
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
+        let mut window = Self {
+            buckets: Vec::new(),
+            length: DEFAULT_LENGTH,
+            complete_since: None,
+        };
+        for (name, value) in pairs(store, key)? {
+            window
+                .read_field(name, &value)
+                .ok_or(ErrorReply::WRONG_TYPE)?;
+        }
+
         // No bucket is older than twice the longest window.
         let earliest = store
             .now()
             .saturating_sub(2000 * MAX_SECONDS.unsigned_abs());
-        let mut window = Self {
-            buckets: Vec::new(),
-            seconds: DEFAULT_SECONDS,
-        };
-        for (name, value) in pairs(store, key)? {
-            let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
-            match (begin, parse_integer(&value)) {
-                (Some(begin), Some(count)) if begin >= earliest => {
-                    window.buckets.push((begin, count));
-                }
-                (None, Some(seconds @ 1..=MAX_SECONDS)) if name == LENGTH_FIELD => {
-                    window.seconds = seconds;
-                }
-                _ => return Err(ErrorReply::WRONG_TYPE),
-            }
+        let is_only_since = window.complete_since.is_some() && window.buckets.is_empty();
+        if is_only_since || window.begins().any(|begin| begin < earliest) {
+            return Err(ErrorReply::WRONG_TYPE);
         }
         Ok(window)
     }
 
-    /// Returns the sum of the buckets that began after a time.
-    fn sum(&self, since: u64) -> i64 {
-        let counts = self
+    /// Adds a field of the hash. Returns `None` if a window has no such field.
+    fn read_field(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
+        let value = parse_integer(value)?;
+        match name {
+            LENGTH_FIELD => self.length = Length::new(value)?,
+            SINCE_FIELD => self.complete_since = Some(value.try_into().ok()?),
+            _ => self
+                .buckets
+                .push((parse_integer(name)?.try_into().ok()?, value)),
+        }
+        Some(())
+    }
+
+    /// Returns the length that the window had before a concurrent `DEL` removed its [`LENGTH_FIELD`]. It follows from
+    /// the expiry, which survives with the newest bucket.
+    fn lost_length(&self, store: &Store, key: &[u8]) -> Option<Length> {
+        let newest = self.begins().max()?;
+        let length = Length::with_lifetime(store.get(key)?.expiry().checked_sub(newest)?)?;
+        (self.length == DEFAULT_LENGTH && newest.is_multiple_of(length.width())).then_some(length)
+    }
+
+    /// Fails unless the buckets of a window of this length give a close count of the span that ends at `end`.
+    fn check_span(&self, length: Length, span: Length, end: u64, now: u64) -> Result {
+        let longest = length.seconds;
+        let shortest = (MIN_SPAN_BUCKETS * longest).div_ceil(BUCKETS);
+        let start = end.saturating_sub(span.millis());
+
+        let error = if !(shortest..=longest).contains(&span.seconds) {
+            format!(
+                "ERR this window of {longest} seconds counts spans of {shortest} to {longest} seconds; \
+                 add the events to a second window with LAST {}",
+                span.seconds
+            )
+        } else if start + length.lifetime() < now {
+            format!(
+                "ERR the span begins before the last {longest} seconds, which this window keeps; \
+                 use a later AT, a shorter LAST or a longer window"
+            )
+        } else if end > now + length.width() {
+            "ERR the span ends ahead of the server's clock; omit AT to count until now".to_owned()
+        } else if let Some(since) = self.complete_since.filter(|since| start < *since) {
+            format!(
+                "ERR the length of this window has changed, so it counts only spans within the last {} seconds; \
+                 omit LAST and AT for the sum that it has, and use one key for each length",
+                now.saturating_sub(since) / 1000
+            )
+        } else {
+            return Ok(());
+        };
+        Err(error.into())
+    }
+
+    fn begins(&self) -> impl Iterator<Item = u64> {
+        self.buckets.iter().map(|(begin, _)| *begin)
+    }
+
+    /// Returns the sum of the buckets that began after `since`, and not after `until`.
+    fn sum(&self, since: u64, until: u64) -> i64 {
+        let within = self
             .buckets
             .iter()
-            .filter(|(begin, _)| *begin > since)
-            .map(|(_, count)| count);
-        counts.fold(0, |sum, count| sum.saturating_add(*count))
+            .filter(|(begin, _)| since < *begin && *begin <= until);
+        within.fold(0, |sum, (_, count)| sum.saturating_add(*count))
     }
 }
