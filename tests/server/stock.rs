@@ -250,14 +250,14 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
 fn invalid_calls_are_refused() {
     let paris = Site::start("paris", "");
     let no_count = "-ERR the number of units must be a positive integer";
-    let usage = "-ERR QUIPU.STOCK is called with ADD key n, TAKE key n [ID id], GIVE key n site or SHOW key";
+    let usage = "-ERR QUIPU.STOCK is called with ADD key n, TAKE key n [ID id], RETURN key n ID id, GIVE key n site or SHOW key";
     paris.client().expect(&[
         ("QUIPU.STOCK SELL tickets", usage),
         ("QUIPU.STOCK SHOW", usage),
         ("QUIPU.STOCK TAKE tickets 2 order:7", usage),
         (
             "QUIPU.STOCK HELP",
-            "*[+QUIPU.STOCK <subcommand> [<arg> ...]. Subcommands are: +ADD key n +TAKE key n [ID id] +GIVE key n site +SHOW key]",
+            "*[+QUIPU.STOCK <subcommand> [<arg> ...]. Subcommands are: +ADD key n +TAKE key n [ID id] +RETURN key n ID id +GIVE key n site +SHOW key]",
         ),
         ("QUIPU.STOCK ADD tickets 0", no_count),
         ("QUIPU.STOCK TAKE tickets -1", no_count),
@@ -282,4 +282,19 @@ fn invalid_calls_are_refused() {
         ("QUIPU.STOCK TAKE tickets 4", "+QUEUED"),
         ("EXEC", "*[:3 $-1]"),
     ]);
+}
+
+#[test]
+fn a_transaction_with_a_command_that_its_mode_forbids_changes_nothing() {
+    let paris = Site::start("paris", "--consistency cart:=local");
+    let mut client = paris.client();
+    for line in ["QUIPU.STOCK RETURN cart:1 1 ID 7", "QUIPU.FENCE cart:1"] {
+        client.expect(&[("MULTI", "+OK"), ("INCR n", "+QUEUED"), (line, "+QUEUED")]);
+        let reply = client.call("EXEC");
+        assert!(
+            reply.starts_with("-EXECABORT") && reply.contains("mode local"),
+            "{reply}"
+        );
+    }
+    client.expect(&[("EXISTS n", ":0")]);
 }

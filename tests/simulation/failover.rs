@@ -43,6 +43,17 @@ fn switches() {
 
 #[test]
 #[ignore = "slow: many seeds"]
+fn strong_stocks() {
+    let profiles = [USUAL, SWITCHING].map(|profile| Profile {
+        workload: Workload::StrongStocks,
+        faults: &[Kill, Isolate, Heal, Reset, HandOver, Switch, Stop],
+        ..profile
+    });
+    search(SEEDS / 2, &profiles);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
 fn single_faults() {
     let mut table = outages::Table::default();
     search_with(SEEDS, outages::profile, |cluster, seed| {

@@ -322,3 +322,40 @@ pub(crate) fn task(line: &str) -> Task {
         ..Task::default()
     }
 }
+
+/// Returns at least one call of each command of the store. Its first key is `key`, and any further ones are `other`.
+pub(crate) fn sample_calls() -> Vec<String> {
+    let fill = |template: &str| {
+        let mut parts = template.trim_start_matches("? ").split('$');
+        let mut line = parts.next().unwrap().to_owned();
+        let mut key = "key";
+        for part in parts {
+            let (kind, rest) = part.split_at(1);
+            let value = match kind {
+                "v" | "i" | "d" => "1",
+                "t" | "T" | "S" => "9000000000",
+                _ => std::mem::replace(&mut key, "other"),
+            };
+            line.extend([value, rest]);
+        }
+        line
+    };
+
+    let templates = include_str!("../../quipu-store/src/draft/tests/commands.txt").lines();
+    let others = [
+        "QUIPU.FENCE key",
+        "QUIPU.STOCK SHOW key",
+        "QUIPU.STOCK ADD key 5",
+        "QUIPU.STOCK TAKE key 1 ID a",
+        "QUIPU.STOCK RETURN key 1 ID a",
+        "QUIPU.STOCK GIVE key 1 tokyo",
+        "RANDOMKEY",
+        "FLUSHDB",
+        "FLUSHALL",
+    ];
+    templates
+        .filter(|line| !line.starts_with('#'))
+        .chain(others)
+        .map(fill)
+        .collect()
+}

@@ -135,3 +135,9 @@ pub(crate) const RESIZED_WINDOWS: u8 = 9;
 
 /// The first format in which stocks have debts and parked units.
 pub(crate) const STOCK_RECOVERY: u8 = 9;
+
+/// The first format in which the elected home can own units of stocks.
+pub(crate) const ELECTED_SHARES: u8 = 9;
+
+/// The first format whose releases refuse the id of a cancelled sale.
+pub(crate) const CANCELLED_SALES: u8 = 9;

@@ -104,7 +104,8 @@ pub use buffer::{Rope, SharedBytes};
 pub use causal::Version;
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Routing, Section,
+    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, PoppedKeys, Routing,
+    Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -136,6 +137,7 @@ pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_functi
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
 pub use store::elections::AwaitedElection;
 pub use store::omissions::USER_PREFIX;
+pub use store::parking::{carry_parking, record_parking, void_parking};
 pub use store::races::{
     Race, RaceKind, RaceTally, Races, UnknownRaceKind, announce_watched, can_race,
 };
@@ -155,9 +157,9 @@ pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
 pub use types::state::writes::settle_disputes;
 pub use types::stock::SOLD_SUFFIX;
 pub use types::stock::writes::recovery::{
-    StockScan, abandon_parked_stocks, park_stock, reclaim_stock, scan_stocks, settle_stock,
+    StockScan, is_stranded_at_elected_home, park_stock, reclaim_stock, scan_stocks, settle_stock,
 };
 pub use types::stock::writes::{give_stock, stock_of};
-pub use types::stock::{Directories, SaleError, Stock};
+pub use types::stock::{Directories, LogIdentity, SaleError, Stock};
 pub use types::stream::id::stream_ids_collide;
 pub use types::string::writes::merges_edits;

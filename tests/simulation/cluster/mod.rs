@@ -140,7 +140,9 @@ impl Cluster {
             events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
             timing,
             sabotage: None,
-            begins_elected: profile.elects && (profile.workload == Workload::Counts || rng.bool()),
+            begins_elected: profile.elects
+                && (matches!(profile.workload, Workload::Counts | Workload::StrongStocks)
+                    || rng.bool()),
             rng,
             now: 0,
             skipped: 0,

@@ -44,6 +44,8 @@ pub(crate) enum Workload {
     Homes,
     /// Sales from stocks.
     Stocks,
+    /// Like `Stocks`, but the stocks are strong most of the time, so that their home sells them.
+    StrongStocks,
     /// Reads and writes of keys in strong mode.
     Strong,
     /// Connections with several open requests.
@@ -84,7 +86,10 @@ impl Cluster {
             }
             Workload::Expiry => self.prepare_expiry()?,
             Workload::Homes => self.configure("XGROUP CREATE xs g 0 MKSTREAM")?,
-            Workload::Strong | Workload::Pipelines | Workload::MixedPipelines => {
+            Workload::Strong
+            | Workload::StrongStocks
+            | Workload::Pipelines
+            | Workload::MixedPipelines => {
                 self.configure(STRONG)?;
             }
             Workload::Failover { work, flushed } => {
@@ -133,7 +138,7 @@ impl Cluster {
         match self.profile.workload {
             Workload::Counts => self.use_counter(at),
             Workload::Homes => self.use_home(at),
-            Workload::Stocks => self.use_stock(at),
+            Workload::Stocks | Workload::StrongStocks => self.use_stock(at),
             Workload::Strong => self.use_strong(at),
             Workload::Pipelines | Workload::MixedPipelines => self.use_pipelines(at),
             Workload::Failover { .. } => {
@@ -154,7 +159,7 @@ impl Cluster {
         match self.profile.workload {
             Workload::Counts => self.check_counts(),
             Workload::Homes => self.check_homes(),
-            Workload::Stocks => self.check_stocks(),
+            Workload::Stocks | Workload::StrongStocks => self.check_stocks(),
             Workload::Strong => self.check_logs(),
             Workload::Pipelines | Workload::MixedPipelines => self.check_pipelines(),
             _ => self.check_history(),

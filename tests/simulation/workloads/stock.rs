@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use quipu_site::{Outcome, Task};
-use quipu_store::{Reply, stock_of};
+use quipu_store::{Reply, is_stranded_at_elected_home, stock_of};
 use serde_bytes::ByteBuf;
 
 use crate::cluster::Cluster;
 use crate::faults::Fault;
 use crate::run::ensure;
-use crate::workloads::{decode_reply, text};
+use crate::workloads::{Workload, decode_reply, text};
 
 const KEYS: [&str; 2] = ["xs0", "xs1"];
 
@@ -98,11 +98,23 @@ impl Cluster {
                     )
                 });
             }
+            3 if self.sells_at_home() => self.change_stock_mode(at),
             3 => self.disconnect_buyer(at),
             _ => self.buy(at, key, count),
         }
         self.retry_order(at);
         self.finish_write(at);
+    }
+
+    fn sells_at_home(&self) -> bool {
+        self.profile.workload == Workload::StrongStocks
+    }
+
+    /// Chooses a mode for the first stock. A forwarded sale without an id can then run at its own site too.
+    fn change_stock_mode(&mut self, at: usize) {
+        let mode = ["STRONG", "DECISIONS"][self.rng.usize(..2)];
+        self.call(at, &format!("QUIPU.CONSISTENCY {} {mode}", KEYS[0]));
+        self.trace(|| format!("s{at}: {} becomes {mode}", KEYS[0]));
     }
 
     /// Runs one command on [`RETRIED`]: adds units, transfers them, or tries the current order. Each order is tried
@@ -176,6 +188,9 @@ impl Cluster {
             }
             Err(number) => {
                 self.trace(|| format!("s{at}: {count} of {} are wanted ({number})", KEYS[key]));
+                if self.sells_at_home() && key == 0 {
+                    self.escrow.counts[key].unknown += count;
+                }
                 self.escrow.waiting.insert((at, number), buyer);
                 self.flush_request(at, number);
             }
@@ -206,6 +221,9 @@ impl Cluster {
             Outcome::Reply(reply) => {
                 let receive = self.end_purchase(at, buyer, reply);
                 self.reply_with_result(at, receive);
+            }
+            Outcome::Unknown if self.sells_at_home() => {
+                self.escrow.counts[buyer.key].unknown += buyer.count
             }
             // A snapshot from another site has replaced this site's store.
             Outcome::Refused(_) | Outcome::Unknown => {}
@@ -249,7 +267,9 @@ impl Cluster {
                 }
             }
             Reply::Error(error) if error.starts_with("SOLDOUT") => {
-                if !self.may_lose_units() && min_left.min(self.escrow.left(key) - added) >= count {
+                // These additions bypass the home, so they can arrive late.
+                let is_exact = !self.may_lose_units() && !self.sells_at_home();
+                if is_exact && min_left.min(self.escrow.left(key) - added) >= count {
                     self.fail(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
             }
@@ -265,6 +285,11 @@ impl Cluster {
 
     /// Drops the buyers of a process that has ended. The sales whose replies it held become indeterminate.
     pub(crate) fn disconnect_buyers(&mut self, at: usize) {
+        if self.sells_at_home() {
+            for (_, buyer) in self.escrow.waiting.range((at, 0)..=(at, u64::MAX)) {
+                self.escrow.counts[buyer.key].unknown += buyer.count;
+            }
+        }
         self.escrow.waiting.retain(|(one, _), _| *one != at);
         for (key, counts) in self.escrow.counts.iter_mut().enumerate() {
             counts.unknown += self.escrow.held.remove(&(at, key)).unwrap_or(0);
@@ -293,6 +318,17 @@ impl Cluster {
     /// Sells everything that is left, and checks the sums.
     pub(crate) fn check_stocks(&mut self) -> Result<(), String> {
         self.await_buyers()?;
+        if self.sells_at_home() {
+            self.run_until_goal(|cluster| {
+                let store = cluster.site(0).inspect();
+                let name = KEYS[0].as_bytes();
+                let is_stranded = is_stranded_at_elected_home(store, name, &stock_of(store, name));
+                ensure(!is_stranded, || {
+                    "the elected home keeps its units".to_owned()
+                })
+            })?;
+            self.converge()?;
+        }
         self.check_retried()?;
         for (key, name) in KEYS.iter().enumerate() {
             let at = self.rng.usize(..self.machines.len());

@@ -251,8 +251,9 @@ const fn explain(kind: RaceKind) -> &'static str {
              reply is a lock or filters duplicates, the work was done twice."
         }
         RaceKind::Remove => {
-            "Two sites removed the same member, field or element, and both replied that it was there. If \
-             that reply claims a job, the job ran twice."
+            "Two sites removed the same member, field, element or counter, and both replied that it was there. If \
+             that reply claims a job, the job ran twice. If both had read the counter, it was counted twice: read \
+             and remove it in one transaction, on a key that is not local."
         }
         RaceKind::Swap => {
             "Two sites replaced a string, and GETSET or SET GET missed the other value. A value was handed \
@@ -281,12 +282,13 @@ const fn explain(kind: RaceKind) -> &'static str {
         }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \
-             redeems a one-time token. Or one deleted a number that another incremented: only the increment \
-             stays."
+             redeems a one-time token, or if both had read the content to process it. Or one deleted a number that \
+             another incremented: only the increment stays."
         }
         RaceKind::Increment => {
-            "Two sites incremented the same number, and each reply lacked the other increment. The total is \
-             right. This matters if replies are IDs, or are compared with a limit."
+            "Two sites incremented the same number, and each reply lacked the other increment. Both increments \
+             count. This matters if replies are IDs or are compared with a limit, or if several sites read and \
+             reset the number."
         }
         RaceKind::Push => {
             "Two sites extended the same list or string, and each returned length lacked the other part. \

@@ -128,6 +128,7 @@ fn classify_code(code: &str) -> Option<(u16, &'static str)> {
             503,
             "try again, or start a server that holds this range of keys",
         ),
+        "CANCELLED" => (409, "a new sale needs a new Idempotency-Key"),
         "SOLDOUT" => (409, "take fewer; nothing was sold"),
         "UNREACHABLE" => (503, "try again when the sites are linked; nothing was sold"),
         "NOSCRIPT" => (404, "send the script with EVAL"),

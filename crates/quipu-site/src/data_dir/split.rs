@@ -7,7 +7,7 @@ use std::io;
 use std::sync::OnceLock;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Frame, Rope, Store, Version};
+use quipu_store::{Cursor, Frame, Rope, Store, Version, carry_parking};
 
 use super::open::read_records;
 use super::verify::site_name;
@@ -261,6 +261,10 @@ impl<F: Files> SplitParent<F> {
         store.set_time(parent.now().max(parent.latest_write()));
 
         store.write_reserved(b"", child.cluster.to_string().as_bytes());
+        // A copy may come from a backup, whose parked units were sold since.
+        if self.uses_shared_log() && identity::is_original(self.writer.files())? {
+            carry_parking(&mut store);
+        }
         for (field, value) in child.metadata {
             store.write_reserved(field, value);
         }

@@ -7,7 +7,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::{
     AwaitedElection, ELECTED, Frame, FrameError, Position, RaftGroupReport, Store, Term, Version,
-    Voter, continue_raft_group, draft,
+    Voter, continue_raft_group, draft, settle_stock,
 };
 
 use super::host::Environment;
@@ -276,6 +276,27 @@ impl Leader {
         if self.draft.lag() > MAX_LAG && now.monotonic >= self.next_catch_up {
             self.catch_up(raft, host);
         }
+    }
+
+    /// Settles some stocks in the draft, and proposes the transfers. Returns false if no task may run now.
+    pub(super) fn settle_stocks(
+        &mut self,
+        names: &[Vec<u8>],
+        raft: &mut Raft,
+        host: &mut Environment<'_, '_>,
+    ) -> bool {
+        if !raft.accepts_proposals() || self.catching_up.is_some() || host.state.handover.is_some()
+        {
+            return false;
+        }
+
+        self.enter(host.cx);
+        for name in names {
+            draft::load(&mut self.draft, host.cx.store, name);
+            settle_stock(&mut self.draft, name);
+        }
+        self.leave_and_propose(None, raft, host);
+        true
     }
 
     /// Extends all locks by the lag of the group's clock, so that the clock can jump to this site's. If there are too

@@ -273,6 +273,17 @@ impl Election {
         .flatten()
     }
 
+    /// Moves the elected home's units of some stocks to the shares that sell them. Returns false unless this site leads,
+    /// and can propose that now.
+    pub(crate) fn settle_stocks(&mut self, names: &[Vec<u8>], cx: &mut Cx<'_>) -> bool {
+        cx.commit();
+        let settled = self.with_raft(cx, |Joined { raft, leader, .. }, host| {
+            let leader = leader.as_mut().filter(|leader| leads(raft, leader));
+            leader.is_some_and(|leader| leader.settle_stocks(names, raft, host))
+        });
+        settled == Some(true)
+    }
+
     /// Stops the site from running further requests as the leader.
     pub(crate) const fn close(&mut self) {
         self.is_closed = true;

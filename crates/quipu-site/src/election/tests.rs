@@ -1,5 +1,7 @@
 //! Single scenarios of an elected home, such as a failover. `tests/simulation` searches their combinations.
 
+mod stocks;
+
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
 use crate::protocol::{MonotonicTime, WalOffset, WallTime};
@@ -25,8 +27,10 @@ impl Cluster {
         let open = |(at, role): (usize, &Role)| {
             let name = ["paris", "tokyo", "oslo", "lima"][at];
             let cluster = Settings::new(name).cluster.filter(|_| at == 0);
+            let mut store = store(name, 1);
+            store.directories.set_own(vec![1 + at as u64]);
             TestSite::open(
-                store(name, 1),
+                store,
                 Settings {
                     cluster,
                     role: *role,

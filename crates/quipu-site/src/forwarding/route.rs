@@ -5,7 +5,7 @@
 
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
 use quipu_store::once::{self, OnceKind};
-use quipu_store::{CommandSpec, ELECTED, Mode, Routing, flag};
+use quipu_store::{CommandSpec, ELECTED, Mode, PoppedKeys, Routing, flag};
 
 use super::ForwardError;
 use crate::home::routing::Placement;
@@ -183,7 +183,7 @@ impl Context<'_> {
     /// Returns the common placement of the queued commands and the watched keys.
     fn placement_of_transaction(&self, site: &Site) -> Placement {
         let queue = self.queue.unwrap_or_default();
-        let decided_keys = self.watched.iter().copied().chain(popped_keys(queue));
+        let decided_keys = self.watched.iter().copied().chain(self.popped_keys(site));
         let mut placement = decided_keys
             .map(|name| site.placement_of_key(name, Mode::Decisions))
             .fold(Placement::Everywhere, Placement::and);
@@ -207,6 +207,21 @@ impl Context<'_> {
             placement = placement.and(cx.placement(site, command, &args));
         }
         placement
+    }
+
+    /// Returns the keys that the queued commands read and remove content from.
+    fn popped_keys(&self, site: &Site) -> impl Iterator<Item = &[u8]> {
+        let queue = self.queue.unwrap_or_default();
+        let mut popped = PoppedKeys::default();
+        if queue.iter().any(|(command, _)| command.may_remove()) {
+            for (command, args) in queue {
+                // A flush of several ranges has no common home.
+                if command.routing == Routing::ByKey || !self.has_several_ranges {
+                    popped.add(command, &slices(&args[1..]), site.store.now());
+                }
+            }
+        }
+        popped.into_keys()
     }
 
     /// Returns the placement of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
@@ -258,15 +273,4 @@ pub(super) fn uses_script_cache(command: &CommandSpec) -> bool {
 
 pub(super) fn slices(args: &[Vec<u8>]) -> Vec<&[u8]> {
     args.iter().map(Vec::as_slice).collect()
-}
-
-/// Returns the collections in which a transaction both reads and removes elements. That amounts to a pop.
-fn popped_keys(queue: &[QueuedCommand]) -> impl Iterator<Item = &[u8]> {
-    let keys_with = |flag| {
-        queue
-            .iter()
-            .filter(move |(command, _)| command.has(flag))
-            .map(|(_, args)| &args[1][..])
-    };
-    keys_with(flag::REMOVES).filter(move |key| keys_with(flag::SELECTS).any(|other| other == *key))
 }

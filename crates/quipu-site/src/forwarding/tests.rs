@@ -2,6 +2,8 @@
 //!
 //! A local command is *carried* if it is sent to the home because the commands before and after it go there.
 
+mod pops;
+
 use quipu_store::host_commands::PUBLISH;
 use quipu_store::{Mode, Output, Recording};
 

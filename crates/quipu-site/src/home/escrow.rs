@@ -7,6 +7,7 @@
 //! - **A buyer is refused only after a round of requests that began after its arrival.** The units are then sold out,
 //!   or unreachable. If there is no site to ask, the buyer is refused at once.
 //! - **If several sites have buyers, the first by name gets the units.** Otherwise they could starve each other.
+//! - **The elected home asks nobody.** The sites give it all units of its strong stocks, in `maintenance/lost_stock.rs`.
 //! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 
 use std::collections::BTreeMap;
@@ -260,6 +261,28 @@ pub(crate) fn grant(
             version,
         },
     );
+}
+
+/// Returns the buyers that the elected home refuses. The others wait for the units that reachable sites still have.
+pub(super) fn check_elected(
+    name: &[u8],
+    buyers: &Buyers,
+    peers: &Peers,
+    draft: &Store,
+    source: &Store,
+) -> Verdict {
+    let mut stock = stock_of(draft, name);
+    // Units of a strong stock are added only here, so an absent site cannot have more than is known.
+    stock.others.retain(|_, units| *units > 0);
+
+    let refuse = |&(ticket, units): &(u64, i64)| {
+        let sale = stock.check_sale(units, |site| peers.is_reachable(site, source));
+        Some((ticket, sale.err()?.to_string()))
+    };
+    Verdict {
+        refused: buyers.all.iter().filter_map(refuse).collect(),
+        can_sell: buyers.all.iter().any(|(_, units)| *units <= stock.here),
+    }
 }
 
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.

@@ -18,7 +18,7 @@ use quipu_store::{
 
 use super::channels;
 use super::readiness::Readiness;
-use super::routing::CommandCall;
+use super::routing::{CommandCall, SEVERAL};
 use super::script_reads::ReadList;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch, is_list_reads};
@@ -123,6 +123,9 @@ impl Executor {
             }) {
                 return record(Recording::null_array);
             }
+            if let Err(error) = check_transaction(task, readiness, store, scope.replica) {
+                return record(|reply| reply.error(error.as_str()));
+            }
             reply.array(task.commands.len());
         }
 
@@ -190,6 +193,44 @@ impl Executor {
         }
         once::end(client.scope.store, reply.0)
     }
+}
+
+/// Fails if a mode forbids a command of a transaction, or has given it another home since it was sent.
+fn check_transaction(
+    task: &Task,
+    readiness: &Readiness,
+    store: &Store,
+    replica: &Replica,
+) -> Result<(), ErrorReply> {
+    let mut number = task.database;
+    for args in &task.commands {
+        let args = arg_slices(args);
+        if SELECT.is_called_by(&args) {
+            let selected = args.get(1).and_then(|number| parse_integer(number));
+            let selected = selected.and_then(|number| usize::try_from(number).ok());
+            number = selected
+                .filter(|number| store.database(*number).is_ok())
+                .unwrap_or(number);
+        }
+        let (Some(command), Ok(database)) = (CommandSpec::find(&args), store.database(number))
+        else {
+            continue;
+        };
+
+        let call = CommandCall {
+            database,
+            command,
+            arguments: &args[1..],
+        };
+        command
+            .check_mode(store, call.arguments)
+            .map_err(ErrorReply::discarded)?;
+        // A script's commands are checked as it calls them.
+        if !command.is_script() && readiness.check_home(call, store, replica).is_err() {
+            return Err(ErrorReply::new(SEVERAL));
+        }
+    }
+    Ok(())
 }
 
 /// Copies the keys that a task watches into a draft. Does nothing if there is no `source`.
@@ -263,7 +304,7 @@ fn record(write: impl FnOnce(&mut Recording)) -> Vec<u8> {
     reply.0
 }
 
-pub(super) fn decode(recorded: &[u8]) -> Vec<Reply> {
+pub(crate) fn decode(recorded: &[u8]) -> Vec<Reply> {
     let mut replies = Replies::default();
     play(recorded, &mut replies);
     replies.take()

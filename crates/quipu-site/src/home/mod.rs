@@ -397,12 +397,15 @@ impl Homes {
             let buyers = self.blocked.buyers(&stock);
             if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.monotonic);
-            } else if self.can_decide(cx) {
+            } else if self.can_decide(cx) && !cx.replica.is_loading() {
                 // A site that has not caught up with the linked sites may not even know all members.
-                let verdict = self.escrow.advance_round(&stock, &buyers, peers, cx);
+                let verdict = match &cx.source {
+                    Some(source) => escrow::check_elected(&stock, &buyers, peers, cx.store, source),
+                    None => self.escrow.advance_round(&stock, &buyers, peers, cx),
+                };
                 for (ticket, rejection) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
-                        self.reply(buyer.to, error(&rejection), cx);
+                        self.refuse_buyer(&buyer, &rejection, peers, cx);
                     }
                 }
                 if verdict.can_sell {
@@ -411,6 +414,22 @@ impl Homes {
             }
         }
         self.commit_results(cx);
+    }
+
+    /// Replies to a buyer for whom there are too few units. Its command runs once more, because the round has brought
+    /// the sales of the other sites, and one of them may have the buyer's id.
+    fn refuse_buyer(
+        &mut self,
+        buyer: &BlockedClient,
+        rejection: &str,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        let mut reply = self.run_for(buyer.to, &buyer.task, peers, cx);
+        if is_null(&reply) {
+            reply = error(rejection);
+        }
+        self.reply(buyer.to, reply, cx);
     }
 
     /// Stops running the requests of other sites, except cancellations, because this site is about to stop.

@@ -1,11 +1,11 @@
 //! The count of the units of stocks that no member can sell.
 //!
 //! Stocks are ordinary hashes without an index, so a *census* scans the key table in the background. It is fast after a
-//! change of the members or their directories, and at an operator's request. Otherwise it only has to notice late frames,
-//! so it is slow, and an idle site takes none.
+//! change of the members, their directories, the homes or the modes, and at an operator's request. Otherwise it only has to
+//! notice late frames, so it is slow, and an idle site takes none.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Store, scan_stocks, settle_stock};
+use quipu_store::{Store, is_stranded_at_elected_home, scan_stocks, settle_stock};
 
 use crate::protocol::{Effect, Intent, MonotonicTime, WalOffset};
 use crate::replica::Cx;
@@ -59,11 +59,21 @@ pub(crate) struct StockCensus {
     is_urgent: bool,
     /// True if a client waits for that.
     is_awaited: bool,
-    /// The store, the revision of its directories, and the other members. They decide which shares have an owner.
-    owners: Option<(ReplicaId, u64, Vec<NodeName>)>,
+    owners: Option<Owners>,
     /// The end of the WAL at the beginning of the latest census.
     counted: WalOffset,
     next_census: MonotonicTime,
+}
+
+/// The facts that decide which shares have an owner, and where their units belong.
+#[derive(PartialEq, Eq)]
+struct Owners {
+    store: ReplicaId,
+    format: u8,
+    /// The revisions of the directories and of the homes.
+    revisions: [u64; 2],
+    others: Vec<NodeName>,
+    is_leader: bool,
 }
 
 impl StockCensus {
@@ -80,16 +90,26 @@ impl StockCensus {
         self.is_urgent = true;
     }
 
-    /// Continues or begins a census. It also settles each stock, unless the site is leaving.
-    pub(crate) fn tick(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+    /// Continues or begins a census. It also settles each stock, unless the site is leaving. At the leader, it returns
+    /// the stored names of the stocks that the elected home must settle.
+    pub(crate) fn tick(
+        &mut self,
+        others: &[NodeName],
+        is_leader: bool,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) -> Vec<Vec<u8>> {
         if cx.replica.is_loading() || cx.replica.clock().is_unverified() {
-            return self.restart();
+            self.restart();
+            return Vec::new();
         }
-        let owners = (
-            cx.store.id(),
-            cx.store.directories.revision(),
-            others.to_vec(),
-        );
+        let owners = Owners {
+            store: cx.store.id(),
+            format: cx.store.format(),
+            revisions: [cx.store.directories.revision(), cx.store.homes.revision()],
+            others: others.to_vec(),
+            is_leader,
+        };
         if self.owners.as_ref() != Some(&owners) {
             self.owners = Some(owners);
             self.restart();
@@ -105,8 +125,14 @@ impl StockCensus {
         }
 
         let may_settle = peers.intents.own() == Intent::None && !cx.replica.is_read_replica();
+        let mut stranded = Vec::new();
         for _ in 0..if self.is_urgent { URGENT_SCANS } else { 1 } {
-            self.scan(may_settle, cx);
+            self.scan(may_settle, &mut stranded, cx);
+        }
+        if is_leader && may_settle {
+            stranded
+        } else {
+            Vec::new()
         }
     }
 
@@ -118,7 +144,7 @@ impl StockCensus {
         self.is_urgent
     }
 
-    fn scan(&mut self, may_settle: bool, cx: &mut Cx<'_>) {
+    fn scan(&mut self, may_settle: bool, stranded: &mut Vec<Vec<u8>>, cx: &mut Cx<'_>) {
         let Some((cursor, mut lost)) = self.running.take() else {
             return;
         };
@@ -128,6 +154,9 @@ impl StockCensus {
             lost.add(&name, stock.lost, cx.store);
             if may_settle {
                 settle_stock(cx.store, &name);
+            }
+            if is_stranded_at_elected_home(cx.store, &name, &stock) {
+                stranded.push(name);
             }
         }
 

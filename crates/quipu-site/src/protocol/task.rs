@@ -58,13 +58,13 @@ impl Task {
     /// even without `BLOCK`.
     pub(crate) fn blocks_locally(&self) -> bool {
         self.blockable_command()
-            .is_some_and(|command| !command.has_home())
+            .is_some_and(|command| !command.pops_when_ready())
     }
 
     /// Returns the weakest mode in which a blocking task runs at the home, or `None` if the task does not block.
     pub(crate) fn min_home_mode(&self) -> Option<Mode> {
         let command = self.blocking_command()?;
-        Some(if command.has_home() {
+        Some(if command.pops_when_ready() {
             Mode::Decisions
         } else {
             Mode::Strong

@@ -148,7 +148,6 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
     }
     store.write_reserved(b"", number.to_string().as_bytes());
     store.homes.mark_restored();
-    quipu_store::abandon_parked_stocks(store);
 }
 
 /// Removes a member, and moves its homes here.

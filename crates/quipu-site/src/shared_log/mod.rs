@@ -49,7 +49,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Store, Version};
+use quipu_store::{LogIdentity, Store, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -81,6 +81,8 @@ pub(crate) struct SharedLog {
     fence: Fence,
     /// The site that sent the very first message. It creates the cluster, unless it has one.
     founder: Option<NodeName>,
+    /// The checksum of that message, which tells this log from others.
+    first_checksum: Option<u32>,
     /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
     content: Content,
@@ -248,6 +250,17 @@ impl SharedLog {
     /// Returns true if the engine has removed messages that no snapshot covers.
     pub(crate) fn has_gap(&self) -> bool {
         self.loss.until() > self.covered()
+    }
+
+    /// Returns the end of a gap whose messages this site has not read, if it is about to close that gap.
+    pub(crate) fn abandoned_until(&self, peers: &Peers, cx: &Cx<'_>) -> Option<u64> {
+        (self.has_gap() && self.loss.has_missed() && self.loss.may_close_gap(false, peers, cx))
+            .then_some(self.loss.until())
+    }
+
+    pub(crate) fn identity(&self) -> LogIdentity {
+        self.first_checksum
+            .map_or(LogIdentity::Unknown, LogIdentity::Known)
     }
 
     /// Returns true if a new site must not serve clients yet. One that has served needs no session to do so again.

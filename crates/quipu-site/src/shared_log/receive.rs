@@ -102,6 +102,7 @@ impl SharedLog {
     fn assemble(&mut self, stored: &StoredMessage, checksum: u32, cx: &Cx<'_>) -> Option<Vec<u8>> {
         if stored.position == 1 {
             self.founder = Some(stored.site);
+            self.first_checksum = Some(checksum);
         }
         if stored.position > self.read.position + 1 {
             self.loss.record_removed(stored.position - 1);

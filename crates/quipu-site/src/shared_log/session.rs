@@ -168,6 +168,7 @@ impl SharedLog {
         self.read = Mark::default();
         self.snapshot.newest = None;
         self.owner = 0;
+        self.first_checksum = None;
         self.incoming = Incoming::default();
         self.content.clear(now);
     }

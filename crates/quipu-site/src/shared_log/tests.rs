@@ -3,6 +3,8 @@
 //! A *session* is one connection of a site to the engine. It begins with an empty message, the *fence*. A *payload* is
 //! a batch of frames with a header, and can span several messages.
 
+mod parking;
+
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 

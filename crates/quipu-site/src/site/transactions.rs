@@ -1,6 +1,6 @@
 //! The site's part in `WATCH` and `EXEC`. The runtime queues the commands of a transaction, and runs them.
 
-use quipu_store::{BatchErrors, Mode, once};
+use quipu_store::{BatchErrors, CommandSpec, ErrorReply, Mode, once};
 
 use super::{Io, Site};
 use crate::home::executor::TaskScope;
@@ -43,6 +43,17 @@ impl Site {
     pub fn has_changed(&self, key: &WatchedKey) -> bool {
         let has_expired = || key.existed && !self.store.has(&key.name);
         self.store.watches.changes_of(&key.name) != key.changes || has_expired()
+    }
+
+    /// Checks that the consistency modes allow all commands of a transaction that is about to run here.
+    ///
+    /// # Errors
+    /// The reply to `EXEC`, which names the mode.
+    pub fn check_modes(&self, queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Result<(), ErrorReply> {
+        queue
+            .iter()
+            .try_for_each(|(command, args)| command.check_mode(&self.store, &args[1..]))
+            .map_err(ErrorReply::discarded)
     }
 
     /// Announces to all sites that a transaction at the home relies on a watched key, so that they can report

@@ -62,11 +62,8 @@ pub const CONSTANT: Flags = 1 << 35;
 pub const NO_TOUCH: Flags = 1 << 36;
 /// Counts as a use of its keys even after `CLIENT NO-TOUCH`.
 pub const TOUCH: Flags = 1 << 37;
-/// Reads elements by their order. A transaction that follows it with a [`REMOVES`] command on the same key counts
-/// as a pop.
+/// Reads elements by their order. In a transaction, it amounts to a pop even after the removal of elements.
 pub const SELECTS: Flags = 1 << 38;
-/// Removes elements of an ordered collection without returning them.
-pub const REMOVES: Flags = 1 << 39;
 /// Decides whether the rest of its transaction runs, if it has more arguments than a key.
 pub const BEGINS_BATCH: Flags = 1 << 40;
 /// Moves a home when it runs at the home.

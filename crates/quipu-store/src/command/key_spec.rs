@@ -30,7 +30,7 @@ const OVERWRITE: Access = 1 << 2;
 const REMOVE: Access = 1 << 3;
 const UPDATE: Access = 1 << 5;
 const INSERT: Access = 1 << 6;
-const DELETE: Access = 1 << 7;
+pub(super) const DELETE: Access = 1 << 7;
 
 /// The value reaches the client or another key. The user needs the permission to read.
 pub const EXPOSES: Access = 1 << 4;

@@ -7,7 +7,7 @@ use super::key_spec::{Access, READS, REPLACES, UNLINKS};
 use crate::database::Database;
 use crate::generic::sort;
 use crate::number::parse_integer;
-use crate::protocol::{Args, is};
+use crate::protocol::{Args, Unit, is};
 use crate::script::state::ScriptSource;
 use crate::store::Store;
 use crate::types::stream::commands::reading::ReadOptions;
@@ -36,6 +36,13 @@ pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
 pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first()
         .is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
+}
+
+/// Returns true if the expiry time after the key is not later than `now`, so that the call removes its target.
+pub(super) fn has_passed(now: u64, args: Args<'_>, unit: Unit) -> bool {
+    let limit = if unit.from_now { 0 } else { now };
+    let time = args.get(1).and_then(|time| parse_integer(time));
+    time.is_some_and(|time| i128::from(time) * i128::from(unit.millis) <= i128::from(limit))
 }
 
 /// Returns true for `SET` with `GET`.

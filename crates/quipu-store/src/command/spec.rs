@@ -63,6 +63,10 @@ pub struct CommandSpec {
     /// The minimum number of arguments with which a call can run at the home. Shorter calls skip the `home`
     /// predicate.
     home_from: u8,
+    /// Fails if the mode of a key forbids a call.
+    pub(super) restriction: Option<Restriction>,
+    /// Returns true if a call removes content at a given time, although its key specifications do not say so.
+    pub(super) removes: Option<fn(u64, Args<'_>) -> bool>,
     /// Returns true if a call of a writing command only reads.
     only_reads: Option<ArgsPredicate>,
     /// Returns true if a call may return the only copy of a value.
@@ -77,6 +81,9 @@ pub struct CommandSpec {
 
 /// A predicate on the arguments of a call.
 type ArgsPredicate = fn(Args<'_>) -> bool;
+
+/// A check of a call, in the store that is about to run it.
+type Restriction = fn(&Store, Args<'_>) -> Result<(), ErrorReply>;
 
 /// A group of commands in the manual and in `COMMAND DOCS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,6 +176,8 @@ impl CommandSpec {
             narrow_access: None,
             home: None,
             home_from: 0,
+            restriction: None,
+            removes: None,
             only_reads: None,
             hands_out: None,
             undo: None,
@@ -287,6 +296,23 @@ impl CommandSpec {
     pub const fn home_from(self, arguments: u8) -> Self {
         Self {
             home_from: arguments,
+            ..self
+        }
+    }
+
+    /// Marks a command that some consistency modes forbid. The error of `check` must name the mode.
+    pub const fn restricted(self, check: Restriction) -> Self {
+        Self {
+            restriction: Some(check),
+            ..self
+        }
+    }
+
+    /// Marks a command that can remove content, although Redis's key specifications do not say so. `test` gets the
+    /// current time. A command without keys removes all keys.
+    pub const fn removes_if(self, test: fn(u64, Args<'_>) -> bool) -> Self {
+        Self {
+            removes: Some(test),
             ..self
         }
     }

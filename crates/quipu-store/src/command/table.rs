@@ -5,8 +5,8 @@
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
     BEGINS_BATCH, BY_POSITION, CONFIGURES, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE,
-    MOVES_HOME, NO_MANDATORY_KEYS, NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR,
-    STALE, TOUCH, WRITE,
+    MOVES_HOME, NO_MANDATORY_KEYS, NO_SCRIPT, NO_TOUCH, READ, SELECTS, SKIP_MONITOR, STALE, TOUCH,
+    WRITE,
 };
 use super::key_spec::KeySearch::{Counted, Keyword, Streams, Unknown};
 use super::key_spec::{
@@ -14,7 +14,7 @@ use super::key_spec::{
     UNLINKS, UPDATES,
 };
 use super::lookup::{CommandTable, Section, count_commands, write_help};
-use super::options::{self, is_decided};
+use super::options::{self, has_passed, is_decided};
 use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
 use super::spec::Routing::{All, ByCursor, CountKeys, ListKeys, Random};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
@@ -186,13 +186,17 @@ const HASHES: &[(Spec, Handler)] = &[
     (Spec::new("hscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the fields"), OnKeys(hash::hscan)),
     (Spec::new("hstrlen", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Counts a value's bytes"), OnKeys(hash::hstrlen)),
     (Spec::new("hrandfield", -2, READ).key(1, READS).doc("key [count [WITHVALUES]]", "Samples fields"), OnKeys(hash::hrandfield)),
-    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS))
+        .doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS, "hexpire", out))),
-    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
+    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS))
+        .doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS, "hpexpire", out))),
-    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS_AT))
+        .doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS_AT, "hexpireat", out))),
-    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
+    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS_AT))
+        .doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS_AT, "hpexpireat", out))),
     (Spec::new("httl", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads TTLs of fields in seconds"),
         OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS, out))),
@@ -233,8 +237,8 @@ const LISTS: &[(Spec, Handler)] = &[
     (Spec::new("lpos", -3, READ).key(1, READS).doc("key element [RANK rank] [COUNT count] [MAXLEN length]", "Finds an element"), OnKeys(list::lpos)),
     (Spec::new("lset", 4, GROW | BY_POSITION).key(1, UPDATES).doc("key index element", "Replaces one element"), OnKeys(list::lset)),
     (Spec::new("linsert", 5, GROW).key(1, INSERTS).doc("key BEFORE|AFTER pivot element", "Adds next to an element"), OnKeys(list::linsert)),
-    (Spec::new("lrem", 4, WRITE | REMOVES).key(1, DELETES).doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
-    (Spec::new("ltrim", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES).doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
+    (Spec::new("lrem", 4, WRITE).key(1, DELETES).doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
+    (Spec::new("ltrim", 4, WRITE | BY_POSITION).key(1, DELETES).doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
     (Spec::new("lmove", 5, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true)
         .doc("source destination LEFT|RIGHT LEFT|RIGHT", "Transfers an element"), OnKeys(list::lmove)),
     (Spec::new("rpoplpush", 3, GROW | BY_POSITION).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true)
@@ -255,7 +259,7 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES)
         .doc("key [NX|XX] [GT|LT] [CH] [INCR] (score member)...", "Writes scores"), OnKeys(zset::zadd)),
     (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
-    (Spec::new("zrem", -3, WRITE | FAST | REMOVES).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(zset::zrem)),
+    (Spec::new("zrem", -3, WRITE | FAST).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(zset::zrem)),
     (Spec::new("zcard", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the members"), OnKeys(zset::zcard)),
     (Spec::new("zscore", 3, READ | QUICK).key(1, READS).doc("key member", "Reads a score"), OnKeys(zset::zscore)),
     (Spec::new("zmscore", -3, READ | FAST).key(1, READS).doc("key member...", "Reads several scores"), OnKeys(zset::zmscore)),
@@ -277,11 +281,11 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
         .doc("key min max [LIMIT offset count]", "ZRANGE with BYLEX"), OnKeys(|store, args, out| range(store, args, Some((By::Name, false)), out))),
     (Spec::new("zrevrangebylex", -4, READ | SELECTS).key(1, READS)
         .doc("key max min [LIMIT offset count]", "ZRANGE with BYLEX REV"), OnKeys(|store, args, out| range(store, args, Some((By::Name, true)), out))),
-    (Spec::new("zremrangebyrank", 4, WRITE | REMOVES | BY_POSITION).key(1, DELETES)
+    (Spec::new("zremrangebyrank", 4, WRITE | BY_POSITION).key(1, DELETES)
         .doc("key start stop", "Removes a range of ranks"), OnKeys(|store, args, out| remove_range(store, args, By::Rank, out))),
-    (Spec::new("zremrangebyscore", 4, WRITE | REMOVES).key(1, DELETES)
+    (Spec::new("zremrangebyscore", 4, WRITE).key(1, DELETES)
         .doc("key min max", "Removes a range of scores"), OnKeys(|store, args, out| remove_range(store, args, By::Score, out))),
-    (Spec::new("zremrangebylex", 4, WRITE | REMOVES).key(1, DELETES)
+    (Spec::new("zremrangebylex", 4, WRITE).key(1, DELETES)
         .doc("key min max", "Removes a range of names"), OnKeys(|store, args, out| remove_range(store, args, By::Name, out))),
     (Spec::new("zpopmin", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
     (Spec::new("zpopmax", -2, WRITE | FAST | BY_POSITION).key(1, TAKES).pops(|_| "ZADD").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
@@ -319,8 +323,8 @@ const STREAMS: &[(Spec, Handler)] = &[
         .doc("key start end [COUNT count]", "Reads a range of IDs"), OnKeys(|store, args, out| stream::xrange(store, args, false, out))),
     (Spec::new("xrevrange", -4, READ | SELECTS).key(1, READS)
         .doc("key end start [COUNT count]", "XRANGE backwards"), OnKeys(|store, args, out| stream::xrange(store, args, true, out))),
-    (Spec::new("xdel", -3, WRITE | QUICK | REMOVES).key(1, DELETES).doc("key id...", "Removes entries"), OnKeys(stream::xdel)),
-    (Spec::new("xtrim", -4, WRITE | REMOVES).key(1, DELETES)
+    (Spec::new("xdel", -3, WRITE | QUICK).key(1, DELETES).doc("key id...", "Removes entries"), OnKeys(stream::xdel)),
+    (Spec::new("xtrim", -4, WRITE).key(1, DELETES)
         .doc("key MAXLEN|MINID [=|~] threshold [LIMIT count]", "Removes old entries"), OnKeys(stream::xtrim)),
     (Spec::new("xsetid", -3, GROW | QUICK).key(1, UPDATES).doc("key id [ENTRIESADDED count] [MAXDELETEDID id]", "Sets the last ID"), OnKeys(stream::xsetid)),
     (Spec::new("xread", -4, READ).search(Streams(1), READS).parsed_keys(options::stream_keys::<false>).blocks(Stream)
@@ -416,10 +420,14 @@ const KEYS: &[(Spec, Handler)] = &[
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),
     (Spec::new("exists", -2, READ | FAST | NO_TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Counts existing keys"), OnKeys(keys::exists)),
     (Spec::new("type", 2, READ | QUICK | NO_TOUCH).key(1, INSPECTS).doc("key", "Names a key's type"), OnKeys(keys::type_of)),
-    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
-    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
-    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
-    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
+    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS))
+        .home_if(is_decided).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
+    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS))
+        .home_if(is_decided).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
+    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS_AT))
+        .home_if(is_decided).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
+    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS_AT))
+        .home_if(is_decided).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
     (Spec::new("ttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS, out))),
     (Spec::new("pttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS, out))),
     (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS_AT, out))),
@@ -432,7 +440,7 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("renamenx", 3, WRITE | FAST).key(1, TAKES).key(2, CREATES).home().moves(|_| "DEL")
         .doc("source destination", "RENAME if the name is free"), OnKeys(keys::renamenx)),
     (Spec::new("copy", -3, GROW).key(1, READS).key(2, REPLACES).doc("source destination [DB database] [REPLACE]", "Duplicates a key"), OnKeys(keys::copy)),
-    (Spec::new("move", 3, WRITE | QUICK).key(1, MODIFIES).doc("key database", "Transfers a key to a database"), OnKeys(databases::move_key)),
+    (Spec::new("move", 3, WRITE | QUICK).key(1, MODIFIES).removes_if(|_, _| true).doc("key database", "Transfers a key to a database"), OnKeys(databases::move_key)),
     (Spec::new("sort", -2, GROW).key(1, READS).search(Unknown, READS).search(Unknown, REPLACES).parsed_keys(options::sort_destination)
         .only_in(&["write", "set", "sortedset", "list", "dangerous"])
         .doc("key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC|DESC] [ALPHA] [STORE destination]", "Sorts elements"), InDatabase(sort::sort)),
@@ -441,8 +449,8 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("touch", -2, READ | FAST | TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Marks keys as used"), OnKeys(keys::exists)),
     (Spec::new("randomkey", 1, READ).routing(Random).doc("", "Samples a key"), InDatabase(keys::randomkey)),
     (Spec::new("dbsize", 1, READ | QUICK).routing(CountKeys).doc("", "Counts the keys"), InDatabase(databases::dbsize)),
-    (Spec::new("flushall", -1, WRITE).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties all databases"), OnKeys(databases::flushall)),
-    (Spec::new("flushdb", -1, WRITE).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties this database"), InDatabase(databases::flushdb)),
+    (Spec::new("flushall", -1, WRITE).removes_if(|_, _| true).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties all databases"), OnKeys(databases::flushall)),
+    (Spec::new("flushdb", -1, WRITE).removes_if(|_, _| true).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties this database"), InDatabase(databases::flushdb)),
     (Spec::new("swapdb", 3, WRITE | QUICK).routing(All).also_in(&["dangerous"]).doc("database other", "Exchanges two databases"), OnKeys(databases::swapdb)),
     (Spec::container("object").doc("<subcommand> <key>", "Metadata of keys"), Nothing),
     (Spec::new("object|encoding", 3, READ | NO_TOUCH).key(2, INSPECTS).doc("key", "Names the encoding that Redis would use"), OnKeys(keys::object_encoding)),
@@ -468,7 +476,8 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [AT ms] [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::is_query).also_in(&["hash"])
-        .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
+        .home_if(|_, _, args| stock::is_return(args)).restricted(stock::check_mode)
+        .doc("ADD key n | TAKE key n [ID id] | RETURN key n ID id | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
     (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES)
         .doc("key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]", "Merges a delta or a whole state"), OnKeys(state::join)),
@@ -482,6 +491,7 @@ const QUIPU: &[(Spec, Handler)] = &[
         .doc("[prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix LOCAL|DECISIONS|STRONG|REMOVE]", "Lists or sets consistency modes"), OnKeys(homes::consistency)),
-    (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),
+    (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().restricted(homes::check_fence_mode)
+        .only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),
     (Spec::new("quipu.explain", 2, READ | NO_TOUCH).key(1, READS).also_in(&["keyspace"]).doc("key", "Shows a key's concurrent values"), OnKeys(keys::explain)),
 ];

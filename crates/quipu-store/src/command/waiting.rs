@@ -16,6 +16,11 @@ impl CommandSpec {
         self.blocking.is_some()
     }
 
+    /// Returns true if the calls that wait are decisions. A sale is none, because each site has its own units.
+    pub fn pops_when_ready(&self) -> bool {
+        self.has_home() && self.blocking != Some(Blocking::Stock)
+    }
+
     /// Returns true if this call blocks when its keys have no data for it.
     pub fn waits(&self, args: &[&[u8]]) -> bool {
         match self.blocking {

@@ -20,7 +20,7 @@ mod tests;
 
 use smallvec::SmallVec;
 
-use crate::command::CommandSpec;
+use crate::command::{Blocking, CommandSpec};
 use crate::database::Database;
 pub use crate::draft::state::{
     copied_bytes, end, enter, extend_locks, has_changes, leave, load, measure_copies, memory, new,
@@ -33,6 +33,7 @@ use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
+use crate::types::stock::SOLD_SUFFIX;
 use crate::types::{Fields, Kind, Stream};
 
 /// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys. The command's keys are
@@ -144,6 +145,14 @@ fn load_undeclared(
                 load(draft, source, &name);
             }
         }
+    }
+
+    if let (Some(Blocking::Stock), [_, key, ..]) = (command.blocking, args) {
+        load(
+            draft,
+            source,
+            &[&database.name_of(key), SOLD_SUFFIX].concat(),
+        );
     }
 
     // `MOVE` and `COPY` can write to another database.

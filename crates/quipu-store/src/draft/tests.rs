@@ -361,17 +361,6 @@ fn a_random_key_is_one_that_the_draft_sees() {
 }
 
 #[test]
-fn stocks_are_refused() {
-    let Reply::Error(error) = Cluster::new().task("QUIPU.STOCK ADD k 1") else {
-        panic!("it has run")
-    };
-    assert!(
-        error.starts_with("ERR QUIPU.STOCK cannot run at an elected home"),
-        "{error}"
-    );
-}
-
-#[test]
 fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
     let mut cluster = Cluster::new();
     let hash = Script::load(&mut cluster.sites[0], b"return 7").unwrap();

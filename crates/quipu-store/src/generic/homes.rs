@@ -231,6 +231,14 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     }
 }
 
+/// Fails if the key of `QUIPU.FENCE` is local, so that its locks get no tokens.
+pub(crate) fn check_fence_mode(store: &Store, args: Args<'_>) -> Result {
+    match args.first().map(|key| store.homes.mode_of(key)) {
+        Some(Mode::Local) => Err(ErrorReply::needs_decisions("QUIPU.FENCE")),
+        _ => Ok(()),
+    }
+}
+
 /// Returns each prefix with its home, as `QUIPU.HOME` names them.
 fn list_homes(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
     let mut long_names = SiteNames::default();

@@ -110,6 +110,18 @@ impl ErrorReply {
         &self.0
     }
 
+    /// Returns the reply to `EXEC` for a transaction of which nothing has run.
+    pub fn discarded(cause: impl fmt::Display) -> Self {
+        format!("EXECABORT Transaction discarded because of: {cause}").into()
+    }
+
+    pub(crate) fn needs_decisions(command: &str) -> Self {
+        format!(
+            "ERR {command} needs a home, but its key has the mode local: choose decisions or strong with `quipu home`"
+        )
+        .into()
+    }
+
     pub(crate) fn wrong_arity(name: &str) -> Self {
         format!("ERR wrong number of arguments for '{name}' command").into()
     }

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::elected_share::{elected_directory, name_heir};
 use super::elections::{self, AwaitedElection};
 use super::fences::{Fences, MAX_EPOCH, Uncertainty, legacy_token};
 use super::locks::{locks_to_prolong, prolong};
@@ -550,6 +551,7 @@ impl Store {
     /// Writes a move. `from` is the previous home, or empty if the move is forced. `time` is the clock of that home.
     fn move_home(&mut self, prefix: &[u8], site: &str, from: String, time: u64) {
         let is_forced = from.is_empty();
+        let group_directory = elected_directory(self);
         let home = Home {
             epoch: self.homes.epoch() + 1,
             site: site.to_owned(),
@@ -562,6 +564,9 @@ impl Store {
             home,
         });
 
+        if let Some(directory) = group_directory.filter(|_| !self.homes.has_elected) {
+            name_heir(self, directory, site);
+        }
         if is_forced {
             self.homes.record_forced(prefix, self.id(), Forced::Here);
         }

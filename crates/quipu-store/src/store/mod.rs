@@ -11,6 +11,7 @@
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `chunk.rs`: its encoding. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
+//! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
 //! - `split.rs`: the keys as a split divides them among ranges.
 //!
 //! The components:
@@ -35,6 +36,7 @@ mod answers;
 pub(crate) mod batch_errors;
 mod chunk;
 mod edits;
+pub(crate) mod elected_share;
 pub(crate) mod elections;
 mod events;
 mod eviction;
@@ -47,6 +49,7 @@ pub(crate) mod locks;
 pub(crate) mod missing;
 mod modes;
 pub(crate) mod omissions;
+pub(crate) mod parking;
 mod peers;
 mod pending_frames;
 pub(crate) mod races;
@@ -343,6 +346,8 @@ impl Store {
         if self.peers != source.peers {
             self.peers.clone_from(&source.peers);
         }
+        self.directories
+            .follow_leader(&source.directories, source.id().node.as_str());
         self.events.follow_leader(&source.events);
     }
 

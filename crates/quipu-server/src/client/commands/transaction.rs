@@ -115,6 +115,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
     } else {
+        shard.host.site.check_modes(&queue)?;
         if writes {
             // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
             // forwarded transaction.

@@ -275,11 +275,11 @@ impl<'a> Unseen<'a> {
                 ..
             } => self.take_promise(key, Promise::BitSet(*at), RaceKind::Add),
             Change::Increment { at, by, .. } => self.check_increment(at, by),
-            Change::Clear { at, .. } => match at.field {
+            Change::Clear { at, seen } => match at.field {
                 Some(field) => self.check_field_removal(key, field),
                 None => self
                     .take_promise(key, Promise::Updated(None), RaceKind::Revive)
-                    .or_else(|| self.take_promise(key, Promise::Deleted, RaceKind::Delete)),
+                    .or_else(|| self.check_deletion(key, !seen.is_empty())),
             },
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
@@ -474,6 +474,10 @@ impl<'a> Unseen<'a> {
         };
 
         let key = self.promises.hash(at.key);
+        if let Some(number) = self.promises.find(key, Promise::Deleted, self.seen) {
+            self.promises.insert(key, Promise::DeletedCounter, number);
+        }
+
         let field = at.field.map(|field| &field[..]);
         let removal = field.map(|field| self.promises.of_member(Direction::Removed, field));
         let mut promises = removal.into_iter().chain([Promise::Deleted]);
@@ -559,6 +563,19 @@ impl<'a> Unseen<'a> {
             None => late.races_with_key(content),
         };
         is_race.then_some((RaceKind::Expiry, change.named_field()))
+    }
+
+    /// Checks the deletion of a key. Two deletions of a cached value do no harm, but two jobs that reset a counter may
+    /// both have billed it.
+    fn check_deletion(&mut self, key: KeyHash, has_sums: bool) -> Option<Found<'static>> {
+        let kind = if has_sums {
+            RaceKind::Remove
+        } else {
+            RaceKind::Delete
+        };
+        let deletion = self.take_promise(key, Promise::Deleted, kind);
+        self.take_promise(key, Promise::DeletedCounter, RaceKind::Remove)
+            .or(deletion)
     }
 
     fn check_field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {

@@ -29,6 +29,8 @@ pub(super) enum Promise {
     Created,
     /// The key existed.
     Deleted,
+    /// The key existed, and another site has incremented it meanwhile.
+    DeletedCounter,
     /// The write was conditional on the existence of the key, or of the field with this hash.
     Updated(Option<u64>),
     /// The reply was the previous string.
@@ -118,6 +120,7 @@ impl Promises {
             Promise::Swapped => (9, 0),
             Promise::Pushed => (10, 0),
             Promise::Checked(client) => (11, client),
+            Promise::DeletedCounter => (12, 0),
             Promise::Updated(field) => (15, field.unwrap_or(0)),
         };
         // Fibonacci hashing: the high bits of the product depend on all bits of the promise.

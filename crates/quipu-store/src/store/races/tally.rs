@@ -23,7 +23,7 @@ pub enum RaceKind {
     Count,
     /// Both sites added the same member, field, bit or key, and replied that it was new.
     Add,
-    /// Both sites removed the same member, field or element, and replied that it was there.
+    /// Both sites removed the same member, field, element or counter, and replied that it was there.
     Remove,
     /// Both sites replaced a string, and neither replied with the other's value.
     Swap,

@@ -144,6 +144,17 @@ fn the_deleting_site_finds_an_increment_of_the_old_value() {
 }
 
 #[test]
+fn two_resets_of_a_counter_are_not_harmless() {
+    for add in ["INCR k", "HINCRBYFLOAT k acme 1.5"] {
+        for reset in ["DEL k".to_owned(), format!("{add}; DEL k")] {
+            let sites = race(add, &reset, &reset);
+            let kinds: Vec<_> = sites.iter().flat_map(found).map(|race| race.0).collect();
+            assert!(kinds.contains(&Remove), "{add}; {reset}: {kinds:?}");
+        }
+    }
+}
+
+#[test]
 fn an_update_that_survives_a_removal_is_a_race() {
     for (before, one, other) in [
         ("SET k 1", "DEL k", "SET k 2 XX; INCR k"),

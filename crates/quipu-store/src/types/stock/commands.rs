@@ -1,29 +1,33 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::SOLD_SUFFIX;
+use super::writes::owners::Receiver;
 use super::writes::{add_stock, give_stock, linked_directory, record_sale, stock_at, take_stock};
+use crate::format::{CANCELLED_SALES, ELECTED_SHARES};
+use crate::mode::Mode;
 use crate::protocol::{
-    Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
+    Args, ErrorReply, OLDER_SITES, Output, Result, ToReply, integer, is, write_fields, write_map,
 };
 use crate::store::Store;
 use crate::store::class::HASH;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
+use crate::types::counter::ids::Digest;
 
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
 
-const NOT_ELECTED: &str = "ERR QUIPU.STOCK cannot run at an elected home, because units belong to one site: call it outside of scripts and transactions";
+/// The prefixes of the ids by which `<key>:sold` remembers that a sale is cancelled, and that its units are back.
+const CANCELLED: &[u8] = b"\0cancelled:";
+const RETURNED: &[u8] = b"\0returned:";
 
-/// `QUIPU.STOCK SHOW|ADD|TAKE|GIVE key ...`. If this site has too few units, `TAKE` replies with null, and the
+/// `QUIPU.STOCK SHOW|ADD|TAKE|RETURN|GIVE key ...`. If this site has too few units, `TAKE` replies with null, and the
 /// server then asks other sites for units.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else {
         return Err(ErrorReply::MISUSE);
     };
-    if store.draft.is_on() {
-        return Err(ErrorReply::new(NOT_ELECTED));
-    }
+    check_mode(store, args)?;
 
     let stock = stock_at(store, key)?;
     match args {
@@ -41,15 +45,7 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         }
         [action, _, count] if is(action, "add") => {
             let count = units(count)?;
-            if store.directories.own() == 0 {
-                return Err(ErrorReply::new(
-                    "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
-                ));
-            }
-
-            if stock.left().checked_add(count).is_none() {
-                return Err(ErrorReply::OVERFLOW);
-            }
+            check_addition(store, key, count)?;
             add_stock(store, key, count);
             store.raise(HASH, "hincrby", key);
             out.integer(stock_at(store, key)?.left());
@@ -58,6 +54,9 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             take(store, key, units(count)?, options)?
                 .map(|sold| stock.left() - sold)
                 .write_to(out);
+        }
+        [_, _, count, option, id] if is_return(args) && is(option, "id") => {
+            out.integer(cancel_sale(store, key, units(count)?, id)?);
         }
         [action, _, count, site] if is(action, "give") => {
             let count = units(count)?;
@@ -92,16 +91,64 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     Ok(())
 }
 
+/// Returns true for `RETURN`. It is a decision, because two sites could each put the units of one sale on sale again.
+pub(crate) fn is_return(args: Args<'_>) -> bool {
+    args.first().is_some_and(|action| is(action, "return"))
+}
+
+/// Fails if the mode of a stock forbids a call in this store.
+pub(crate) fn check_mode(store: &Store, args: Args<'_>) -> Result {
+    let [action, key, ..] = args else {
+        return Ok(());
+    };
+    let mode = store.homes.mode_of(key);
+    let name = mode.name();
+
+    if is_return(args) {
+        if mode == Mode::Local {
+            return Err(ErrorReply::needs_decisions("QUIPU.STOCK RETURN"));
+        }
+        return store.require(CANCELLED_SALES, "QUIPU.STOCK RETURN");
+    }
+    if !store.draft.is_on() {
+        return Ok(());
+    }
+
+    let error = if store.format() < ELECTED_SHARES {
+        format!("{OLDER_SITES}, whose elected home cannot use a stock in the mode {name}")
+    } else if mode != Mode::Strong && (is(action, "take") || is(action, "give")) {
+        format!(
+            "ERR the elected home has no units of a stock in the mode {name}: send this command on its own, or make \
+             the stock strong with `quipu home`"
+        )
+    } else if is(action, "give") {
+        format!(
+            "ERR only the elected home sells a stock in the mode {name}: choose decisions with `quipu home` to sell \
+             at every site"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(error.into())
+}
+
 /// Runs `TAKE`. Returns the number of units sold, which is 0 if the sale's id is already known, or `None` if this
 /// site has too few. A sale with an id is also counted in the key `<key>:sold`, which remembers the id.
 fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<Option<i64>> {
     let sold = [key, SOLD_SUFFIX].concat();
     let id = match options {
         [] => None,
-        [arg, id] if is(arg, "id") => match once::check_id(store, &sold, count, id)? {
-            (_, None) => return Ok(Some(0)),
-            (_, id) => id,
-        },
+        [arg, id] if is(arg, "id") => {
+            if new_id(store, &sold, 0, &[CANCELLED, id].concat())?.is_none() {
+                return Err(ErrorReply::new(
+                    "CANCELLED the sale with this id was cancelled: a new sale needs a new id",
+                ));
+            }
+            match new_id(store, &sold, count, id)? {
+                None => return Ok(Some(0)),
+                id => id,
+            }
+        }
         _ => return Err(ErrorReply::MISUSE),
     };
 
@@ -115,6 +162,50 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     }
     store.raise(HASH, "hincrby", key);
     Ok(Some(count))
+}
+
+/// Runs `RETURN`. Returns the number of units that are back, whichever call has returned them, or 0 for an unknown sale.
+///
+/// The id of an unknown sale is cancelled too, because its `TAKE` may still be on its way. If another site has made
+/// the sale meanwhile, a later call returns the units.
+fn cancel_sale(store: &mut Store, key: &[u8], count: i64, id: &[u8]) -> Result<i64> {
+    let sold = [key, SOLD_SUFFIX].concat();
+    let is_sold = new_id(store, &sold, count, id)?.is_none();
+    let cancellation = new_id(store, &sold, 0, &[CANCELLED, id].concat())?;
+    let Some(refund) = new_id(store, &sold, -count, &[RETURNED, id].concat())? else {
+        return Ok(count);
+    };
+    check_addition(store, key, count)?;
+
+    store.refresh(&sold);
+    if let Some(cancellation) = cancellation {
+        count_once(store, &sold, cancellation, 0);
+    }
+    if !is_sold {
+        return Ok(0);
+    }
+
+    count_once(store, &sold, refund, -count);
+    add_stock(store, key, count);
+    store.directories.record_trade();
+    store.raise(HASH, "hincrby", key);
+    Ok(count)
+}
+
+/// Returns the digest of an id, or `None` if the counter `sold` has counted it.
+fn new_id(store: &Store, sold: &[u8], by: i64, id: &[u8]) -> Result<Option<Digest>> {
+    once::check_id(store, sold, by, id).map(|(_, digest)| digest)
+}
+
+/// Fails unless this store can add units to a stock.
+fn check_addition(store: &Store, key: &[u8], count: i64) -> Result {
+    if Receiver::of(store, key).directory == 0 {
+        return Err(ErrorReply::new(
+            "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
+        ));
+    }
+    let total = stock_at(store, key)?.left().checked_add(count);
+    total.map(drop).ok_or(ErrorReply::OVERFLOW)
 }
 
 /// Parses a number of units, which must be positive.

@@ -21,7 +21,10 @@
 //! An operator can *reclaim* the share of a lost directory. If that directory returns with further sales, its share is
 //! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.
 //!
-//! `writes.rs` reads, sells and moves units, `writes/recovery.rs` finds and reclaims them, and `commands.rs` has `QUIPU.STOCK`.
+//! The elected home has a share too. It holds the units of the strong stocks, which sell nowhere else.
+//!
+//! `writes.rs` reads, sells and moves units. `writes/owners.rs` finds the owner of a share, and `writes/recovery.rs` moves
+//! the units that their owner cannot sell. `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;
 pub(crate) mod writes;
@@ -38,11 +41,17 @@ pub const SOLD_SUFFIX: &[u8] = b":sold";
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
 
-/// The directory id of *parked* units. A site without a disk leaves them to the next start under its name.
-const PARKED: u64 = u64::MAX;
-
-/// A directory id that no site has.
-const ABANDONED: u64 = u64::MAX - 1;
+/// A site's knowledge of the shared log that it uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogIdentity {
+    /// The site uses none.
+    #[default]
+    Absent,
+    /// The site has not read the first message.
+    Unknown,
+    /// The first message has this checksum.
+    Known(u32),
+}
 
 /// The ids of the data directories that own shares: this site's, and those of the other sites.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +64,7 @@ pub struct Directories {
     has_traded: bool,
     /// True while the store has all sales that are in the shared log, so that it may sell parked units.
     is_caught_up: bool,
+    log: LogIdentity,
     /// The number of changes that can have given a share another owner.
     revision: u64,
 }
@@ -64,7 +74,7 @@ pub struct Directories {
 pub struct Stock {
     /// The units that this site can sell.
     pub here: i64,
-    /// The shares of the other members.
+    /// The shares of the other members, and that of the elected home if it has units.
     pub others: BTreeMap<String, i64>,
     /// Unsellable units: those of copied directories and forgotten sites, and those added to a removed stock.
     pub lost: i64,
@@ -198,6 +208,29 @@ impl Directories {
         self.is_caught_up
     }
 
+    /// Sets the identity of the shared log, on which the validity of parked units depends.
+    pub fn set_log(&mut self, log: LogIdentity) {
+        self.revision += u64::from(log != self.log);
+        self.log = log;
+    }
+
+    /// Returns the value from [`Self::set_log`].
+    pub const fn log(&self) -> LogIdentity {
+        self.log
+    }
+
+    /// Makes these the directories of a draft. It owns none, and its leader is one of the other sites.
+    pub(crate) fn follow_leader(&mut self, source: &Self, leader: &str) {
+        if self.revision != source.revision || self.others.is_empty() {
+            *self = Self {
+                own: Vec::new(),
+                has_traded: false,
+                ..source.clone()
+            };
+            self.others.insert(leader.to_owned(), source.own());
+        }
+    }
+
     /// Returns a number that grows whenever a share may have got another owner.
     pub const fn revision(&self) -> u64 {
         self.revision
@@ -216,7 +249,7 @@ impl Directories {
 
     /// Returns the directory id of another site. Returns `None` for an unknown site, and for a site whose
     /// release reports no directory id (0).
-    fn directory_id_of(&self, site: &str) -> Option<u64> {
+    pub(crate) fn directory_id_of(&self, site: &str) -> Option<u64> {
         self.others
             .get(site)
             .copied()
@@ -234,7 +267,7 @@ impl Directories {
         match owner {
             Some((owner, _)) => Some(owner),
             // The site now runs with another directory.
-            None if directory != PARKED && self.others.contains_key(site) => None,
+            None if self.others.contains_key(site) => None,
             None => Some(site),
         }
     }

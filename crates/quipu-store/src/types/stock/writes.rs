@@ -4,22 +4,26 @@
 //! shares cannot be sold. *Legacy* shares have no generation. If two sites have made the same sale, one of them gets
 //! its units back as a *refund*.
 
+pub(crate) mod owners;
 pub(crate) mod recovery;
 
 use serde_bytes::Bytes;
 
 use super::{
-    DIGITS, PARKED, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
+    DIGITS, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
 };
 use crate::causal::{Dot, interval};
 use crate::format::{GENERATIONS, REFUNDS, STOCK_RECOVERY};
 use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
+use crate::store::parking::is_parking;
 use crate::store::{Store, races};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::hash::commands::{increment_field, pairs};
+use crate::types::raft_group::ELECTED;
 use crate::types::{Change, Fields, Target};
+use owners::{Receiver, is_own, owner_of};
 
 /// The longest time that a site waits for its clock to reach the start of a generation, in milliseconds. A start
 /// further in the future must come from a wrong clock, and is ignored.
@@ -36,10 +40,10 @@ pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     };
 
     for share in &fields.valid {
-        let owner = store.directories.owner_of(&share.site, share.directory);
-        let sum = match owner.and_then(|owner| stock.others.get_mut(owner)) {
+        let sum = match owner_of(store, share).as_deref() {
             _ if is_own(store, share) => &mut stock.here,
-            Some(others) => others,
+            Some(ELECTED) if share.count > 0 => stock.others.entry(ELECTED.into()).or_default(),
+            Some(owner) => stock.others.get_mut(owner).unwrap_or(&mut stock.lost),
             None => &mut stock.lost,
         };
         *sum = sum.saturating_add(share.count.max(0));
@@ -59,7 +63,7 @@ pub fn stock_of(store: &Store, name: &[u8]) -> Stock {
     stock_at(store, name).unwrap_or_default()
 }
 
-/// Adds units to this site's share. Begins a generation if the stock needs one.
+/// Adds units to the share of the [`Receiver`]. Begins a generation if the stock needs one.
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.open_for_write(name);
     let StockFields {
@@ -81,11 +85,8 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         None => begin_generation(store, name),
     };
 
-    let field = share_field_name(
-        store.id().node.as_str(),
-        store.directories.own(),
-        &generation,
-    );
+    let Receiver { site, directory } = Receiver::of(store, name);
+    let field = share_field_name(&site, directory, &generation);
     // Unless it is a debt, a negative share comes from sales that were concurrent with a removal of the stock.
     let missing = valid
         .iter()
@@ -279,16 +280,10 @@ pub(super) fn sellable_shares(store: &Store, mut shares: Vec<StockShare>) -> Vec
     shares.retain(|share| {
         share.count > 0
             && is_own(store, share)
-            && (share.directory != PARKED || store.directories.is_caught_up())
+            && (!is_parking(share.directory) || store.directories.is_caught_up())
             && has_reached(store, &share.generation)
     });
     shares
-}
-
-/// Returns true if a share belongs to this site's directory, or is parked under its name.
-pub(super) fn is_own(store: &Store, share: &StockShare) -> bool {
-    store.directories.is_own(share.directory)
-        || share.directory == PARKED && share.site == store.id().node.as_str()
 }
 
 /// Reads the fields of a stock. Without the key there are none.

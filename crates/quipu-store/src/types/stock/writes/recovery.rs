@@ -3,16 +3,19 @@
 //! Every move is a transfer within one stock, so the sum of its shares stays exact even if two sites make it. A share
 //! is then overdrawn, and its *debt* is deducted from the others.
 
+use super::owners::{Receiver, is_own, owner_of};
 use super::{
-    add_stock, change_share, is_own, other_sites, read_stock_fields, repay_debts, sellable_shares,
-    stock_of,
+    add_stock, change_share, other_sites, read_stock_fields, repay_debts, sellable_shares, stock_of,
 };
 use crate::causal::Dot;
 use crate::format::STOCK_RECOVERY;
 use crate::store::Store;
 use crate::store::class::HASH;
+use crate::store::elected_share::{heir_of, is_sold_by_elected_home};
+use crate::store::parking::{parking_directory, record_parking};
 use crate::types::Fields;
-use crate::types::stock::{ABANDONED, PARKED, Stock, StockShare, generation_start, parse_share};
+use crate::types::raft_group::ELECTED;
+use crate::types::stock::{Stock, StockShare, generation_start, parse_share};
 
 /// The most cells of the key table, and the most stocks, that one call of [`scan_stocks`] reads.
 const CELLS_PER_SCAN: u32 = 10_000;
@@ -55,10 +58,12 @@ pub fn reclaim_stock(store: &mut Store, name: &[u8], in_use: &[u64], discards: b
     let of_removed = fields.removed_units();
     let mut lost = fields.valid;
     lost.retain(|share| {
-        let owner = store.directories.owner_of(&share.site, share.directory);
-        let has_owner = other_sites(store).any(|site| owner == Some(&site))
+        let is_present =
+            |owner: &str| owner == ELECTED || other_sites(store).any(|site| site == owner);
+        let directory = heir_of(store, share.directory).map_or(share.directory, |(_, heir)| heir);
+        let has_owner = owner_of(store, share).as_deref().is_some_and(is_present)
             || is_own(store, share)
-            || in_use.contains(&share.directory);
+            || in_use.contains(&directory);
         share.count > 0 && !has_owner
     });
 
@@ -72,7 +77,7 @@ pub fn reclaim_stock(store: &mut Store, name: &[u8], in_use: &[u64], discards: b
         if discards {
             change_share(store, name, &share, -share.count);
         } else {
-            move_share(store, name, share, store.directories.own());
+            move_share(store, name, share, &Receiver::of(store, name));
         }
     }
     if of_removed > 0 {
@@ -88,57 +93,52 @@ pub fn reclaim_stock(store: &mut Store, name: &[u8], in_use: &[u64], discards: b
     units
 }
 
-/// Repays a stock's debts from this site's units, and collects the rest under the id by which the other sites know its
-/// directory. They would count the shares of its earlier ids as lost.
+/// Repays a stock's debts from this store's units, and collects the rest in the share that sells them. That is the
+/// elected home's for a strong stock. Otherwise it has the id by which the other sites know this site's directory.
 pub fn settle_stock(store: &mut Store, name: &[u8]) {
-    collect_units(store, name, store.directories.own());
+    collect_units(store, name, &Receiver::of(store, name));
+}
+
+/// Returns true if the elected home has units of a stock that it no longer sells. Its draft must then
+/// [settle](settle_stock) the stock.
+pub fn is_stranded_at_elected_home(store: &Store, name: &[u8], stock: &Stock) -> bool {
+    stock.others.contains_key(ELECTED) && !is_sold_by_elected_home(store, name)
 }
 
 /// Leaves this site's units to its next start, which may have another directory. Returns false if the cluster's format
 /// is too old.
 pub fn park_stock(store: &mut Store, name: &[u8]) -> bool {
-    collect_units(store, name, PARKED)
+    let parking = Receiver {
+        site: store.id().node.to_string(),
+        directory: parking_directory(store),
+    };
+    record_parking(store) && collect_units(store, name, &parking)
 }
 
-/// Makes all parked units lost. A copy that leaves its cluster cannot learn whether they have been sold.
-pub fn abandon_parked_stocks(store: &mut Store) {
-    let mut cursor = Some(0);
-    while let Some(scan) = cursor.map(|cursor| scan_stocks(store, cursor)) {
-        for (name, _) in scan.stocks {
-            for share in read_stock_fields(store, &name).unwrap_or_default().valid {
-                if share.directory == PARKED && share.count > 0 {
-                    move_share(store, &name, share, ABANDONED);
-                }
-            }
-        }
-        cursor = scan.next;
-    }
-}
-
-/// Repays debts, and moves the units that this site can sell to a directory id. Returns false if that is impossible.
-fn collect_units(store: &mut Store, name: &[u8], directory: u64) -> bool {
-    if store.format() < STOCK_RECOVERY || directory == 0 {
+/// Repays debts, and moves the units that this store can sell to one share. Returns false if that is impossible.
+fn collect_units(store: &mut Store, name: &[u8], to: &Receiver) -> bool {
+    if store.format() < STOCK_RECOVERY || to.directory == 0 {
         return false;
     }
 
     repay_debts(store, name);
     let fields = read_stock_fields(store, name).unwrap_or_default();
     for share in sellable_shares(store, fields.valid) {
-        if share.directory != directory || share.site != store.id().node.as_str() {
-            move_share(store, name, share, directory);
+        if share.directory != to.directory || share.site != to.site {
+            move_share(store, name, share, to);
         }
     }
     true
 }
 
-/// Moves all units of a share to a directory id under this site's name.
-fn move_share(store: &mut Store, name: &[u8], from: StockShare, directory: u64) {
+/// Moves all units of a share to another one of its generation.
+fn move_share(store: &mut Store, name: &[u8], from: StockShare, to: &Receiver) {
     store.refresh(name);
     change_share(store, name, &from, -from.count);
 
     let to = StockShare {
-        site: store.id().node.to_string(),
-        directory,
+        site: to.site.clone(),
+        directory: to.directory,
         ..from
     };
     change_share(store, name, &to, to.count);

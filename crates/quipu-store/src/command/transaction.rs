@@ -1,0 +1,83 @@
+//! The properties of a transaction that follow from the specifications of its commands.
+
+use std::collections::BTreeMap;
+
+use super::flag;
+use super::key_spec::{DELETE, EXPOSES, INSPECTS};
+use super::spec::{CommandGroup, CommandSpec};
+use crate::protocol::ErrorReply;
+use crate::store::Store;
+
+/// The keys that a transaction reads, and then removes content from.
+///
+/// Two sites that ran such a transaction would both get the content, so it is a decision, like a pop. A read after the
+/// removal, as in `SREM` and `SCARD`, returns nothing of what was removed. It counts only if it has the flag
+/// [`SELECTS`](flag::SELECTS).
+#[derive(Default)]
+pub struct PoppedKeys<'a> {
+    uses: BTreeMap<&'a [u8], KeyUse>,
+    /// The keys that were read since the latest flush.
+    unflushed: Vec<&'a [u8]>,
+}
+
+#[derive(Default)]
+struct KeyUse {
+    is_read: bool,
+    is_popped: bool,
+    /// The group of the latest command that has removed content.
+    removed_by: Option<CommandGroup>,
+}
+
+impl<'a> PoppedKeys<'a> {
+    /// Adds the next call of the transaction. `args` exclude the name, and `now` is the store's time.
+    pub fn add(&mut self, command: &CommandSpec, args: &[&'a [u8]], now: u64) {
+        // Such a key names the transaction, and no reply has its content.
+        if command.begins_batch(args) {
+            return;
+        }
+
+        let removes = command.removes.is_some_and(|test| test(now, args));
+        if removes && command.key_specs().next().is_none() {
+            for key in self.unflushed.drain(..) {
+                self.uses.entry(key).or_default().is_popped = true;
+            }
+        }
+
+        for (at, access) in command.accesses(args) {
+            let key = self.uses.entry(args[at]).or_default();
+            if removes || access & DELETE != 0 {
+                key.is_popped |= key.is_read;
+                key.removed_by = Some(command.group);
+            }
+            if access & (EXPOSES | INSPECTS) != 0 {
+                key.is_read = true;
+                self.unflushed.push(args[at]);
+            }
+            key.is_popped |= command.has(flag::SELECTS) && key.removed_by == Some(command.group);
+        }
+    }
+
+    /// Returns the popped keys, whatever their databases.
+    pub fn into_keys(self) -> impl Iterator<Item = &'a [u8]> {
+        let uses = self.uses.into_iter();
+        uses.filter_map(|(key, used)| used.is_popped.then_some(key))
+    }
+}
+
+impl CommandSpec {
+    /// Returns true if some calls remove a key, or parts of it.
+    pub fn may_remove(&self) -> bool {
+        self.removes.is_some() || self.key_specs().any(|keys| keys.access & DELETE != 0)
+    }
+
+    /// Checks that the consistency modes allow a call in this store. `args` exclude the name. A transaction checks all
+    /// its calls before it runs the first, because it cannot roll back.
+    ///
+    /// # Errors
+    /// The reply, which names the mode.
+    pub fn check_mode(&self, store: &Store, args: &[impl AsRef<[u8]>]) -> Result<(), ErrorReply> {
+        self.restriction.map_or(Ok(()), |check| {
+            check(store, &args.iter().map(AsRef::as_ref).collect::<Vec<_>>())
+        })
+    }
+}
