@@ -223,7 +223,7 @@ impl Cluster {
                 self.reply_with_result(at, receive);
             }
             Outcome::Unknown if self.sells_at_home() => {
-                self.escrow.counts[buyer.key].unknown += buyer.count
+                self.escrow.counts[buyer.key].unknown += buyer.count;
             }
             // A snapshot from another site has replaced this site's store.
             Outcome::Refused(_) | Outcome::Unknown => {}
@@ -274,6 +274,7 @@ impl Cluster {
                 }
             }
             Reply::Error(error) if error.starts_with("UNREACHABLE") => {}
+            Reply::Error(error) if error.starts_with("TRYAGAIN") && self.sells_at_home() => {}
             other => self.fail(format!("s{at} replies to a buyer with {other:?}")),
         }
 

@@ -175,7 +175,9 @@ impl Homes {
 
         let can_decide = self.readiness.can_decide(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
-        let runs_here = is_home && (can_decide || task.blocks_locally()) && !replica.is_loading();
+        let is_strong_sale = task.units().is_some() && home_of(&task, store, replica).is_some();
+        let is_local = task.blocks_locally() && !is_strong_sale;
+        let runs_here = is_home && (can_decide || is_local) && !replica.is_loading();
         if runs_here {
             let reply = self.executor.run(
                 &task,
@@ -394,6 +396,7 @@ impl Homes {
     /// the next round for the others. Commits the refusals as results.
     pub(crate) fn advance_escrow_rounds(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         for stock in self.escrow.stocks() {
+            self.follow_moves(cx);
             let buyers = self.blocked.buyers(&stock);
             if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.monotonic);
@@ -486,6 +489,11 @@ impl Homes {
 
     /// Runs a task, and returns its encoded reply. Its keyspace events also go to the site of its client.
     fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
+        let is_elected_sale = cx.source.is_some() && task.units().is_some();
+        if is_elected_sale && home_of(task, cx.store, cx.replica).is_none() {
+            return error("TRYAGAIN the mode of the stock has just changed, and nothing was sold");
+        }
+
         let site = to.incarnation.node;
         let client = (site != cx.name()).then_some(site);
         cx.store.events.set_client(client);
