@@ -2,12 +2,15 @@
 //!
 //! A number is an integer count of *units* of 10^-17. Most numbers are whole, and are stored as they are.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
 use num_bigint::{BigInt, BigUint};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
+
+use crate::varint::{take, unzigzag, write, zigzag};
 
 /// Number of decimal places.
 const PLACES: u32 = 17;
@@ -18,8 +21,17 @@ const ONE: i128 = 10_i128.pow(PLACES);
 /// text.
 const MILLIONTH: i128 = ONE / 1_000_000;
 
-/// The multiplicative inverse of 5^17 modulo 2^64.
-const INVERSE: u64 = inverse(5_u64.pow(PLACES));
+/// The scale of integers.
+const WHOLE: Scale = Scale::new(0);
+
+/// The scales of the fractions that have a [short](Number::pack_short) encoding.
+const SHORT_SCALES: [Scale; 3] = [Scale::new(3), Scale::new(6), Scale::new(9)];
+
+/// The number of low bits that hold the tag of a short fraction.
+const TAG_BITS: u32 = 3;
+
+/// The tag of a number that follows in its [general](Number::pack) encoding.
+const GENERAL_TAG: u64 = (1 << TAG_BITS) - 1;
 
 /// The first format with numbers of any size.
 const WIDE: u8 = 5;
@@ -106,7 +118,7 @@ impl Number {
 
     /// Creates a number from its units of 10^-17.
     fn from_units(units: i128) -> Self {
-        if let Some(integer) = integer_of(units) {
+        if let Some(integer) = WHOLE.count(units) {
             return integer.into();
         }
 
@@ -266,6 +278,52 @@ impl Number {
         number
     }
 
+    /// Appends an encoding in which most integers and prices are one short varint. It is used only in memory.
+    ///
+    /// An even varint holds an integer. An odd one holds a multiple of one of the [`SHORT_SCALES`], with its index.
+    pub(crate) fn pack_short(&self, bytes: &mut Vec<u8>) {
+        let tagged = |count: i64, tag_bits: u32, tag: u64| {
+            let count = zigzag(count);
+            (count.leading_zeros() >= tag_bits).then_some(count << tag_bits | tag)
+        };
+        let short = match self.as_integer() {
+            Some(integer) => tagged(integer, 1, 0),
+            None => self.small().and_then(|units| {
+                let mut scales = SHORT_SCALES.iter().zip(0..);
+                scales
+                    .find_map(|(scale, index)| tagged(scale.count(units)?, TAG_BITS, 2 * index + 1))
+            }),
+        };
+
+        write(bytes, short.unwrap_or(GENERAL_TAG));
+        if short.is_none() {
+            self.pack(bytes);
+        }
+    }
+
+    /// Decodes the result of [`Self::pack_short`], and advances past it.
+    #[inline]
+    pub(crate) fn unpack_short(bytes: &mut &[u8]) -> Self {
+        let short = take(bytes);
+        if short.is_multiple_of(2) {
+            return unzigzag(short >> 1).into();
+        }
+        match SHORT_SCALES.get((short & GENERAL_TAG) as usize / 2) {
+            Some(scale) => {
+                Self::from_units(i128::from(unzigzag(short >> TAG_BITS)) * i128::from(scale.units))
+            }
+            None => Self::unpack(bytes),
+        }
+    }
+
+    /// Advances past the result of [`Self::pack_short`].
+    #[inline]
+    pub(crate) fn skip_short(bytes: &mut &[u8]) {
+        if take(bytes) == GENERAL_TAG {
+            Self::unpack(bytes);
+        }
+    }
+
     /// Returns the units, if they are stored inline.
     fn small(&self) -> Option<i128> {
         let small = match &self.0 {
@@ -295,24 +353,45 @@ impl Number {
     }
 }
 
-/// Returns a number of units as an integer of 64 bits, if it is one.
-fn integer_of(units: i128) -> Option<i64> {
-    // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "only the lowest bits are needed"
-    )]
-    let low = (units >> PLACES).cast_unsigned() as u64;
-    let quotient = low.wrapping_mul(INVERSE).cast_signed();
-    (i128::from(quotient) * ONE == units).then_some(quotient)
+/// A power of ten, such as a thousandth, whose multiples are recognized without a division.
+struct Scale {
+    /// The power in units, which is `10^zeros`.
+    units: i64,
+    zeros: u32,
+    /// The multiplicative inverse of `5^zeros` modulo 2^64.
+    inverse: u64,
+}
+
+impl Scale {
+    /// Returns the scale of the numbers with this many decimal places.
+    const fn new(places: u32) -> Self {
+        let zeros = PLACES - places;
+        Self {
+            units: 10_i64.pow(zeros),
+            zeros,
+            inverse: inverse(5_u64.pow(zeros)),
+        }
+    }
+
+    /// Divides a number of units by the power, if the quotient is an integer of 64 bits.
+    #[inline]
+    fn count(&self, units: i128) -> Option<i64> {
+        // An exact quotient follows from the lowest bits, because 10^n is 2^n times an odd number.
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "only the lowest bits are needed"
+        )]
+        let low = (units >> self.zeros).cast_unsigned() as u64;
+        let quotient = low.wrapping_mul(self.inverse).cast_signed();
+        (i128::from(quotient) * i128::from(self.units) == units).then_some(quotient)
+    }
 }
 
 /// Returns a number of units in millionths, if a double holds that exactly.
 #[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
 fn millionths(units: i128) -> Option<f64> {
-    let count = i64::try_from(units / MILLIONTH).ok()?;
-    (i128::from(count) * MILLIONTH == units && count.unsigned_abs() < 1 << 53)
-        .then_some(count as f64)
+    let count = const { Scale::new(6) }.count(units)?;
+    (count.unsigned_abs() < 1 << 53).then_some(count as f64)
 }
 
 /// Splits a number into its integer and fractional digits, and the exponent, which follows one of `markers`.
@@ -459,17 +538,29 @@ impl Ord for Number {
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const ZEROS: &str = "00000000000000000";
+
+        let mut buffer = itoa::Buffer::new();
+        if let Some(integer) = self.as_integer() {
+            return f.write_str(buffer.format(integer));
+        }
         let digits = match self.units() {
-            Some(units) if units % ONE == 0 => return write!(f, "{}", units / ONE),
-            Some(units) => format!("{:018}", units.unsigned_abs()),
-            None => self.to_big().magnitude().to_string(),
+            Some(units) => Cow::Borrowed(buffer.format(units.unsigned_abs())),
+            None => Cow::Owned(self.to_big().magnitude().to_string()),
         };
 
-        let (whole, fraction) = digits.split_at(digits.len() - PLACES as usize);
-        let sign = if *self < Self::ZERO { "-" } else { "" };
-        let fraction = fraction.trim_end_matches('0');
-        let point = if fraction.is_empty() { "" } else { "." };
-        write!(f, "{sign}{whole}{point}{fraction}")
+        let (whole, places) = digits.split_at(digits.len().saturating_sub(ZEROS.len()));
+        let fraction = places.trim_end_matches('0');
+        if *self < Self::ZERO {
+            f.write_str("-")?;
+        }
+        f.write_str(if whole.is_empty() { "0" } else { whole })?;
+        if fraction.is_empty() {
+            return Ok(());
+        }
+        [".", &ZEROS[places.len()..], fraction]
+            .into_iter()
+            .try_for_each(|part| f.write_str(part))
     }
 }
 

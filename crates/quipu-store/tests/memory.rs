@@ -7,7 +7,7 @@ use std::time::Instant;
 use cap::Cap;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{
-    CommandSpec, Cursor, Database, ELECTED, FORMAT, Replies, Reply, Store, draft, execute,
+    CommandSpec, Cursor, Database, ELECTED, FORMAT, Receipt, Replies, Reply, Store, draft, execute,
 };
 
 #[global_allocator]
@@ -154,6 +154,8 @@ fn memory_usage_adds_up_to_the_allocated_memory() {
         ("SADD KEY member-#", &[3, 100, 3000]),
         ("SADD KEY a-member-with-a-long-name-#", &[100]),
         ("ZADD KEY # member-#", &[3, 100, 3000]),
+        ("ZINCRBY KEY 0.5 member-#", &[3, 100, 3000]),
+        ("HINCRBY KEY 170000000#000 1", &[10, 60]),
         ("RPUSH KEY element-#", &[3, 100, 3000]),
         ("XADD KEY * field value-#", &[3, 100, 3000]),
         (
@@ -268,6 +270,108 @@ fn shrinking_frees_the_buffers_of_a_large_frame_and_keeps_the_open_frame() {
         frames.map(|frame| frame.bytes.len()).sum::<usize>()
     });
     assert_eq!(shrunk, plain);
+}
+
+/// Three sites that all write the same keys.
+struct ThreeSites {
+    stores: [Store; 3],
+    now: u64,
+    starts: u64,
+}
+
+impl ThreeSites {
+    fn new() -> Self {
+        let stores = ["paris", "tokyo", "oslo"]
+            .map(|name| Store::new(ReplicaId::new(NodeName::new(name), 1), 7));
+        Self {
+            stores,
+            now: 1_700_000_040_000,
+            starts: 1,
+        }
+    }
+
+    /// Lets a minute pass, in which each site runs a command `count` times. `#` is the number of the run, and the
+    /// order is random.
+    fn write(&mut self, command: &str, count: usize) {
+        self.now += 60_000;
+        for store in &mut self.stores {
+            store.upgrade_format(FORMAT);
+            store.expect_others(true);
+            store.set_time(self.now);
+        }
+
+        let mut rng = fastrand::Rng::with_seed(self.now);
+        let mut numbers: Vec<_> = (0..count).collect();
+        for _ in 0..self.stores.len() {
+            let [writer, others @ ..] = &mut self.stores;
+            rng.shuffle(&mut numbers);
+            for number in &numbers {
+                let line = command.replace('#', &number.to_string());
+                let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+                execute(writer, Database::STORED, &args, &mut Replies::default());
+            }
+            for frame in writer.take_frames() {
+                for other in &mut *others {
+                    assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
+                }
+            }
+            self.stores.rotate_left(1);
+        }
+    }
+
+    /// Starts each site again from its snapshot, and lets it fold its earlier sums.
+    fn restart(&mut self) {
+        self.starts += 1;
+        for store in &mut self.stores {
+            let id = ReplicaId::new(store.id().node, self.starts);
+            let mut new = Store::restore(id, 7, &store.snapshot_head()).expect("a valid head");
+            let (chunk, _) = store.snapshot_chunk(Cursor::default(), usize::MAX);
+            new.add_chunk(&chunk).expect("a valid chunk");
+            new.fold_previous_incarnations(&new.version());
+            *store = new;
+        }
+    }
+
+    /// Returns the memory of one site's keys, without the buffers and the history of its store.
+    fn into_size(self) -> usize {
+        let [mut store, ..] = self.stores;
+        let mut empty = Store::new(store.id(), 7);
+        store.shrink_buffers();
+        std::mem::swap(&mut store.keys, &mut empty.keys);
+
+        let keys = empty.keys;
+        let before = ALLOCATOR.allocated() - keys.spare_memory();
+        drop(keys);
+        before - ALLOCATOR.allocated()
+    }
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn the_sums_of_three_sites_stay_small_across_restarts() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    for (command, count, minutes, max) in [
+        ("ZINCRBY top 1 video-#", 2000, 5, 110),
+        ("ZINCRBY top 0.25 video-#", 2000, 5, 110),
+        ("INCRBYFLOAT usage-# 0.137", 2000, 5, 120),
+        ("HINCRBYFLOAT usage user-# 0.137", 2000, 5, 120),
+        ("QUIPU.WINDOW ADD hour-# 1", 50, 70, 600),
+        ("QUIPU.WINDOW ADD half-# 1 LAST 1800", 50, 40, 600),
+    ] {
+        for restarts in [0, 4] {
+            let mut sites = ThreeSites::new();
+            for minute in 1..=minutes {
+                sites.write(command, count);
+                if minute % (minutes / 5) == 0 && sites.starts <= restarts {
+                    sites.restart();
+                }
+            }
+
+            let size = sites.into_size() / count;
+            println!("{command}, {restarts} restarts: {size} bytes");
+            assert!(size <= max, "{command}, {restarts} restarts: {size} bytes");
+        }
+    }
 }
 
 /// Returns the average memory of 30,000 elements that `command` adds one by one, three in a millisecond. The number

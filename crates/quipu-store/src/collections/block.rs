@@ -107,16 +107,16 @@ impl<V> Default for Block<V> {
 impl<V: Packed> Block<V> {
     /// Creates a block of `count` entries. Returns `None` if they are too many or too large, if a value has no
     /// encoding, or if a name occurs twice, as it can in a corrupt snapshot.
-    pub(crate) fn of<'a>(
+    pub(crate) fn of(
         count: usize,
-        entries: impl Iterator<Item = (&'a [u8], impl Borrow<V>)>,
+        entries: impl Iterator<Item = (impl AsRef<[u8]> + PartialEq, impl Borrow<V>)>,
     ) -> Option<Self> {
         if count > MAX_PACKED_ENTRIES {
             return None;
         }
 
         let mut bytes = Vec::with_capacity(count * SCRATCH_CAPACITY / 2);
-        let mut names = SmallVec::<[&[u8]; MAX_PACKED_ENTRIES]>::new();
+        let mut names = SmallVec::<[_; MAX_PACKED_ENTRIES]>::new();
         let mut origin = None;
         for (name, value) in entries.filter(|(_, value)| !value.borrow().is_vacant()) {
             let value = value.borrow();
@@ -128,7 +128,7 @@ impl<V: Packed> Block<V> {
                 bytes[0] |= FLAG;
             }
 
-            write_entry(&mut bytes, name, |bytes| value.pack(origin, bytes))?;
+            write_entry(&mut bytes, name.as_ref(), |bytes| value.pack(origin, bytes))?;
             if bytes.len() > MAX_PACKED_BYTES || names.contains(&name) {
                 return None;
             }

@@ -4,7 +4,7 @@
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `buckets.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `sparse.rs`: values for some cells of a table. `timeline.rs`: cells in the order of a time.
 //! - `memory.rs`: estimates for `MEMORY USAGE`. `cache.rs`: prefetching into the CPU cache.
-//! - `block.rs`: a small hash, set or sorted set in one allocation.
+//! - `block.rs`: a small hash, set or sorted set in one allocation. `grid.rs`: integers in bit-packed columns.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding. `chunk_list.rs`: a long one.
 //! - `chunk_bytes.rs`: the memory of a chunk, which is shared if it has a very long element.
 //! - `order.rs`: the order of a large sorted set. `copy_on_write.rs`: the pieces that clones share.
@@ -20,6 +20,7 @@ mod chunk_list;
 mod container;
 mod copy_on_write;
 mod either;
+pub(crate) mod grid;
 mod index;
 pub(crate) mod lazy_free;
 pub(crate) mod memory;
@@ -44,5 +45,5 @@ pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
 pub(crate) use slab::{LARGE_BLOCK, Slab};
 pub(crate) use sparse::SparseArray;
-pub(crate) use table::{EntryTable, Table, TableEntry};
+pub(crate) use table::{CollectionTable, EntryTable, Table, TableEntry};
 pub(crate) use timeline::Timeline;

@@ -29,7 +29,10 @@ const TRIES: usize = 4;
 const SMALL_BLOCK: usize = 512;
 
 /// A map from byte strings (*names*) to values. Each entry has a cell number that never changes.
-pub(crate) type Table<V> = EntryTable<(Name, V), SMALL_BLOCK>;
+pub(crate) type Table<V> = CollectionTable<(Name, V)>;
+
+/// The table of a collection, with any type of entries.
+pub(crate) type CollectionTable<E> = EntryTable<E, SMALL_BLOCK>;
 
 /// An entry of a table: a name and a value. Most are pairs. An enum can be smaller, because its tag and the name
 /// share one padding.

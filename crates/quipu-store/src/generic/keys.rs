@@ -199,9 +199,11 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     };
     let expiry = content.expiry();
     let part = match content.view {
-        View::Counter(_) | View::CounterWithIds(_) | View::WrittenCounter(_) | View::String(_) => {
-            None
-        }
+        View::Counter(_)
+        | View::CounterWithIds(_)
+        | View::WrittenCounter(_)
+        | View::PackedCounter(_)
+        | View::String(_) => None,
         View::Hash(fields) => Some(fields.clone().into_any()),
         View::Set(members) => Some(members.clone().into_any()),
         View::SortedSet(scores) => Some(scores.clone().into_any()),

@@ -3,7 +3,7 @@
 //! Each has the result of `Object::apply`, which takes several times as long. A fast path returns `None` and changes
 //! nothing if the change needs that general path, as most concurrent changes do.
 
-use super::content::View;
+use super::content::{Content, View};
 use super::entry::KeyEntry;
 use super::{Keyspace, NEVER};
 use crate::causal::{Author, History};
@@ -12,7 +12,7 @@ use crate::database::namespace_of;
 use crate::frame::Increment;
 use crate::types::expiries::{Expiry, RANKED, SingleExpiry};
 use crate::types::string::is_seen;
-use crate::types::{AnyChange, ApplyContext, Change, Part, PlainString};
+use crate::types::{AnyChange, ApplyContext, Change, Fields, Part, PlainString};
 
 /// Returns true if an expiry is later than all known writes. An expiry hides only the values that were written before
 /// it, so a key could otherwise have both hidden and visible values, which needs an object.
@@ -66,16 +66,19 @@ impl Keyspace {
             return None;
         }
 
-        match as_increment(change) {
-            Some(increment) => self.set_sum(cell, &increment, author.dot)?,
-            None if let Change::Part {
+        match change {
+            Change::Increment { at, total, by } if at.field.is_none() => match self
+                .table
+                .at_mut(cell)?
+            {
+                KeyEntry::PackedCounter(_, counter) => counter.increment(author.dot, total, by)?,
+                _ => self.set_sum(cell, &as_increment(change)?, author.dot)?,
+            },
+            Change::Part {
                 change: AnyChange::Ids(change),
                 ..
-            } = change =>
-            {
-                self.count_with_id(cell, change, author.dot)?;
-            }
-            None => self.change_collection(cell, change, author, history)?,
+            } => self.count_with_id(cell, change, author.dot)?,
+            _ => self.change_collection(cell, change, author, history)?,
         }
         if expiry.is_some_and(|expiry| expiry != NEVER) {
             self.record_write_with_expiry(cell, author, history);
@@ -163,6 +166,22 @@ impl Keyspace {
             self.side
                 .expiries
                 .set(cell, expiry.expect("NEVER is no mark"));
+        }
+    }
+
+    /// Turns the table of a window into a series again, once a change has removed enough of its buckets.
+    #[inline]
+    pub(super) fn shrink_window(&mut self, cell: u32, change: &Change<'_>) {
+        if let Change::Clear { at, .. } = change
+            && let Some(field) = at.field
+            && let Some(fields) = self.content_at(cell).and_then(Content::part::<Fields>)
+            && fields.may_be_series_without(field)
+        {
+            let mut is_moved = false;
+            self.change_object(cell, &mut |object| is_moved = object.compact_fields());
+            if is_moved {
+                self.moves.record(cell);
+            }
         }
     }
 

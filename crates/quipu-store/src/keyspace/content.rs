@@ -17,8 +17,8 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, SingleExpiry};
 use crate::types::string::value::{CLOCK_BITS, clock};
 use crate::types::{
-    AnySnapshot, CounterWithIds, Fields, Increments, Kind, List, Members, Part, PlainString,
-    Scalar, SortedSet, Target, Text, Typed, Visible, WrittenCounter,
+    AnySnapshot, CounterWithIds, Fields, Increments, Kind, List, Members, PackedCounter, Part,
+    PlainString, Scalar, SortedSet, Target, Text, Typed, Visible, WrittenCounter,
 };
 
 /// The borrowed content of a key.
@@ -36,6 +36,7 @@ pub(crate) enum View<'a> {
     Counter(&'a [PackedSum]),
     CounterWithIds(&'a CounterWithIds),
     WrittenCounter(&'a WrittenCounter),
+    PackedCounter(&'a PackedCounter),
     String(&'a PlainString),
     Hash(&'a Fields),
     Set(&'a Members),
@@ -45,7 +46,7 @@ pub(crate) enum View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// Returns the sums of a compact counter. Other keys have none.
+    /// Returns the small integer sums of a compact counter. Other keys have none, including packed counters.
     #[inline]
     pub(crate) fn sums(self) -> &'a [PackedSum] {
         match self {
@@ -56,7 +57,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns the written value of a compact key, without the increments on top of it.
+    /// Returns the written value of a plain string or a written counter. Only such a value implies an expiry.
     #[inline]
     pub(super) const fn written(self) -> Option<&'a PlainString> {
         match self {
@@ -64,6 +65,17 @@ impl<'a> View<'a> {
             Self::String(string) => Some(string),
             _ => None,
         }
+    }
+
+    /// Returns the dot, the time and the value of the write in any compact string or counter.
+    #[inline]
+    fn write(self) -> Option<(Dot, u64, &'a [u8])> {
+        if let Self::PackedCounter(counter) = self {
+            return counter.written();
+        }
+        let string = self.written()?;
+        let (dot, at) = string.dot_and_time();
+        Some((dot, at, string.bytes()))
     }
 
     /// Returns a range of cells of a compact collection for a snapshot, if format 4 lacks its type.
@@ -130,6 +142,7 @@ impl<'a> Content<'a> {
             View::Counter(_)
             | View::CounterWithIds(_)
             | View::WrittenCounter(_)
+            | View::PackedCounter(_)
             | View::String(_) => Some(Kind::String),
             View::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
             View::Set(members) => members.is_visible().then_some(Kind::Set),
@@ -146,6 +159,7 @@ impl<'a> Content<'a> {
             View::Counter(_)
             | View::CounterWithIds(_)
             | View::WrittenCounter(_)
+            | View::PackedCounter(_)
             | View::String(_) => None,
             View::Hash(fields) => Some(fields),
             View::Set(members) => Some(members),
@@ -186,6 +200,7 @@ impl<'a> Content<'a> {
             View::Counter(_)
             | View::CounterWithIds(_)
             | View::WrittenCounter(_)
+            | View::PackedCounter(_)
             | View::String(_) => None,
             View::Hash(fields) => (fields as &dyn Any).downcast_ref(),
             View::Set(members) => (members as &dyn Any).downcast_ref(),
@@ -201,6 +216,7 @@ impl<'a> Content<'a> {
             View::Counter(_)
             | View::CounterWithIds(_)
             | View::WrittenCounter(_)
+            | View::PackedCounter(_)
             | View::String(_) => at.field.is_none().then(|| self.scalar()),
             View::Hash(fields) => fields.counter(at.field?),
             View::Set(_) | View::SortedSet(_) | View::List(_) => None,
@@ -227,6 +243,7 @@ impl<'a> Content<'a> {
             View::Counter(sums) => Cow::Owned(Scalar::of_partials(sums)),
             View::CounterWithIds(counter) => Cow::Owned(Scalar::of_partials(&counter.sums)),
             View::WrittenCounter(counter) => Cow::Owned(counter.to_scalar()),
+            View::PackedCounter(counter) => Cow::Owned(counter.to_scalar()),
             View::String(string) => string.scalar(),
             View::Object(object) => Cow::Borrowed(&object.scalar),
             _ => Cow::default(),
@@ -235,26 +252,26 @@ impl<'a> Content<'a> {
 
     /// Returns the time and the value of a write of the key's string whose dot passes a test, even if another has won.
     pub(crate) fn write_by(self, test: impl Fn(Dot) -> bool) -> Option<(u64, &'a [u8])> {
-        let Some(string) = self.view.written() else {
+        let Some((dot, at, value)) = self.view.write() else {
             return self.object()?.scalar.write_by(test);
         };
-        let (dot, at) = string.dot_and_time();
-        test(dot).then(|| (at, string.bytes()))
+        test(dot).then_some((at, value))
     }
 
     /// Returns the home's epoch and the dot of the key's string, if a home has decided its write.
     pub(crate) fn decision(self, history: &History) -> Option<(u64, Dot)> {
-        let Some(string) = self.view.written() else {
+        let Some((dot, at, _)) = self.view.write() else {
             return self.object()?.scalar.decision(history);
         };
-        let (dot, at) = string.dot_and_time();
         let epoch = at >> CLOCK_BITS;
         (epoch > 0).then_some((epoch, dot))
     }
 
     /// Returns true if the key's string has increments.
     pub(crate) fn has_sums(self) -> bool {
-        !self.view.sums().is_empty() || self.object().is_some_and(|object| object.scalar.has_sums())
+        !self.view.sums().is_empty()
+            || matches!(self.view, View::PackedCounter(_))
+            || self.object().is_some_and(|object| object.scalar.has_sums())
     }
 
     /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
@@ -266,6 +283,7 @@ impl<'a> Content<'a> {
             View::WrittenCounter(counter) => {
                 test(counter.written().dot()) || counter.sums.iter().any(|sum| test(sum.last()))
             }
+            View::PackedCounter(counter) => counter.has(test),
             View::String(string) => test(string.dot()),
             View::Object(object) => {
                 object.strings().any(|string| string.has(test))
@@ -295,6 +313,7 @@ impl<'a> Content<'a> {
         match self.view {
             View::WrittenCounter(counter) => counter.written().prefetch(),
             View::Counter(sums @ [_, _, ..]) => cache::prefetch(sums),
+            View::PackedCounter(counter) => counter.prefetch(),
             View::String(string) => string.prefetch(),
             View::Hash(Fields::Small(block)) | View::SortedSet(SortedSet::Small(block)) => {
                 block.prefetch();
@@ -323,6 +342,7 @@ impl<'a> Content<'a> {
                 self.view.sums().iter().map(PackedSum::total).sum::<i64>(),
             )),
             View::WrittenCounter(counter) => Visible::Sum(counter.value().into()),
+            View::PackedCounter(counter) => counter.visible(),
             View::String(string) => Visible::Bytes(string.bytes()),
             View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Visible::Nothing,
             View::Object(object) => object.visible(history),
@@ -350,9 +370,10 @@ impl<'a> Content<'a> {
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         let values = match self.view {
             View::CounterWithIds(counter) => Object::of_counter_with_ids(counter),
-            View::Counter(_) | View::WrittenCounter(_) | View::String(_) => {
-                Object::of_scalar(self.scalar().into_owned())
-            }
+            View::Counter(_)
+            | View::WrittenCounter(_)
+            | View::PackedCounter(_)
+            | View::String(_) => Object::of_scalar(self.scalar().into_owned()),
             View::Hash(fields) => Object::of_part(fields.clone()),
             View::Set(members) => Object::of_part(members.clone()),
             View::SortedSet(scores) => Object::of_part(scores.clone()),
@@ -369,6 +390,7 @@ impl<'a> Content<'a> {
             View::Object(object) => object.chunk(from, room),
             View::CounterWithIds(counter) => (None, counter.memory()),
             View::WrittenCounter(counter) => (None, (3 + counter.sums.len()) * OVERHEAD),
+            View::PackedCounter(counter) => (None, OVERHEAD + counter.size()),
             View::String(string) => (None, 3 * OVERHEAD + string.bytes().len()),
             _ => chunk_of(&self.visible_part().into_iter(), OVERHEAD, from, room),
         }
@@ -428,6 +450,7 @@ impl<'a> Content<'a> {
             View::Counter(sums) => size_of_val(sums),
             View::CounterWithIds(counter) => counter.memory(),
             View::WrittenCounter(counter) => size_of_val(counter) + counter.memory(),
+            View::PackedCounter(counter) => counter.memory(),
             View::String(string) => string.memory(),
             View::Object(object) => object.memory(samples),
             _ => self.visible_part().map_or(0, |part| part.memory(samples)),

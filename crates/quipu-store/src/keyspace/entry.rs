@@ -7,12 +7,13 @@
 //! | [counter with a few ids](CounterWithIds) | about 80 bytes, 32 for each of several ids, and 17 for each of several writers |
 //! | [plain string](PlainString) | the value, and about 12 bytes |
 //! | [counter with a written value](WrittenCounter) | about 64 bytes, and 17 for each of several writers |
+//! | [any other counter](PackedCounter) | about 5 to 12 bytes for each writer, and its written value |
 //! | hash, set, sorted set or list, and nothing else | a [block](crate::collections::Block), a chunk or a table |
 //! | any of these with a [single expiry](SingleExpiry) | 32 more bytes, in an array beside the table |
 //! | everything else | an [`Object`], and what that allocates |
 //!
-//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs
-//! an object if it has concurrent writes, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
+//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter is
+//! packed if it has a fraction, a removed part, or numbers beyond those of [`PackedSum`]. Concurrent writes need an object.
 //!
 //! The compact encodings are lossless: each [expands](SideTables::expand) to the object that it was made from. So they
 //! change no merge result. A key is compacted again after each change, which makes it small as soon as its concurrent
@@ -27,7 +28,8 @@ use crate::collections::{Slab, SparseArray, TableEntry};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::SingleExpiry;
 use crate::types::{
-    AnyPart, CounterWithIds, Fields, Kind, List, Members, PlainString, SortedSet, WrittenCounter,
+    AnyPart, CounterWithIds, Fields, Kind, List, Members, PackedCounter, PlainString, SortedSet,
+    WrittenCounter,
 };
 
 /// A key in the table: its stored name, and its content.
@@ -44,6 +46,7 @@ pub(crate) enum KeyEntry {
     ManySums(Name, Box<[PackedSum]>),
     CounterWithIds(Name, Box<CounterWithIds>),
     WrittenCounter(Name, Box<WrittenCounter>),
+    PackedCounter(Name, PackedCounter),
     String(Name, PlainString),
     Hash(Name, Fields),
     Set(Name, Members),
@@ -82,6 +85,7 @@ impl TableEntry for KeyEntry {
             | Self::ManySums(name, _)
             | Self::CounterWithIds(name, _)
             | Self::WrittenCounter(name, _)
+            | Self::PackedCounter(name, _)
             | Self::String(name, _)
             | Self::Hash(name, _)
             | Self::Set(name, _)
@@ -123,6 +127,7 @@ impl SideTables {
             KeyEntry::ManySums(_, sums) => View::Counter(sums),
             KeyEntry::CounterWithIds(_, counter) => View::CounterWithIds(counter),
             KeyEntry::WrittenCounter(_, counter) => View::WrittenCounter(counter),
+            KeyEntry::PackedCounter(_, counter) => View::PackedCounter(counter),
             KeyEntry::String(_, string) => View::String(string),
             KeyEntry::Hash(_, fields) => View::Hash(fields),
             KeyEntry::Set(_, members) => View::Set(members),
@@ -275,22 +280,33 @@ impl SideTables {
             Some((KeyEntry::CounterWithIds(name, counter), expiry))
         } else if let Some(sums) = object.scalar.partials() {
             Some((self.insert_sums(name, &sums), expiry))
-        } else {
+        } else if let Some(written) = expiry.and_then(|expiry| take_written(name, object, expiry)) {
             // Without any expiry, a written value would get the implied one.
-            let expiry = expiry?;
-            let (write, entry) = if let Some(string) = PlainString::take_from(&mut object.scalar) {
-                (string.dot_and_time(), KeyEntry::String(name, string))
-            } else {
-                let counter = Box::new(WrittenCounter::of(&object.scalar)?);
-                (
-                    counter.written().dot_and_time(),
-                    KeyEntry::WrittenCounter(name, counter),
-                )
-            };
-            let is_implied = PlainString::implied_expiry(write) == Some(expiry);
-            Some((entry, (!is_implied).then_some(expiry)))
+            Some(written)
+        } else {
+            let counter = PackedCounter::of(&object.scalar)?;
+            Some((KeyEntry::PackedCounter(name, counter), expiry))
         }
     }
+}
+
+/// Converts a plain string or a written counter, and returns it with its expiry, unless that is implied.
+fn take_written(
+    name: Name,
+    object: &mut Object,
+    expiry: SingleExpiry,
+) -> Option<(KeyEntry, Option<SingleExpiry>)> {
+    let (write, entry) = if let Some(string) = PlainString::take_from(&mut object.scalar) {
+        (string.dot_and_time(), KeyEntry::String(name, string))
+    } else {
+        let counter = Box::new(WrittenCounter::of(&object.scalar)?);
+        (
+            counter.written().dot_and_time(),
+            KeyEntry::WrittenCounter(name, counter),
+        )
+    };
+    let is_implied = PlainString::implied_expiry(write) == Some(expiry);
+    Some((entry, (!is_implied).then_some(expiry)))
 }
 
 #[cfg(test)]

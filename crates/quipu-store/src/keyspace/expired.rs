@@ -103,10 +103,14 @@ impl Object {
         at: &Target<'_>,
         incarnation: Incarnation,
     ) -> Option<Increments> {
-        let counter = self.counter_at(at)?;
-        let increments = open_increments(&counter, incarnation)?;
+        let increments = match (at.field, self.part::<Fields>()) {
+            (Some(field), Some(fields)) if !fields.has_expiries() => {
+                fields.increments_of(field, incarnation)?
+            }
+            _ => open_increments(&*self.counter_at(at)?, incarnation)?.clone(),
+        };
         let is_after_mark = increments.last.number() > self.expiries.mark_of(incarnation);
-        is_after_mark.then(|| increments.clone())
+        is_after_mark.then_some(increments)
     }
 
     /// Iterates over this object, and then over the object with the values that are set aside, if there is one.

@@ -269,7 +269,7 @@ impl Object {
 
         let excluded = ids.excluded_sum(|dot| {
             let (field, first) =
-                oldest_sum_with(dot, shares.iter().map(|(field, sums)| (*field, &**sums)))?;
+                oldest_sum_with(dot, shares.iter().map(|(field, sums)| (&**field, &**sums)))?;
             (field == share).then_some(first)
         });
         excluded.as_integer().map_or(0, i64::saturating_neg)
@@ -284,7 +284,8 @@ impl Object {
         let fields = Fields::of(self.visible_part()?)?;
 
         let refunded = fields.pairs(history).map(|(field, value)| {
-            let units = parse_integer(&value).map(|units| units.saturating_add(self.refund(field)));
+            let units =
+                parse_integer(&value).map(|units| units.saturating_add(self.refund(&field)));
             let value = units.map_or(value, |units| units.to_string().into_bytes().into());
             (field, value)
         });

@@ -1,7 +1,7 @@
 //! Increments of counters. Most counters are *compact*, and their increments take a fast path.
 //!
 //! A compact counter has only one sum for each *writer*, which is an incarnation of a site, and can have an expiry and
-//! a written integer. A counter with anything else, such as a fraction, needs an `Object`, the general encoding.
+//! a written integer. A counter with other sums, such as fractions, is *packed*, and has a slightly slower path.
 //!
 //! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
 //! several increments of one counter become one change.
@@ -18,10 +18,31 @@ use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
 use crate::types::expiries::SingleExpiry;
-use crate::types::{Change, Target};
+use crate::types::{Change, Increments, Target};
 
 /// Maximum number of pending counters, newest first, that a search examines.
 const MAX_SEARCHED: usize = 1024;
+
+/// The effect of a local increment on this site's sum.
+struct Added {
+    before: Number,
+    total: Number,
+    /// True if the sum already had pending increments.
+    was_pending: bool,
+    /// True if the counter has an expiry.
+    is_expiring: bool,
+}
+
+impl Added {
+    fn to(own: Option<&Increments>, by: &Number, format: u8) -> Self {
+        Self {
+            before: own.map_or(Number::ZERO, |own| own.total.clone()),
+            total: own.map_or_else(|| by.clone(), |own| own.total.plus(by).fitted(format)),
+            was_pending: own.is_some_and(|own| own.last.number() == Dot::PENDING),
+            is_expiring: false,
+        }
+    }
+}
 
 impl Keyspace {
     /// Frees the capacity that earlier frames have left in the lists of changed keys.
@@ -132,30 +153,15 @@ impl Keyspace {
     /// Adds a pending increment to any counter. The caller must have checked that the value is a number, and that the
     /// sum fits. `format` is that of this site's frames.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
-        let me = self.me;
         let cell = self.find_or_insert(key);
-        let mut before = Number::ZERO;
-        let mut total = by.clone();
-        let mut was_pending = false;
-        let mut is_expiring = false;
-        let env = Env {
-            history,
-            seed: self.seed,
-        };
-
-        self.change_object(cell, &mut |object| {
-            let dot = Dot::new(me, Dot::PENDING);
-            object.prepare_write(dot, env);
-            if let Some(increments) = object.own_increments(&Target::key(key), me) {
-                before = increments.total.clone();
-                total = before.plus(by).fitted(format);
-                was_pending = increments.last == dot;
-            }
-            object
-                .scalar
-                .increment(dot, total.clone(), by, object.expiries.mark_of(me));
-            is_expiring = object.expiry() != NEVER;
-        });
+        let Added {
+            before,
+            total,
+            was_pending,
+            is_expiring,
+        } = self
+            .add_to_packed(cell, by, history, format)
+            .unwrap_or_else(|| self.add_to_object(cell, by, history, format));
 
         if is_expiring && !was_pending {
             self.written.push(cell);
@@ -174,6 +180,45 @@ impl Keyspace {
             }
             _ => {}
         }
+    }
+
+    /// Adds to this site's sum in a packed counter. Returns `None` and changes nothing if that needs an object.
+    fn add_to_packed(
+        &mut self,
+        cell: u32,
+        by: &Number,
+        history: &History,
+        format: u8,
+    ) -> Option<Added> {
+        let dot = Dot::new(self.me, Dot::PENDING);
+        let expiry =
+            Some(self.stored_expiry(cell)).filter(|expiry| follows_all_writes(*expiry, history))?;
+        let KeyEntry::PackedCounter(_, counter) = self.table.at_mut(cell)? else {
+            return None;
+        };
+
+        counter.change_sum(self.me, |own| {
+            let mut added = Added::to(Some(own), by, format);
+            added.is_expiring = expiry != NEVER;
+            own.extend(dot, &added.total, by).map(|()| added)
+        })
+    }
+
+    fn add_to_object(&mut self, cell: u32, by: &Number, history: &History, format: u8) -> Added {
+        let Self { me, seed, .. } = *self;
+        let dot = Dot::new(me, Dot::PENDING);
+
+        let mut added = Added::to(None, by, format);
+        self.change_object(cell, &mut |object| {
+            object.prepare_write(dot, Env { history, seed });
+            let own = object.own_increments(&Target::key(&[]), me);
+            added = Added::to(own.as_ref(), by, format);
+
+            let mark = object.expiries.mark_of(me);
+            object.scalar.increment(dot, added.total.clone(), by, mark);
+            added.is_expiring = object.expiry() != NEVER;
+        });
+        added
     }
 
     /// Takes the pending counters in which this site's sum has a fraction or exceeds 64 bits. Each entry has the
@@ -256,6 +301,9 @@ impl Keyspace {
                     .scalar
                     .increments_of(self.me)
                     .is_some_and(|own| own.last.number() == Dot::PENDING),
+                View::PackedCounter(counter) => {
+                    counter.has(&|dot| dot == Dot::new(self.me, Dot::PENDING))
+                }
                 view => view
                     .sums()
                     .iter()
@@ -271,6 +319,10 @@ impl Keyspace {
         }
 
         let entry = self.table.at_mut(cell)?;
+        if let KeyEntry::PackedCounter(_, counter) = entry {
+            return counter.number_increments(Dot::new(self.me, number));
+        }
+
         let object = self.side.expand(cell, entry)?;
         let total = object.scalar.number_increments(Dot::new(self.me, number));
         self.side.compact(cell, entry);

@@ -378,6 +378,7 @@ impl Keyspace {
         {
             self.apply_to_object(cell, change, author, history);
         }
+        self.shrink_window(cell, change);
     }
 
     /// Applies any change to any content.
@@ -633,6 +634,7 @@ impl Keyspace {
             View::Counter(_)
             | View::CounterWithIds(_)
             | View::WrittenCounter(_)
+            | View::PackedCounter(_)
             | View::String(_) => false,
             View::Object(object) => !object.parts.is_empty(),
             _ => true,
@@ -656,6 +658,7 @@ impl Keyspace {
                 View::Counter(_)
                     | View::CounterWithIds(_)
                     | View::WrittenCounter(_)
+                    | View::PackedCounter(_)
                     | View::String(_)
             )
         {

@@ -199,7 +199,7 @@ impl Object {
             .map_or(0, |fields| fields.set_time(now, seed))
     }
 
-    /// Turns the table of a small hash into a block. Returns false if its fields keep their cells.
+    /// Turns the table of a small hash into a block or a series. Returns false if its fields keep their cells.
     pub(super) fn compact_fields(&mut self) -> bool {
         self.parts.find_mut::<Fields>().is_some_and(|fields| {
             fields.compact();
@@ -272,6 +272,10 @@ impl Object {
     /// Applies the effect of a change on the string and the parts. [`Self::apply_to_expiries`] does the rest.
     fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
         let mark = self.expiries.mark_of(author.dot.incarnation());
+        if mark == 0 && self.increment_packed_field(change, author.dot).is_some() {
+            return;
+        }
+
         match change {
             Change::Increment { at, .. }
             | Change::Fold { at, .. }
@@ -368,6 +372,16 @@ impl Object {
             Change::Free { .. } => self.apply_free(change, author, env),
             _ => {}
         }
+    }
+
+    /// The fast path for the increment of a field. A busy window is an object, because all sites retain its expiry.
+    fn increment_packed_field(&mut self, change: &Change<'_>, dot: Dot) -> Option<()> {
+        let (Change::Increment { at, total, by }, None) = (change, &self.expired) else {
+            return None;
+        };
+        self.parts
+            .find_mut::<Fields>()?
+            .increment(at.field?, total, by, dot)
     }
 
     /// Applies the change of a part, also to the values that are set aside. `mark` is the change number of the author's

@@ -13,7 +13,8 @@
 //! dot:    incarnation | change number
 //! ```
 //!
-//! Lists, tables, long strings and hashes with expiring fields are never packed.
+//! Lists, tables, series, long strings, hashes with expiring fields and counters with more than small integer sums are
+//! written like objects.
 
 use smallvec::SmallVec;
 
@@ -153,7 +154,7 @@ impl<'a, 'b> PackedKeyReader<'a, 'b> {
                 PackedValue::WrittenCounter(Box::new(counter))
             }
             STRING => PackedValue::String(self.string()?),
-            HASH => PackedValue::Hash(Fields::Small(self.block()?)),
+            HASH => PackedValue::Hash(Fields::of_block(self.block()?)),
             SET => PackedValue::Set(Members::from_block(self.block()?)?),
             UNENCODED_SET => PackedValue::Set(Members::from_unencoded_block(&self.block()?)),
             SORTED_SET => PackedValue::SortedSet(SortedSet::Small(self.block()?)),

@@ -899,6 +899,11 @@ impl Store {
         fields
             .into_iter()
             .flat_map(|fields| fields.pairs(&self.history))
+            .filter_map(|(name, value)| match name {
+                Cow::Borrowed(name) => Some((name, value)),
+                // Only the name of a counter is not stored as text, and the reserved key has none.
+                Cow::Owned(_) => None,
+            })
     }
 
     /// Returns the function libraries, as loaded by `FUNCTION LOAD`.

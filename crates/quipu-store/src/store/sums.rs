@@ -23,7 +23,7 @@ pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
 
 /// A scalar, with its name if it is a field or a member.
-type NamedScalar<'a> = (Option<&'a [u8]>, Cow<'a, Scalar>);
+type NamedScalar<'a> = (Option<Cow<'a, [u8]>>, Cow<'a, Scalar>);
 
 /// The sum of several ended incarnations of this site, for a [`Change::Fold`](crate::types::Change::Fold).
 pub(crate) struct FoldedSum {
@@ -64,7 +64,9 @@ impl<'a> SumReader<'a> {
                     .collect()
             }
             View::Object(_) if content.is_written_string() => Vec::new(),
-            View::Hash(_) | View::Object(_) => self.seen_sums(scalars(content)),
+            View::PackedCounter(_) | View::Hash(_) | View::Object(_) => {
+                self.seen_sums(scalars(content))
+            }
         }
     }
 
@@ -106,7 +108,7 @@ impl<'a> SumReader<'a> {
             sorted_sets(content).filter_map(move |set| set.incremented_at(member))
         });
         self.matching_sums(
-            members.map(|(member, scalar)| (Some(member), scalar)),
+            members.map(|(member, scalar)| (Some(member.into()), scalar)),
             |_| true,
         )
     }
@@ -116,14 +118,18 @@ impl<'a> SumReader<'a> {
         !self.known_by_all.is_empty()
     }
 
+    /// Returns true for an earlier incarnation of this site. Only the sums of those are folded.
+    pub(crate) fn is_earlier(&self, incarnation: Incarnation) -> bool {
+        incarnation != self.me && self.history.are_of_one_site(incarnation, self.me)
+    }
+
     /// Returns one sum that can replace the sums of this site's earlier incarnations in a counter. Only sums that
     /// every member has qualify. Returns `None` if there are fewer than two, or if none of their incarnations had
     /// seen all the others.
     pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<FoldedSum> {
         let is_foldable = |dot: Dot| {
             let known = self.known_by_all.get(usize::from(dot.incarnation()));
-            dot.incarnation() != self.me
-                && self.history.are_of_one_site(dot.incarnation(), self.me)
+            self.is_earlier(dot.incarnation())
                 && known.is_some_and(|number| dot.number() <= *number)
                 && self.history.is_inherited(dot)
         };
@@ -171,7 +177,11 @@ impl<'a> SumReader<'a> {
         let mut increments = Vec::new();
         for (name, scalar) in scalars {
             for (last, total) in scalar.increments_with(self.me, &test) {
-                increments.push((name.map(<[u8]>::to_vec), self.history.wire_id(last), total));
+                increments.push((
+                    name.as_deref().map(<[u8]>::to_vec),
+                    self.history.wire_id(last),
+                    total,
+                ));
             }
         }
         increments
@@ -181,7 +191,10 @@ impl<'a> SumReader<'a> {
         let mut seen = Vec::new();
         for (field, scalar) in scalars {
             for SeenSum { incarnation, total } in scalar.seen_sums(self.me) {
-                seen.push((field.map(<[u8]>::to_vec), self.wire_sum(incarnation, total)));
+                seen.push((
+                    field.as_deref().map(<[u8]>::to_vec),
+                    self.wire_sum(incarnation, total),
+                ));
             }
         }
         seen

@@ -467,15 +467,15 @@ impl Store {
             return;
         };
         let ids = content.object().and_then(|object| object.ids());
+        let is_earlier = |incarnation| self.sums().is_earlier(incarnation);
         let scalar = match content.view {
             View::Counter([_]) => return,
+            View::PackedCounter(counter) if !counter.has_several_sums(is_earlier) => return,
             View::Object(object) if object.expired.is_some() => return,
             // Duplicate increments with one idempotency id are excluded. A folded sum would hide which it contains.
             View::Object(_) if ids.is_some_and(Ids::has_exclusions) => return,
-            View::Hash(fields)
-                if at
-                    .field
-                    .is_some_and(|field| !fields.has_several_sums(field)) =>
+            _ if let (Some(fields), Some(field)) = (content.part::<Fields>(), at.field)
+                && !fields.has_several_sums(field, is_earlier) =>
             {
                 return;
             }

@@ -74,7 +74,7 @@ pub(crate) use set::Members;
 pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
 pub(crate) use string::{
-    Bits, EditLog, Increments, PlainString, Scalar, Text, Visible, WrittenCounter,
+    Bits, EditLog, Increments, PackedCounter, PlainString, Scalar, Text, Visible, WrittenCounter,
 };
 #[cfg(test)]
 pub(crate) use tests::Notes;

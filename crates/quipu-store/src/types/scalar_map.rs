@@ -4,13 +4,14 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use serde_bytes::Bytes;
-use smallvec::SmallVec;
+use serde::{Deserialize, Serialize};
 
 use super::string::Scalar;
 use super::string::expiry::update_annotations;
 use crate::causal::{Dot, History, Sides};
-use crate::collections::{Block, Container, Either, Table};
+use crate::collections::{
+    Block, CollectionTable, Container, Either, MAX_PACKED_ENTRIES, TableEntry,
+};
 
 /// Scalars by name. A small map is one [`Block`], and becomes a table `T` when it outgrows that.
 #[derive(Clone)]
@@ -19,14 +20,34 @@ pub(crate) enum ScalarMap<T> {
     Large(Box<T>),
 }
 
-/// The large encoding of a [`ScalarMap`].
-pub(crate) trait ScalarTable {
-    /// The encoding of a scalar in the table.
-    type Entry: Clone;
+/// An entry of a map. Packed encodings have to build the name or the scalar.
+pub(crate) type NamedScalar<'a> = (Cow<'a, [u8]>, Cow<'a, Scalar>);
 
+/// The name of an entry in a snapshot.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct EntryName<'a>(#[serde(borrow, with = "serde_bytes")] Cow<'a, [u8]>);
+
+/// The boxed encoding of a [`ScalarMap`]. It is a table, but a hash can also be a *series*. Like a block, a series has
+/// limited room, and counts as one cell.
+pub(crate) trait ScalarTable: Sized {
+    /// The encoding of a name and its scalar in the table.
+    type Entry: TableEntry;
+
+    /// Creates an empty table.
     fn new(seed: u64) -> Self;
 
-    fn table(&self) -> &Table<Self::Entry>;
+    /// Converts a block to a series, if that saves memory.
+    fn series_of_block(_: &Block<Scalar>) -> Option<Self> {
+        None
+    }
+
+    /// Converts a table to a series, if its content fits.
+    fn to_series(&self) -> Option<Self> {
+        None
+    }
+
+    /// Returns the table, or `None` for a series.
+    fn table(&self) -> Option<&CollectionTable<Self::Entry>>;
 
     /// See [`Container::share`].
     fn share(&mut self);
@@ -34,36 +55,27 @@ pub(crate) trait ScalarTable {
     /// Returns the number of scalars that have a value.
     fn len(&self) -> usize;
 
+    fn is_visible(&self) -> bool {
+        self.len() > 0
+    }
+
     fn has_increments(&self) -> bool;
 
     /// Returns the scalars in a range of cells.
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)>;
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = NamedScalar<'_>>;
 
     /// Returns true if `test` is true for one of the changes that wrote the scalars.
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.scalars(0..u32::MAX)
-            .any(|(_, scalar)| scalar.has(test))
-    }
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
 
     /// Returns the approximate size of a cell in a snapshot, in bytes.
     fn size_at(&self, cell: u32) -> usize;
 
     /// Calls `change` on the scalar with a name. A missing one starts empty, and an empty result is removed.
-    fn change(&mut self, name: &[u8], change: impl FnOnce(&mut Scalar));
-
-    /// Changes the scalar at a cell, and removes it if it becomes empty.
-    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar));
+    /// If a series has no room for the result, it stays as it was, and the error is that result.
+    fn change(&mut self, name: &[u8], change: impl FnOnce(&mut Scalar)) -> Result<(), Scalar>;
 
     /// Calls `change` on every scalar, and removes those that become empty.
-    fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
-        for cell in 0..u32::try_from(self.table().end()).unwrap_or(u32::MAX) {
-            let Some((name, _)) = self.table().at(cell) else {
-                continue;
-            };
-            let name = SmallVec::<[u8; 64]>::from_slice(name);
-            self.change_at(cell, |scalar| change(&name, scalar));
-        }
-    }
+    fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar));
 }
 
 impl<T> Default for ScalarMap<T> {
@@ -73,10 +85,17 @@ impl<T> Default for ScalarMap<T> {
 }
 
 impl<T: ScalarTable> ScalarMap<T> {
-    /// Returns the table, unless the map is a block.
-    pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
+    /// Returns the smallest encoding of a block's entries.
+    pub(crate) fn of_block(block: Block<Scalar>) -> Self {
+        let mut map = Self::Small(block);
+        map.shrink_block();
+        map
+    }
+
+    /// Returns the table, unless the map is a block or a series.
+    pub(crate) fn table(&self) -> Option<&CollectionTable<T::Entry>> {
         if let Self::Large(large) = self {
-            Some(large.table())
+            large.table()
         } else {
             None
         }
@@ -99,27 +118,44 @@ impl<T: ScalarTable> ScalarMap<T> {
     }
 
     /// Returns all scalars, also those without a value.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = NamedScalar<'_>> {
         match self {
             Self::Small(block) => Either::Small(
                 block
                     .iter()
-                    .map(|(name, scalar)| (name, Cow::Owned(scalar))),
+                    .map(|(name, scalar)| (Cow::Borrowed(name), Cow::Owned(scalar))),
             ),
             Self::Large(large) => Either::Large(large.scalars(0..u32::MAX)),
         }
     }
 
     /// Calls `change` on the scalar with a name. A missing one starts empty. If the result does not fit into the
-    /// block, the map becomes a table with the hash seed `seed`.
+    /// block or the series, the map gets another encoding. A table has the hash seed `seed`.
     pub(crate) fn change(&mut self, name: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
-        match self {
+        let result = match self {
             Self::Small(block) => {
-                if let Err(scalar) = block.change(name, change) {
-                    self.large_mut(seed).change(name, |slot| *slot = scalar);
+                let size = block.size();
+                let result = block.change(name, change);
+                if block.size() > size + name.len() {
+                    self.shrink_block();
                 }
+                result
             }
             Self::Large(large) => large.change(name, change),
+        };
+
+        if let Err(scalar) = result {
+            self.insert_into_table(name, seed, scalar);
+            self.compact();
+        }
+    }
+
+    /// Replaces a block with a series, if that is smaller. Call it when the block has got a new entry.
+    pub(super) fn shrink_block(&mut self) {
+        if let Self::Small(block) = self
+            && let Some(series) = T::series_of_block(block)
+        {
+            *self = Self::Large(Box::new(series));
         }
     }
 
@@ -130,33 +166,27 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Returns the table. A block is converted first.
-    fn large_mut(&mut self, seed: u64) -> &mut T {
-        if let Self::Small(block) = self {
-            let mut large = T::new(seed);
-            for (name, scalar) in block.iter() {
-                large.change(name, |slot| *slot = scalar);
-            }
-            *self = Self::Large(Box::new(large));
-        }
-
-        let Self::Large(large) = self else {
+    /// Makes the map a table, and stores a scalar in it.
+    fn insert_into_table(&mut self, name: &[u8], seed: u64, scalar: Scalar) {
+        self.expand(seed);
+        let Self::Large(table) = self else {
             unreachable!("the table was just made")
         };
-        large
+        let result = table.change(name, |slot| *slot = scalar);
+        debug_assert!(result.is_ok(), "a table has room for any scalar");
     }
 
     #[cfg(test)]
     pub(super) fn dump_scalars(&self, history: &History) -> String {
         let scalars = self
             .iter()
-            .map(|(name, scalar)| (Bytes::new(name), scalar.dump(history)));
+            .map(|(name, scalar)| (name, scalar.dump(history)));
         format!("{:?}", super::sorted(scalars))
     }
 }
 
 impl<T: ScalarTable> Container for ScalarMap<T> {
-    type Snapshot<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
+    type Snapshot<'a> = Vec<(EntryName<'a>, Cow<'a, Scalar>)>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -165,7 +195,9 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     fn is_empty(&self) -> bool {
         match self {
             Self::Small(block) => block.is_empty(),
-            Self::Large(large) => large.table().is_empty(),
+            Self::Large(large) => {
+                !large.is_visible() && large.table().is_none_or(CollectionTable::is_empty)
+            }
         }
     }
 
@@ -177,7 +209,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn is_visible(&self) -> bool {
         if let Self::Large(large) = self {
-            large.len() > 0
+            large.is_visible()
         } else {
             !self.is_empty()
         }
@@ -201,48 +233,57 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn join(&mut self, other: Self) {
-        let large = self.large_mut(0);
+        self.expand(0);
         for (name, scalar) in other.iter() {
-            large.change(name, |slot| slot.join(scalar.into_owned()));
+            self.change(&name, 0, |slot| slot.join(scalar.into_owned()));
         }
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let ours = std::mem::take(self);
-        let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
+        let mut pairs: BTreeMap<Cow<'_, [u8]>, [Cow<'_, Scalar>; 2]> = BTreeMap::new();
         for (side, map) in [&ours, other].into_iter().enumerate() {
             for (name, scalar) in map.iter() {
                 pairs.entry(name).or_default()[side] = scalar;
             }
         }
 
-        let large = self.large_mut(seed);
         for (name, [ours, theirs]) in &pairs {
             let mut scalar = ours.merged(theirs, sides);
             update_annotations(&mut scalar, history);
             if !scalar.is_empty() {
-                large.change(name, |slot| *slot = scalar);
+                self.insert_into_table(name, seed, scalar);
             }
         }
         self.compact();
     }
 
     fn expand(&mut self, seed: u64) {
-        self.large_mut(seed);
+        if self.table().is_none() {
+            let old = std::mem::replace(self, Self::Large(Box::new(T::new(seed))));
+            for (name, scalar) in old.iter() {
+                self.insert_into_table(&name, seed, scalar.into_owned());
+            }
+        }
     }
 
     fn compact(&mut self) {
-        if let Some(block) = self
-            .table()
-            .and_then(|table| Block::of(table.len(), self.iter()))
-        {
-            *self = Self::Small(block);
+        let Self::Large(large) = self else { return };
+        let Some(len @ ..=MAX_PACKED_ENTRIES) = large.table().map(CollectionTable::len) else {
+            return;
+        };
+
+        let block = Block::of(len, large.scalars(0..u32::MAX));
+        if let Some(block) = block {
+            *self = Self::of_block(block);
+        } else if let Some(series) = large.to_series() {
+            **large = series;
         }
     }
 
     fn end(&self) -> usize {
         self.table()
-            .map_or(usize::from(!self.is_empty()), Table::end)
+            .map_or(usize::from(!self.is_empty()), CollectionTable::end)
     }
 
     fn size_at(&self, cell: u32) -> usize {
@@ -254,7 +295,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
-        let entry = |(name, scalar)| (Bytes::new(name), scalar);
+        let entry = |(name, scalar)| (EntryName(name), scalar);
         match self {
             Self::Small(_) if cells.contains(&0) => self.iter().map(entry).collect(),
             Self::Small(_) => Vec::new(),
@@ -267,17 +308,16 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
             scalar.to_mut().rename(name);
         }
 
-        let entries = snapshot.iter().map(|(key, scalar)| (&key[..], &**scalar));
+        let entries = snapshot.iter().map(|(key, scalar)| (&*key.0, &**scalar));
         if self.is_empty()
             && let Some(block) = Block::of(snapshot.len(), entries)
         {
-            *self = Self::Small(block);
+            *self = Self::of_block(block);
             return;
         }
 
-        let large = self.large_mut(seed);
         for (key, scalar) in snapshot {
-            large.change(key, |slot| *slot = scalar.into_owned());
+            self.insert_into_table(&key.0, seed, scalar.into_owned());
         }
     }
 }

@@ -11,7 +11,9 @@ use crate::{FORMAT, Frame, OLDEST, Receipt, Store};
 const START: u64 = 1_000_000;
 
 /// The commands of each type. `#` is a random number, and `LONG` a long value.
-const TYPES: [&str; 7] = [
+const TYPES: [&str; 9] = [
+    "INCRBYFLOAT k 0.#; INCRBYFLOAT k 0.5; INCRBYFLOAT k -#e-14; INCR k; INCRBY k #000000000000; GET k; QUIPU.EXPLAIN k",
+    "SET k 1.5 NX PX #; SET k 0.# KEEPTTL; INCRBYFLOAT k 0.#; INCRBYFLOAT k #; INCRBYFLOAT k 0.5; GET k; APPEND k 1; SETBIT k 7 1",
     "INCR k; INCR k; INCRBY k #; DECR k; GET k",
     "SET k 0 NX PX #; SET k # KEEPTTL; SET k 9223372036854775500 NX; INCR k; INCRBY k #; DECR k; DECR k; GET k; APPEND k 1",
     "SET k #; SET k LONG; SET k v PX #; SET k v NX PX #; SET k v XX; SET k w KEEPTTL; GET k; APPEND k x; SETBIT k 9 1",
@@ -127,6 +129,7 @@ fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
 fn a_key_becomes_compact_again_once_its_concurrent_and_expired_parts_are_gone() {
     for write in [
         "INCR k",
+        "INCRBYFLOAT k 0.3",
         "HINCRBY k a 1",
         "SADD k a",
         "SET k v KEEPTTL",

@@ -19,7 +19,7 @@ pub(crate) struct PartialSum {
 /// An encoded [`PartialSum`], or the sum of several ended incarnations of a site: 17 bytes without
 /// alignment. Sums beyond 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do
 /// not fit, and need the general encoding of a counter.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PackedSum {
     /// The high byte of the incarnation, plus one, which leaves 0 as a niche for enums. The top bit
     /// is set in the sum of several incarnations.

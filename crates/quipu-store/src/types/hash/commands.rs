@@ -4,12 +4,10 @@
 
 pub(crate) mod expiry;
 
-use std::borrow::Cow;
-
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
-use super::Fields;
+use super::{Fields, Pair};
 use crate::causal::{NEVER, real_expiry};
 use crate::format::FIELD_BATCHES;
 use crate::keyspace::View;
@@ -23,7 +21,6 @@ use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal_sum, integer_sum, parse_decimal, prepare_increment};
 use crate::types::stock::writes::renew_stock;
 use crate::types::string::Visible;
-use crate::types::string::expiry::visible_value;
 use crate::types::{Change, Few, Target, distinct_names};
 
 /// Maximum size of the fields and values of one [`Change::WriteFields`], in bytes. A larger command makes one change
@@ -166,9 +163,6 @@ pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     reply(out, store.part::<Fields>(args[0])?.map_or(0, Fields::len))
 }
 
-/// A field with its value.
-type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
-
 /// Returns the fields of a hash with their values. A missing key has none.
 pub(crate) fn pairs<'a>(
     store: &'a Store,
@@ -185,7 +179,7 @@ pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let fields = store.part::<Fields>(args[0])?.unwrap_or(&empty);
     out.map(fields.len());
     for (field, value) in fields.pairs(&store.history) {
-        out.bulk(field);
+        out.bulk(&field);
         out.bulk(&value);
     }
     Ok(())
@@ -193,7 +187,7 @@ pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 pub(crate) fn hkeys(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     out.array(store.part::<Fields>(args[0])?.map_or(0, Fields::len));
-    pairs(store, args[0])?.for_each(|(field, _)| out.bulk(field));
+    pairs(store, args[0])?.for_each(|(field, _)| out.bulk(&field));
     Ok(())
 }
 
@@ -231,25 +225,27 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let scan =
         Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
+    let step = if scan.names_only { 2 } else { 1 };
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
+        // The scan may have begun while the hash was a table.
         Some((fields, None)) => (
             0,
-            scan.all(fields.pairs(&store.history), |(field, _)| field),
+            scan.restarted()
+                .all(fields.pairs(&store.history), |(field, _)| field),
         ),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let pairs = found.into_iter().map(|(field, scalar)| {
-                let value = visible_value(scalar, &store.history).to_bytes();
-                (field, value.unwrap_or_default())
+            let pairs = found.into_iter().map(|(field, entry)| {
+                let value = entry.visible(&store.history).to_bytes();
+                (field.into(), value.unwrap_or_default())
             });
             (next, pairs.collect())
         }
     };
 
-    let step = if scan.names_only { 2 } else { 1 };
-    let parts = found.iter().flat_map(|(field, value)| [*field, value]);
+    let parts = found.iter().flat_map(|(field, value)| [&**field, &**value]);
     let parts: Vec<_> = parts.step_by(step).collect();
     reply(out, (next.to_string(), parts))
 }
@@ -276,6 +272,7 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
 impl Portable for Fields {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         for (field, _) in self.iter() {
+            let field = &*field;
             let Some(value) = self.visible(field, &store.history).to_bytes() else {
                 continue;
             };

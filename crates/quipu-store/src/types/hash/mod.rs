@@ -5,31 +5,34 @@
 //! values, and the higher ones have increments or expiries; see `string/packed.rs`. A *sum* is the total of one
 //! incarnation's increments of a field, or of the folded increments of several.
 //!
+//! - `table.rs`: the table. `series.rs`: a third encoding, for the counters of a sliding window.
 //! - `schedule.rs`: the fields in the order of their expiries. A block becomes a table while it has expired fields.
 //! - `commands.rs`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
 
 pub(crate) mod commands;
 mod schedule;
+mod series;
+mod table;
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use quipu_rdb::{put_number, put_text, type_byte};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
-use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::expiry::{
-    Timing, mark_of, open_increments, timing, update_annotations, visible_value,
-};
+use super::scalar_map::{NamedScalar, ScalarMap};
+use super::string::expiry::{mark_of, open_increments, update_annotations};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, NoChange, Part};
-use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
-use crate::collections::{Block, Cells, Container, Either, OVERHEAD, Table};
+use crate::causal::{Author, Dot, History, Incarnation, NEVER, real_expiry};
+use crate::collections::{Block, Cells, CollectionTable, Container, Either, MAX_PACKED_ENTRIES};
+use crate::number::Number;
 use crate::types::string::Visible;
 use schedule::Schedule;
 pub(crate) use schedule::{FieldTimes, ScheduleEntry};
+use series::Series;
+use table::{BoxedFields, FieldEntry, FieldTable};
 
 /// Maximum number of fields of a hash that Redis stores as a listpack.
 const MAX_LISTPACK_ENTRIES: usize = 512;
@@ -38,18 +41,16 @@ const MAX_LISTPACK_ENTRIES: usize = 512;
 const MAX_LISTPACK_VALUE: usize = 64;
 
 /// The fields of a hash. A field without a value is kept while its increments are needed.
-pub(crate) type Fields = ScalarMap<FieldTable>;
+pub(crate) type Fields = ScalarMap<BoxedFields>;
 
-/// The fields of a hash that a block cannot hold: it is too large, or has concurrent values or expired fields.
-#[derive(Clone)]
-pub(crate) struct FieldTable {
-    table: Table<Scalar>,
-    /// The cells of the visible fields: those that have a value and have not expired.
-    alive: Cells,
-    /// Number of fields with increments.
-    incremented: usize,
-    /// `None` unless some field has expiry metadata.
-    schedule: Option<Box<Schedule>>,
+/// A field with its value.
+pub(crate) type Pair<'a> = (Cow<'a, [u8]>, Cow<'a, [u8]>);
+
+/// The encoding of a hash, for reading.
+enum Layout<'a> {
+    Block(&'a Block<Scalar>),
+    Series(&'a Series),
+    Table(&'a FieldTable),
 }
 
 impl Fields {
@@ -62,14 +63,47 @@ impl Fields {
             mark,
             seed,
         } = *cx;
-        let is_done = match self {
-            Self::Small(block) => packed::apply(block, field, change, author),
-            Self::Large(_) => false,
+        let is_done = match (&mut *self, change) {
+            (Self::Small(block), Change::Write { time, value, .. }) => {
+                packed::write_value(block, field, *time, value, author)
+            }
+            (_, Change::Increment { total, by, .. }) => {
+                self.increment(field, total, by, author.dot).is_some()
+            }
+            _ => false,
         };
         if !is_done {
             self.change(field, seed, |scalar| {
                 scalar.apply(change, author, history, mark);
             });
+        }
+    }
+
+    /// Applies an increment to a packed field of a key without marks. Returns `None` and changes nothing if that needs
+    /// the decoded [`Scalar`], as a field with an expiry does.
+    pub(crate) fn increment(
+        &mut self,
+        field: &[u8],
+        total: &Number,
+        by: &Number,
+        dot: Dot,
+    ) -> Option<()> {
+        match self {
+            Self::Small(block) => {
+                packed::increment(block, field, total, by, dot)?;
+                // Only the first increment of a sum can add a field.
+                if total == by {
+                    self.shrink_block();
+                }
+                Some(())
+            }
+            Self::Large(boxed) => match &mut **boxed {
+                BoxedFields::Series(series) => series.increment(field, total, by, dot),
+                BoxedFields::Table(large) => match large.table.at_mut(large.table.find(field)?)? {
+                    FieldEntry::Counter(_, counter) => counter.increment(dot, total, by),
+                    FieldEntry::Other(..) => None,
+                },
+            },
         }
     }
 
@@ -102,12 +136,14 @@ impl Fields {
     /// increments, an expiry or concurrent values. A table also returns `None` for a removed field that it still holds.
     #[inline]
     pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
-        let is_plain = match self {
-            Self::Small(block) => block.find(field).ok().map(|entry| entry.encoding < 2),
-            Self::Large(large) => large
+        let is_one_value = |scalar: &Scalar| scalar.is_one_write() && scalar.is_alive();
+        let is_plain = match self.layout() {
+            Layout::Block(block) => block.find(field).ok().map(|entry| entry.encoding < 2),
+            Layout::Series(_) => self.scalar(field).as_deref().map(is_one_value),
+            Layout::Table(large) => large
                 .table
                 .get(field)
-                .map(|scalar| scalar.is_one_write() && scalar.is_alive()),
+                .map(|entry| entry.unpacked().is_some_and(is_one_value)),
         };
         match is_plain {
             None => Some(false),
@@ -119,21 +155,17 @@ impl Fields {
     /// Returns a field as readers see it.
     #[inline]
     pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
-        match self {
-            Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| {
-                packed::visible(entry.encoding, entry.value)
-            }),
-            Self::Large(large) => {
-                let is_hidden = |scalar| {
-                    large
-                        .schedule
-                        .as_ref()
-                        .is_some_and(|schedule| has_passed(timing(scalar), schedule.now()))
-                };
-                let scalar = large.table.get(field).filter(|scalar| !is_hidden(scalar));
-                scalar.map_or(Visible::Nothing, |scalar| visible_value(scalar, history))
-            }
-        }
+        let visible = match self.layout() {
+            Layout::Block(block) => block
+                .find(field)
+                .ok()
+                .map(|entry| packed::visible(entry.encoding, entry.value)),
+            Layout::Series(series) => series
+                .row_of(field)
+                .map(|row| series.visible_at(row, history)),
+            Layout::Table(large) => large.unexpired(field).map(|entry| entry.visible(history)),
+        };
+        visible.unwrap_or(Visible::Nothing)
     }
 
     /// Returns a field that may have increments. Returns `None` if it is missing, or certainly has none.
@@ -145,28 +177,32 @@ impl Fields {
                 let entry = block.find(field).ok().filter(|entry| entry.encoding > 1)?;
                 Some(Cow::Owned(block.value(&entry)))
             }
-            Self::Large(large) if large.incremented == 0 => None,
-            Self::Large(large) => large.table.get(field).map(Cow::Borrowed),
+            Self::Large(_) => self.has_increments().then(|| self.scalar(field))?,
         }
     }
 
     /// Returns the written values and the increments of a field, even if it has expired.
     pub(crate) fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
-        match self {
-            Self::Small(block) => block
-                .find(field)
-                .ok()
-                .map(|entry| Cow::Owned(block.value(&entry))),
-            Self::Large(large) => large.table.get(field).map(Cow::Borrowed),
+        match self.layout() {
+            Layout::Block(block) => Some(Cow::Owned(block.value(&block.find(field).ok()?))),
+            Layout::Series(series) => Some(series.scalar_at(series.row_of(field)?)),
+            Layout::Table(large) => large.table.get(field).map(FieldEntry::scalar),
         }
     }
 
-    /// Returns true if a field may have several sums. Always true for a table.
-    pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
-        if let Self::Small(block) = self {
-            packed::has_several_sums(block, field)
-        } else {
-            true
+    /// Returns true if a field may have several sums whose incarnations pass a test.
+    pub(crate) fn has_several_sums(
+        &self,
+        field: &[u8],
+        test: impl Fn(Incarnation) -> bool,
+    ) -> bool {
+        match self.layout() {
+            Layout::Block(block) => packed::has_several_sums(block, field),
+            Layout::Series(series) => series.has_several_sums(test),
+            Layout::Table(large) => match large.table.get(field) {
+                Some(FieldEntry::Counter(_, counter)) => counter.has_several_sums(test),
+                other => other.is_some(),
+            },
         }
     }
 
@@ -176,14 +212,18 @@ impl Fields {
         field: &[u8],
         incarnation: Incarnation,
     ) -> Option<Increments> {
-        match self {
-            Self::Small(block) => packed::increments_of(block, field, incarnation),
-            Self::Large(large) => open_increments(large.table.get(field)?, incarnation).cloned(),
+        match self.layout() {
+            Layout::Block(block) => packed::increments_of(block, field, incarnation),
+            Layout::Series(series) => series.increments_at(series.row_of(field)?, incarnation),
+            Layout::Table(large) => match large.table.get(field)? {
+                FieldEntry::Counter(_, counter) => counter.increments_of(incarnation),
+                FieldEntry::Other(_, scalar) => open_increments(scalar, incarnation).cloned(),
+            },
         }
     }
 
     /// Returns all fields if some of them may have increments, and otherwise none. The fields are not filtered.
-    pub(crate) fn counters(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+    pub(crate) fn counters(&self) -> impl Iterator<Item = NamedScalar<'_>> {
         self.has_increments()
             .then(|| self.iter())
             .into_iter()
@@ -191,8 +231,8 @@ impl Fields {
     }
 
     /// Appends `pairs` as an RDB hash, with the expiries that these fields have here. Returns the type byte.
-    pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[(&[u8], Cow<'_, [u8]>)]) -> u8 {
-        let expiry = |name| {
+    pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[Pair<'_>]) -> u8 {
+        let expiry = |name: &[u8]| {
             self.expiry(name)
                 .filter(|until| *until != NEVER)
                 .map(real_expiry)
@@ -217,41 +257,74 @@ impl Fields {
     }
 
     /// Returns the visible fields with their values.
-    pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
-        match self {
-            Self::Small(block) => Either::Small(
-                block
-                    .parts()
-                    .map(|(name, encoding, value)| (name, packed::text(encoding, value))),
-            ),
-            Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
-                let (name, scalar) = large.table.at(cell)?;
-                Some((name, visible_value(scalar, history).to_bytes()?))
+    pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = Pair<'_>> {
+        let boxed = match self.layout() {
+            Layout::Block(block) => {
+                let pair =
+                    |(name, encoding, value)| (Cow::Borrowed(name), packed::text(encoding, value));
+                return Either::Small(block.parts().map(pair));
+            }
+            Layout::Series(series) => {
+                Either::Small((0..series.len()).filter_map(|row| self.nth(row, history)))
+            }
+            Layout::Table(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
+                let (name, entry) = large.table.at(cell)?;
+                Some((Cow::Borrowed(name), entry.visible(history).to_bytes()?))
             })),
-        }
+        };
+        Either::Large(boxed)
     }
 
     /// Returns a field and its value by its index in [`Self::pairs`].
-    pub(crate) fn nth(&self, index: usize, history: &History) -> Option<(&[u8], Cow<'_, [u8]>)> {
-        let (name, visible) = match self {
-            Self::Small(block) => block
-                .entries()
-                .nth(index)
-                .map(|entry| (entry.name, packed::visible(entry.encoding, entry.value)))?,
-            Self::Large(large) => {
-                let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
-                (name, visible_value(scalar, history))
+    pub(crate) fn nth(&self, index: usize, history: &History) -> Option<Pair<'_>> {
+        let (name, visible) = match self.layout() {
+            Layout::Block(block) => {
+                let (name, encoding, value) = block.parts().nth(index)?;
+                (Cow::Borrowed(name), packed::visible(encoding, value))
+            }
+            Layout::Series(series) if index >= series.len() => return None,
+            Layout::Series(series) => (series.name_at(index), series.visible_at(index, history)),
+            Layout::Table(large) => {
+                let (name, entry) = large.table.at(large.alive.nth(index)?)?;
+                (Cow::Borrowed(name), entry.visible(history))
             }
         };
         Some((name, visible.to_bytes()?))
     }
 
-    /// Returns the table and the cells of its visible fields, or `None` if the hash is a block.
-    pub(crate) fn alive(&self) -> Option<(&Table<Scalar>, &Cells)> {
-        if let Self::Large(large) = self {
-            Some((&large.table, &large.alive))
-        } else {
-            None
+    /// Returns the table and the cells of its visible fields, or `None` if the hash is no table.
+    pub(crate) fn alive(&self) -> Option<(&CollectionTable<FieldEntry>, &Cells)> {
+        match self.layout() {
+            Layout::Table(large) => Some((&large.table, &large.alive)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn series(&self) -> Option<&Series> {
+        match self.layout() {
+            Layout::Series(series) => Some(series),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the hash is a table that may fit into a series again, now that a field is removed. A window
+    /// can have twice its buckets after a partition.
+    pub(crate) fn may_be_series_without(&self, removed: &[u8]) -> bool {
+        self.table()
+            .is_some_and(|table| table.len() <= MAX_PACKED_ENTRIES)
+            && self.has_increments()
+            && !self.has_expiries()
+            && series::timestamp(removed).is_some()
+    }
+
+    #[inline]
+    fn layout(&self) -> Layout<'_> {
+        match self {
+            Self::Small(block) => Layout::Block(block),
+            Self::Large(boxed) => match &**boxed {
+                BoxedFields::Series(series) => Layout::Series(series),
+                BoxedFields::Table(large) => Layout::Table(large),
+            },
         }
     }
 }
@@ -263,11 +336,11 @@ impl Fields {
     pub(crate) fn has_expiries(&self) -> bool {
         match self {
             Self::Small(block) => block.may_have_flagged() && expiries_in(block).next().is_some(),
-            Self::Large(large) => large.schedule.is_some(),
+            Self::Large(_) => self.schedule().is_some(),
         }
     }
 
-    /// Returns the [expiry](Timing::until) of a field with expiry metadata, even if it has passed. It is 0 if the
+    /// Returns the [expiry](super::string::expiry::Timing::until) of a field with expiry metadata, even if it has passed. It is 0 if the
     /// field has no value, and can be [`NEVER`].
     pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
         match self {
@@ -275,8 +348,8 @@ impl Fields {
                 .find(field)
                 .ok()
                 .and_then(|entry| packed::expiry(entry.encoding, entry.value)),
-            Self::Large(large) if large.schedule.is_some() => {
-                Some(timing(large.table.get(field)?)?.until)
+            Self::Large(_) if self.has_expiries() => {
+                Some(self.table()?.get(field)?.timing()?.until)
             }
             _ => None,
         }
@@ -297,9 +370,8 @@ impl Fields {
             .into_iter()
             .flat_map(move |schedule| schedule.from(from));
         entries.filter_map(|entry| {
-            self.table()?
-                .at(entry.1)
-                .map(|(name, scalar)| (entry, name, scalar))
+            let (name, field) = self.table()?.at(entry.1)?;
+            Some((entry, name, field.unpacked()?))
         })
     }
 
@@ -331,7 +403,10 @@ impl Fields {
             self.expand(seed);
         }
 
-        let Self::Large(large) = self else { return 0 };
+        let Self::Large(boxed) = self else { return 0 };
+        let BoxedFields::Table(large) = &mut **boxed else {
+            return 0;
+        };
         large
             .schedule
             .as_mut()
@@ -340,7 +415,7 @@ impl Fields {
 
     #[inline]
     fn schedule(&self) -> Option<&Schedule> {
-        if let Self::Large(large) = self {
+        if let Layout::Table(large) = self.layout() {
             large.schedule.as_deref()
         } else {
             None
@@ -375,91 +450,6 @@ fn expiries_in(block: &Block<Scalar>) -> impl Iterator<Item = u64> {
         .filter_map(|(_, encoding, value)| packed::expiry(encoding, value))
 }
 
-fn has_passed(timing: Option<Timing>, now: u64) -> bool {
-    timing.is_some_and(|timing| timing.until <= now)
-}
-
-impl ScalarTable for FieldTable {
-    type Entry = Scalar;
-
-    fn new(seed: u64) -> Self {
-        Self {
-            table: Table::new(seed),
-            alive: Cells::default(),
-            incremented: 0,
-            schedule: None,
-        }
-    }
-
-    fn share(&mut self) {
-        self.table.share();
-    }
-
-    fn table(&self) -> &Table<Scalar> {
-        &self.table
-    }
-
-    fn len(&self) -> usize {
-        self.alive.len()
-    }
-
-    fn has_increments(&self) -> bool {
-        self.incremented > 0
-    }
-
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        self.table
-            .range(cells)
-            .map(|(_, name, scalar)| (name, Cow::Borrowed(scalar)))
-    }
-
-    fn size_at(&self, cell: u32) -> usize {
-        self.table
-            .at(cell)
-            .map_or(0, |(name, scalar)| OVERHEAD + name.len() + scalar.size())
-    }
-
-    fn change(&mut self, field: &[u8], change: impl FnOnce(&mut Scalar)) {
-        let cell = self.table.find_or_insert(field, Scalar::default);
-        self.change_at(cell, change);
-    }
-
-    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
-        let Some(scalar) = self.table.at_mut(cell) else {
-            return;
-        };
-
-        let now = self.schedule.as_deref().map_or(0, Schedule::now);
-        let old_expiry = if self.schedule.is_some() {
-            timing(scalar)
-        } else {
-            None
-        };
-        let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
-        let was_incremented = scalar.has_increments();
-
-        change(scalar);
-        let expiry = timing(scalar);
-        if expiry != old_expiry {
-            self.schedule
-                .get_or_insert_default()
-                .replace(cell, old_expiry, expiry);
-            self.schedule.take_if(|schedule| schedule.is_empty());
-        }
-
-        match (was_alive, scalar.is_alive() && !has_passed(expiry, now)) {
-            (false, true) => self.alive.insert(cell),
-            (true, false) => self.alive.remove(cell),
-            _ => {}
-        }
-        self.incremented =
-            self.incremented + usize::from(scalar.has_increments()) - usize::from(was_incremented);
-        if scalar.is_empty() {
-            self.table.remove(cell);
-        }
-    }
-}
-
 impl Part for Fields {
     type Change<'a> = NoChange;
 
@@ -479,9 +469,7 @@ impl Part for Fields {
     }
 
     fn encoding(&self, history: &History) -> &'static str {
-        let fits = |(name, value): (&[u8], Cow<'_, [u8]>)| {
-            name.len().max(value.len()) <= MAX_LISTPACK_VALUE
-        };
+        let fits = |(name, value): Pair<'_>| name.len().max(value.len()) <= MAX_LISTPACK_VALUE;
         let is_small = self.len() <= MAX_LISTPACK_ENTRIES && self.pairs(history).all(fits);
         match is_small {
             true if self.has_expiries() => "listpackex",
@@ -495,15 +483,10 @@ impl Part for Fields {
     }
 
     fn memory(&self, samples: usize) -> usize {
-        let large = match self {
-            Self::Small(block) => return block.size(),
-            Self::Large(large) => large,
-        };
-        let schedule = self.schedule().map_or(0, Schedule::memory);
-        size_of::<FieldTable>()
-            + large.table.memory(samples, Scalar::memory)
-            + large.alive.memory()
-            + schedule
+        match self {
+            Self::Small(block) => block.size(),
+            Self::Large(boxed) => boxed.memory(samples),
+        }
     }
 
     #[cfg(test)]

@@ -337,10 +337,10 @@ fn generation_start(marker: &str) -> Option<u64> {
 
 /// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
-    let mut names = fields
-        .counters()
-        .map(|(field, _)| std::str::from_utf8(field));
-    names.any(|field| field.is_ok_and(|field| parse_share(field, 0).is_some()))
+    let is_share = |field: &[u8]| {
+        std::str::from_utf8(field).is_ok_and(|field| parse_share(field, 0).is_some())
+    };
+    fields.counters().any(|(field, _)| is_share(&field))
 }
 
 /// Returns true if another site than `site` has a share from before format 6, with a sum whose last increment
@@ -351,7 +351,7 @@ pub(crate) fn has_legacy_transfer(
     matches: impl Fn(Dot) -> bool,
 ) -> bool {
     fields.counters().any(|(field, counter)| {
-        let share = std::str::from_utf8(field)
+        let share = std::str::from_utf8(&field)
             .ok()
             .and_then(|field| parse_share(field, 0));
         share.is_some_and(|share| share.generation.is_empty() && share.site != site)

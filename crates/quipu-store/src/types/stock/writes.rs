@@ -291,7 +291,7 @@ pub(super) fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockField
     let mut generations = Vec::new();
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {
-        let field = std::str::from_utf8(field).map_err(|_| ErrorReply::WRONG_TYPE)?;
+        let field = std::str::from_utf8(&field).map_err(|_| ErrorReply::WRONG_TYPE)?;
         if generation_start(field).is_some() {
             generations.push(field.to_owned());
         } else {

@@ -33,6 +33,7 @@
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
+//! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
@@ -44,6 +45,7 @@ pub(crate) mod expiry;
 pub(crate) mod field;
 mod merge;
 pub(super) mod packed;
+mod packed_counter;
 mod plain;
 mod score;
 pub(crate) mod value;
@@ -63,6 +65,7 @@ use crate::collections::{cache, memory};
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, record_latest};
 pub(crate) use edit_log::EditLog;
+pub(crate) use packed_counter::PackedCounter;
 pub(crate) use plain::PlainString;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
@@ -128,7 +131,7 @@ impl From<PartialSum> for Increments {
 
 impl Increments {
     /// Returns the entry as a partial sum, if its total is an integer. The removed prefix is ignored.
-    fn partial(&self) -> Option<PartialSum> {
+    pub(super) fn partial(&self) -> Option<PartialSum> {
         Some(PartialSum {
             first: self.first,
             last: self.last,
@@ -143,6 +146,20 @@ impl Increments {
             total,
             removed: (0, Number::ZERO),
         }
+    }
+
+    /// Applies an increment like [`Scalar::increment`], in a counter without marks. Returns `None` and changes nothing
+    /// unless it continues this entry.
+    pub(crate) fn extend(&mut self, dot: Dot, total: &Number, by: &Number) -> Option<()> {
+        let continues = self.last == dot || self.last < dot && !self.is_closed(total, by, 0);
+        continues.then(|| (self.last, self.total) = (dot, total.clone()))
+    }
+
+    /// Assigns a dot to the entry's pending increments, and returns its sum.
+    fn assign(&mut self, dot: Dot) -> Number {
+        self.last = dot;
+        self.first = self.first.min(dot.number());
+        self.total.clone()
     }
 
     /// Returns true if some increment is not removed.
@@ -506,9 +523,7 @@ impl Scalar {
         let increments = &mut self.more.as_mut()?.increments;
         let pending = Dot::new(dot.incarnation(), Dot::PENDING);
         let entry = increments.iter_mut().find(|sum| sum.last == pending)?;
-        entry.last = dot;
-        entry.first = entry.first.min(dot.number());
-        Some(entry.total.clone())
+        Some(entry.assign(dot))
     }
 
     /// Returns the latest entry of an incarnation.

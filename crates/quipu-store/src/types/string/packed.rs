@@ -28,7 +28,6 @@ use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
 use crate::collections::block::take_incarnation;
 use crate::collections::{Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, Origin, Packed};
 use crate::number::Number;
-use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};
 
 // The flags in the low bits of an encoded sum's header. The other bits hold the distance from its first
@@ -469,23 +468,6 @@ pub(crate) fn increments_of(
     let own =
         sums.filter(|(flags, sum)| flags & FOLDED == 0 && sum.last.incarnation() == incarnation);
     own.last().map(|(_, sum)| sum)
-}
-
-/// Applies a write or an increment directly to the encoded bytes. Returns false and changes nothing if the change
-/// needs the decoded [`Scalar`].
-pub(crate) fn apply(
-    block: &mut Block<Scalar>,
-    field: &[u8],
-    change: &Change<'_>,
-    author: &Author<'_>,
-) -> bool {
-    match change {
-        Change::Write { time, value, .. } => write_value(block, field, *time, value, author),
-        Change::Increment { total, by, .. } => {
-            increment(block, field, total, by, author.dot).is_some()
-        }
-        _ => false,
-    }
 }
 
 /// Writes a field that is new, or that has only a value which the author had seen. Returns false and changes

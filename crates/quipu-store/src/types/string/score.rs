@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::Scalar;
 use super::packed::{self, decode};
 use super::value::{ScalarWrite, Value};
+use super::{PackedCounter, Scalar};
 use crate::causal::Dot;
 use crate::number::Number;
 
@@ -128,6 +128,16 @@ impl Scalar {
             Some(written) => Some(written.score),
             None => Some(increments()),
         }
+    }
+}
+
+impl PackedCounter {
+    /// Does what [`Scalar::score`] does.
+    pub(crate) fn score(&self) -> f64 {
+        let increments = self.total().to_float();
+        self.written().map_or(increments, |(_, _, bytes)| {
+            Written::from_bytes(bytes).score + increments
+        })
     }
 }
 

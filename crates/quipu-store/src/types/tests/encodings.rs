@@ -1,7 +1,8 @@
-//! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both encodings must behave the same.
+//! Small hashes, sets and sorted sets are blocks, and large ones are tables. Windows are series. All must behave the same.
 
 use crate::collections::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
-use crate::testing::{id, say};
+use crate::testing::{bulk, id, say};
+use crate::types::Fields;
 use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 
 const SITES: usize = 3;
@@ -176,11 +177,95 @@ fn command(rng: &mut fastrand::Rng) -> String {
     }
 }
 
+/// Returns a random command for a hash whose fields are mostly counters named by timestamps.
+fn series_command(rng: &mut fastrand::Rng, buckets: u64) -> String {
+    let field = 1_700_000_040_000 + 60_000 * rng.u64(..buckets);
+    let number = rng.i64(..) >> rng.u32(44..64);
+    match rng.u8(..100) {
+        0 => {
+            ["DEL h", "PEXPIRE h 5000", "PERSIST h", "PEXPIRE h 500000"][rng.usize(..4)].to_owned()
+        }
+        1 => match rng.u8(..5) {
+            0 => format!("HPEXPIRE h 2000 FIELDS 1 {field}"),
+            1 => format!("HINCRBYFLOAT h {field} 0.5"),
+            2 => format!("HINCRBY h {field} 1000000000000"),
+            3 => format!("HINCRBY h {} 1", field + 7),
+            _ => format!("HSET h {field} {number}"),
+        },
+        2..5 => format!("HSET h last {number}"),
+        5..15 => format!("HDEL h {field} last"),
+        15..20 => [
+            "HGETALL h",
+            "HLEN h",
+            "HSCAN h 0 MATCH *4*",
+            "OBJECT ENCODING h",
+        ][rng.usize(..4)]
+        .to_owned(),
+        _ => format!("HINCRBY h {field} {number}"),
+    }
+}
+
+fn is_series(store: &Store) -> bool {
+    store
+        .get(b"h")
+        .and_then(|hash| hash.part::<Fields>()?.series())
+        .is_some()
+}
+
 #[test]
 #[ignore = "slow: many seeds"]
 fn blocks_behave_like_tables() {
     let mut blocks = [0; 3];
-    for seed in 0..150 {
+    for store in compare_with_tables(150, 80, command) {
+        for (all, blocks) in blocks.iter_mut().zip(store.keys.blocks()) {
+            *all += blocks;
+        }
+    }
+    assert!(blocks.iter().all(|blocks| *blocks > 100), "{blocks:?}");
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn series_behave_like_tables() {
+    for (seeds, steps, buckets) in [(40, 300, 10), (8, 700, 100)] {
+        let stores = compare_with_tables(seeds, steps, |rng| series_command(rng, buckets));
+        let series = stores.iter().filter(|store| is_series(store)).count();
+        assert!(4 * series > stores.len(), "{series} of {}", stores.len());
+    }
+}
+
+#[test]
+fn a_series_keeps_the_order_of_its_fields_and_returns_after_an_overflow() {
+    let mut store = store(0, 1, FORMAT);
+    let mut fields: Vec<_> = (0..=MAX_PACKED_ENTRIES)
+        .map(|at| format!("17000000{at:02}000"))
+        .collect();
+    fastrand::Rng::with_seed(1).shuffle(&mut fields);
+    fields[9] = "other".to_owned();
+
+    for (at, field) in fields.iter().enumerate() {
+        say(&mut store, &format!("HINCRBY h {field} 1"));
+        assert_eq!(is_series(&store), (5..MAX_PACKED_ENTRIES).contains(&at));
+    }
+    for _ in 0..3 {
+        say(&mut store, &format!("HDEL h {}", fields.remove(2)));
+        assert!(is_series(&store));
+        let names = fields.iter().map(|field| bulk(field)).collect();
+        assert_eq!(say(&mut store, "HKEYS h"), Reply::Array(names));
+    }
+
+    say(&mut store, &format!("HDEL h {}", fields.join(" ")));
+    assert_eq!(store.keys.stored_len(), 0);
+}
+
+/// Takes the same random steps in two clusters, one of which has only tables. Returns the stores of the other one.
+fn compare_with_tables(
+    seeds: u64,
+    max_steps: u64,
+    command: impl Fn(&mut fastrand::Rng) -> String,
+) -> Vec<Store> {
+    let mut stores = Vec::new();
+    for seed in 0..seeds {
         let mut rng = fastrand::Rng::with_seed(seed);
         let format = if seed.is_multiple_of(4) {
             OLDEST
@@ -189,7 +274,7 @@ fn blocks_behave_like_tables() {
         };
         let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
         let mut trace = Vec::new();
-        for step in 0..rng.u64(10..80) {
+        for step in 0..rng.u64(10..max_steps) {
             let site = rng.usize(..SITES);
             let from = (site + rng.usize(1..SITES)) % SITES;
             let results = match rng.u8(..12) {
@@ -238,11 +323,6 @@ fn blocks_behave_like_tables() {
             assert_eq!(sizes[0], sizes[1], "{}", trace());
         }
 
-        for store in &both[0].stores {
-            for (all, blocks) in blocks.iter_mut().zip(store.keys.blocks()) {
-                *all += blocks;
-            }
-        }
         assert!(
             both[1]
                 .stores
@@ -259,6 +339,7 @@ fn blocks_behave_like_tables() {
                 trace.join("\n")
             );
         }
+        stores.append(&mut both[0].stores);
     }
-    assert!(blocks.iter().all(|blocks| *blocks > 100), "{blocks:?}");
+    stores
 }

@@ -21,7 +21,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{FieldSum, SeenSum};
-use super::scalar_map::{ScalarMap, ScalarTable};
+use super::scalar_map::{NamedScalar, ScalarMap};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, Few, Older, Part};
 use crate::causal::{Author, Dot, History, Incarnation};
@@ -153,7 +153,7 @@ impl SortedSet {
                 .find(member)
                 .ok()
                 .map(|entry| Cow::Owned(block.value(&entry))),
-            Self::Large(large) => large.scalar_at(large.table().find(member)?),
+            Self::Large(large) => large.scalar(member),
         }
     }
 
@@ -174,16 +174,20 @@ impl SortedSet {
         matches!(self, Self::Small(_)) || self.has_increments()
     }
 
-    /// Returns true if a member may have several sums of increments, as when several incarnations have added to it.
-    pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
+    /// Returns true if a member may have several sums whose incarnations pass a test.
+    pub(crate) fn has_several_sums(
+        &self,
+        member: &[u8],
+        test: impl Fn(Incarnation) -> bool,
+    ) -> bool {
         match self {
             Self::Small(block) => packed::has_several_sums(block, member),
-            Self::Large(large) => large.is_other(member),
+            Self::Large(large) => large.has_several_sums(member, test),
         }
     }
 
     /// Returns the members whose content is not just a single written score, or none if no member has increments.
-    pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+    pub(crate) fn incremented(&self) -> impl Iterator<Item = NamedScalar<'_>> {
         let members = self
             .has_increments()
             .then(|| self.iter())

@@ -1,26 +1,33 @@
 //! The members of a sorted set that is too large for a [block](crate::collections::Block).
 //!
 //! Most members have one written score, or one incarnation's increments, and fit into a compact [`ScoreEntry`].
-//! Each other member also has a [`Scalar`].
+//! A member with any other sums also has a [`PackedCounter`], and one with concurrent scores a [`Scalar`].
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use smallvec::SmallVec;
+
 use crate::causal::{Author, Dot, Incarnation};
+use crate::collections::name::Name;
 use crate::collections::order::{Order, Scores};
-use crate::collections::{OVERHEAD, Table, memory};
+use crate::collections::{OVERHEAD, Slab, Table, memory};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::scalar_map::ScalarTable;
-use crate::types::string::{Increments, Rule, Scalar, Written, is_seen};
+use crate::types::scalar_map::{NamedScalar, ScalarTable};
+use crate::types::string::{Increments, PackedCounter, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
 const MAX_CACHED: usize = 10_000;
 
+/// The number of packed counters that are allocated together, and that a change of a shared table copies.
+const COUNTERS_PER_BLOCK: usize = 256;
+
 #[derive(Clone)]
 pub(crate) struct ScoreTable {
     table: Table<ScoreEntry>,
+    counters: Slab<PackedCounter, COUNTERS_PER_BLOCK>,
     /// The content of members that have no compact encoding, by cell.
     others: BTreeMap<u32, Scalar>,
     /// The cells of the members that have a score, by score and name.
@@ -36,6 +43,8 @@ pub(crate) enum ScoreEntry {
     Written(Rule, DotAndTime, [u8; 8]),
     /// The increments of one incarnation.
     Increments(PackedSum),
+    /// Any other sums: their cell in [`ScoreTable::counters`], and the cached score.
+    Counter([u8; 4], [u8; 8]),
     /// A member whose content is in [`ScoreTable::others`], with its cached score if it has one.
     Other(Option<[u8; 8]>),
 }
@@ -103,7 +112,7 @@ impl ScoreEntry {
         ))
     }
 
-    /// Returns the content of a member that has a compact encoding.
+    /// Returns the content of a member, if the entry has all of it.
     fn to_scalar(self) -> Option<Scalar> {
         match self {
             Self::Written(rule, write, score) => {
@@ -112,14 +121,14 @@ impl ScoreEntry {
                 Some(Scalar::of_score(dot, at, Written { rule, score }))
             }
             Self::Increments(increments) => Some(Scalar::of_partials(&[increments])),
-            Self::Other(_) => None,
+            Self::Counter(..) | Self::Other(_) => None,
         }
     }
 
     #[inline]
     pub(crate) fn score(&self) -> Option<f64> {
         match self {
-            Self::Written(.., score) => Some(f64::from_le_bytes(*score)),
+            Self::Written(.., score) | Self::Counter(_, score) => Some(f64::from_le_bytes(*score)),
             #[expect(clippy::cast_precision_loss, reason = "the sum has 40 bits")]
             Self::Increments(increments) => Some(increments.total() as f64),
             Self::Other(score) => score.map(f64::from_le_bytes),
@@ -157,7 +166,10 @@ impl ScoreTable {
         let scalars = self.others.values().take(samples).map(Scalar::memory);
         let others = memory::of_btree::<(u32, Scalar)>(self.others.len())
             + memory::extrapolate(self.others.len(), scalars);
-        size_of::<Self>() + self.table.memory(samples, |_| 0) + self.order.memory() + others
+        let table = self.table.memory(samples, |entry| {
+            self.counter(entry).map_or(0, PackedCounter::memory)
+        });
+        size_of::<Self>() + table + self.counters.memory() + self.order.memory() + others
     }
 
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
@@ -191,8 +203,22 @@ impl ScoreTable {
         Some((name, entry.score()?))
     }
 
-    pub(super) fn scalar_at(&self, cell: u32) -> Option<Cow<'_, Scalar>> {
-        let own = self.table.at(cell)?.1.to_scalar();
+    pub(super) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
+        self.scalar_at(self.table.find(member)?)
+    }
+
+    fn counter(&self, entry: &ScoreEntry) -> Option<&PackedCounter> {
+        let ScoreEntry::Counter(at, _) = entry else {
+            return None;
+        };
+        self.counters.get(u32::from_le_bytes(*at))
+    }
+
+    fn scalar_at(&self, cell: u32) -> Option<Cow<'_, Scalar>> {
+        let entry = self.table.value_at(cell)?;
+        let own = entry
+            .to_scalar()
+            .or_else(|| self.counter(entry).map(PackedCounter::to_scalar));
         own.map(Cow::Owned)
             .or_else(|| self.others.get(&cell).map(Cow::Borrowed))
     }
@@ -213,9 +239,21 @@ impl ScoreTable {
         }
     }
 
-    /// Returns true if a member has no compact encoding.
-    pub(super) fn is_other(&self, member: &[u8]) -> bool {
-        !self.others.is_empty() && matches!(self.table.get(member), Some(ScoreEntry::Other(_)))
+    /// Returns true if a member may have several sums whose incarnations pass a test.
+    pub(super) fn has_several_sums(
+        &self,
+        member: &[u8],
+        test: impl Fn(Incarnation) -> bool,
+    ) -> bool {
+        if self.others.is_empty() && self.counters.len() == 0 {
+            return false;
+        }
+        self.table
+            .get(member)
+            .is_some_and(|entry| match self.counter(entry) {
+                Some(counter) => counter.has_several_sums(test),
+                None => matches!(entry, ScoreEntry::Other(_)),
+            })
     }
 
     pub(super) fn increments_of(
@@ -229,6 +267,7 @@ impl ScoreTable {
             ScoreEntry::Increments(sum) => {
                 (sum.incarnation() == incarnation && !sum.is_folded()).then(|| sum.partial().into())
             }
+            entry @ ScoreEntry::Counter(..) => self.counter(entry)?.increments_of(incarnation),
             ScoreEntry::Other(_) => self.others.get(&cell)?.increments_of(incarnation).cloned(),
         }
     }
@@ -256,8 +295,8 @@ impl ScoreTable {
         }
     }
 
-    /// Applies an increment on the fast path: the member is new or has only the author's increments, and the total is a
-    /// small integer. Otherwise returns `None` and changes nothing.
+    /// Applies an increment on the fast path: it continues a sum of a packed counter, or its total is a small integer and
+    /// the member's only content. Otherwise returns `None` and changes nothing.
     pub(super) fn increment(
         &mut self,
         member: &[u8],
@@ -265,10 +304,19 @@ impl ScoreTable {
         by: &Number,
         dot: Dot,
     ) -> Option<()> {
+        let cell = self.table.find(member);
+        if let Some(cell) = cell
+            && let Some(&ScoreEntry::Counter(at, _)) = self.table.value_at(cell)
+        {
+            let counter = self.counters.get_mut(u32::from_le_bytes(at))?;
+            counter.increment(dot, total, by)?;
+            let score = counter.score().to_le_bytes();
+            self.set(cell, ScoreEntry::Counter(at, score));
+            return Some(());
+        }
+
         let total = total.as_integer()?;
         let by = by.as_integer()?;
-
-        let cell = self.table.find(member);
         let first = match cell.and_then(|cell| self.table.value_at(cell)) {
             None if total == by => dot.number(),
             // The guard fails if the author has begun to count from 0 again, or if the change is replayed after a
@@ -341,21 +389,60 @@ impl ScoreTable {
             self.order = Order::default();
             self.incremented = 0;
             self.table.clear();
+            self.counters = Slab::default();
             self.others.clear();
+        }
+    }
+
+    /// Changes the member at a cell, and removes it if it becomes empty.
+    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
+        let mut scalar = match self.table.value_at(cell) {
+            None => return,
+            Some(ScoreEntry::Counter(at, _)) => {
+                self.counters.take(u32::from_le_bytes(*at)).to_scalar()
+            }
+            Some(entry) => entry
+                .to_scalar()
+                .or_else(|| self.others.remove(&cell))
+                .unwrap_or_default(),
+        };
+
+        let had_increments = scalar.has_increments();
+        change(&mut scalar);
+        self.incremented =
+            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
+        self.put(cell, scalar);
+    }
+
+    /// Stores a member's content in its smallest encoding.
+    fn put(&mut self, cell: u32, scalar: Scalar) {
+        let mut entry = ScoreEntry::of(&scalar);
+        if let ScoreEntry::Other(Some(score)) = entry
+            && let Some(counter) = PackedCounter::of(&scalar)
+        {
+            entry = ScoreEntry::Counter(self.counters.insert(counter).to_le_bytes(), score);
+        }
+
+        self.set(cell, entry);
+        if scalar.is_empty() {
+            self.table.remove(cell);
+        } else if matches!(entry, ScoreEntry::Other(_)) {
+            self.others.insert(cell, scalar);
         }
     }
 }
 
 impl ScalarTable for ScoreTable {
-    type Entry = ScoreEntry;
+    type Entry = (Name, ScoreEntry);
 
     fn share(&mut self) {
         self.table.share();
+        self.counters.share();
         self.order.share();
     }
 
-    fn table(&self) -> &Table<ScoreEntry> {
-        &self.table
+    fn table(&self) -> Option<&Table<ScoreEntry>> {
+        Some(&self.table)
     }
 
     fn len(&self) -> usize {
@@ -369,22 +456,24 @@ impl ScalarTable for ScoreTable {
     fn new(seed: u64) -> Self {
         Self {
             table: Table::new(seed),
+            counters: Slab::default(),
             others: BTreeMap::new(),
             order: Order::default(),
             incremented: 0,
         }
     }
 
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = NamedScalar<'_>> {
         self.table
             .range(cells)
-            .filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
+            .filter_map(|(cell, name, _)| Some((name.into(), self.scalar_at(cell)?)))
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         let has = |entry: &ScoreEntry| match entry {
             ScoreEntry::Written(_, write, _) => test(write.dot()),
             ScoreEntry::Increments(increments) => test(increments.last()),
+            ScoreEntry::Counter(..) => self.counter(entry).is_some_and(|counter| counter.has(test)),
             ScoreEntry::Other(_) => false,
         };
         self.table.iter().any(|(_, entry)| has(entry))
@@ -393,38 +482,25 @@ impl ScalarTable for ScoreTable {
 
     fn size_at(&self, cell: u32) -> usize {
         let size = self.others.get(&cell).map_or(OVERHEAD, Scalar::size);
-        self.table
-            .at(cell)
-            .map_or(0, |(name, _)| OVERHEAD + name.len() + size)
+        self.table.at(cell).map_or(0, |(name, entry)| {
+            OVERHEAD + name.len() + self.counter(entry).map_or(size, PackedCounter::size)
+        })
     }
 
-    fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
+    fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) -> Result<(), Scalar> {
         let cell = self
             .table
             .find_or_insert(member, || ScoreEntry::Other(None));
         self.change_at(cell, change);
+        Ok(())
     }
 
-    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
-        let Some((_, entry)) = self.table.at(cell) else {
-            return;
-        };
-        let mut scalar = entry
-            .to_scalar()
-            .or_else(|| self.others.remove(&cell))
-            .unwrap_or_default();
-
-        let had_increments = scalar.has_increments();
-        change(&mut scalar);
-        self.incremented =
-            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
-
-        let entry = ScoreEntry::of(&scalar);
-        self.set(cell, entry);
-        if scalar.is_empty() {
-            self.table.remove(cell);
-        } else if matches!(entry, ScoreEntry::Other(_)) {
-            self.others.insert(cell, scalar);
+    fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
+        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
+            if let Some((name, _)) = self.table.at(cell) {
+                let name = SmallVec::<[u8; 64]>::from_slice(name);
+                self.change_at(cell, |scalar| change(&name, scalar));
+            }
         }
     }
 }

@@ -90,7 +90,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
         content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
     let set = content
         .and_then(Content::part::<SortedSet>)
-        .filter(|set| set.has_several_sums(member));
+        .filter(|set| set.has_several_sums(member, |of| store.sums().is_earlier(of)));
     let scalar = set.and_then(|set| set.scalar(member));
 
     if let Some(FoldedSum { last, total, seen }) =

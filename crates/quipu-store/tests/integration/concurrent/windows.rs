@@ -235,7 +235,7 @@ impl Model {
         );
 
         let count = match replies.take().remove(0) {
-            Reply::Integer(count) => usize::try_from(count).unwrap(),
+            Reply::Integer(count) => usize::try_from(count).expect("all events add 1"),
             Reply::Error(error) if error.contains("span") => return false,
             other => panic!("{line}: {other:?}"),
         };

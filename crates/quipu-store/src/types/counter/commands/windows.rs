@@ -10,13 +10,15 @@
 
 use std::ops::Range;
 
+use crate::causal::History;
 use crate::format::RESIZED_WINDOWS;
 use crate::keyspace::{Content, Expiry, NEVER};
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::store::class::HASH;
-use crate::types::hash::commands::{increment_field, pairs};
+use crate::types::Fields;
+use crate::types::hash::commands::increment_field;
 
 /// The length of a new window, unless a command sets another.
 const DEFAULT_LENGTH: Length = Length { seconds: 3600 };
@@ -265,9 +267,9 @@ impl TimeWindow {
             length: DEFAULT_LENGTH,
             complete_since: None,
         };
-        for (name, value) in pairs(store, key)? {
+        if let Some(fields) = store.part::<Fields>(key)? {
             window
-                .read_field(name, &value)
+                .read_fields(fields, &store.history)
                 .ok_or(ErrorReply::WRONG_TYPE)?;
         }
 
@@ -280,6 +282,20 @@ impl TimeWindow {
             return Err(ErrorReply::WRONG_TYPE);
         }
         Ok(window)
+    }
+
+    fn read_fields(&mut self, fields: &Fields, history: &History) -> Option<()> {
+        let Some(series) = fields.series() else {
+            return fields
+                .pairs(history)
+                .try_for_each(|(name, value)| self.read_field(&name, &value));
+        };
+
+        self.buckets.reserve(fields.len());
+        self.buckets.extend(series.buckets());
+        series.other_fields().try_for_each(|(name, scalar)| {
+            self.read_field(name, &scalar.visible(history).to_bytes()?)
+        })
     }
 
     /// Adds a field of the hash. Returns `None` if a window has no such field.

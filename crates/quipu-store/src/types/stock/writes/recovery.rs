@@ -151,14 +151,14 @@ fn move_share(store: &mut Store, name: &[u8], from: StockShare, to: &Receiver) {
 /// names has incremented it, or if it names this directory.
 fn has_shares(store: &Store, hash: &Fields) -> bool {
     for (field, _) in hash.pairs(&store.history).take(MAX_EXAMINED_FIELDS) {
-        let text = std::str::from_utf8(field).unwrap_or_default();
+        let text = std::str::from_utf8(&field).unwrap_or_default();
         let Some(share) = parse_share(text, 0) else {
             return generation_start(text).is_some();
         };
 
         let is_owner = |dot: Dot| store.history.id(dot.incarnation()).node.as_str() == share.site;
         let is_used = hash
-            .counter(field)
+            .counter(&field)
             .is_some_and(|counter| counter.parts().any(|(dot, _)| is_owner(dot)));
         if !share.generation.is_empty() || is_used || is_own(store, &share) {
             return true;
