@@ -98,6 +98,55 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 }
 
 #[test]
+#[ignore = "slow: several restarts"]
+fn the_sums_of_several_writers_open_whole_and_become_compact() {
+    const MEMBERS: u64 = 250;
+
+    let members = (0..MEMBERS).map(|member| format!("ZINCRBY top {member} v{member}"));
+    // These are the buckets of a window, without its dependence on the clock.
+    let minutes = (0..60).map(|minute| 1_700_000_040_000_u64 + 60_000 * minute);
+    let buckets = minutes.map(|begin| format!("HINCRBY hour {begin} 2"));
+    let mut writes: Vec<_> = members.chain(buckets).collect();
+    writes.push("INCRBYFLOAT usage 0.137".to_owned());
+    let reads = ["GET usage", "ZRANGE top 0 -1 WITHSCORES", "HGETALL hour"].map(String::from);
+
+    // Each start of a site is another writer.
+    let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
+    let mut site = Site::start_as(&previous, "paris", "");
+    let loaded = |site: &Site| {
+        let mut client = site.client();
+        client.until("EXISTS usage", |reply| reply.starts_with(':'));
+        client
+    };
+    for _ in 0..3 {
+        loaded(&site).pipeline(&writes);
+        site.stop();
+        site.restart_as(&previous);
+    }
+    let expected = loaded(&site).pipeline(&reads);
+    assert_eq!(expected[0], "\"0.411\"");
+
+    // Since format 8, a snapshot has small hashes as blocks. The data of older releases is replayed from their log.
+    if (8..=FORMAT).any(|format| writes_format(&site, format)) {
+        site.client().call("BGREWRITEAOF");
+        wait_for("the snapshot", || {
+            (site.info("aof_base_size") > 0).then_some(())
+        });
+    }
+    site.stop();
+    site.restart_as(&program());
+
+    let mut client = loaded(&site);
+    assert_eq!(client.pipeline(&reads), expected);
+    for (key, max) in [("usage", 120), ("top", 110 * MEMBERS), ("hour", 600)] {
+        let size: u64 = client.call(&format!("MEMORY USAGE {key}"))[1..]
+            .parse()
+            .unwrap();
+        assert!(size <= max, "{key} takes {size} bytes");
+    }
+}
+
+#[test]
 #[ignore = "needs nats-server"]
 fn sites_on_a_shared_log_are_replaced_one_at_a_time_without_losing_a_write() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);

@@ -35,7 +35,7 @@ pub(crate) type Records = SmallVec<[(usize, Record); MAX_ROWS]>;
 
 /// Tracks in the order of their tags. None of them is empty.
 #[derive(Clone, Default)]
-pub(crate) struct Grid(Box<[u8]>);
+pub(crate) struct PackedGrid(Box<[u8]>);
 
 /// One track of a grid.
 pub(crate) struct Track<'a> {
@@ -58,7 +58,7 @@ struct Coding {
     widths: [usize; COLUMNS],
 }
 
-impl Grid {
+impl PackedGrid {
     /// Sets or removes one record.
     pub(crate) fn set(&mut self, tag: u64, row: usize, record: Option<Record>) {
         let track = self.track(tag);
@@ -355,7 +355,7 @@ mod tests {
         for seed in 0..17 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let max = MAX_VALUE.cast_signed() >> (3 * seed);
-            let mut grid = Grid::default();
+            let mut grid = PackedGrid::default();
             let mut map = BTreeMap::<(u64, usize), Record>::new();
 
             for _ in 0..200 {
@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_steady_trend_and_constant_columns_take_no_bits() {
-        let mut grid = Grid::default();
+        let mut grid = PackedGrid::default();
         for row in 0..MAX_ROWS {
             grid.set(1, row, Some([1_000_000 + 5000 * signed(row), 7, -3]));
         }

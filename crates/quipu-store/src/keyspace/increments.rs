@@ -24,7 +24,7 @@ use crate::types::{Change, Increments, Target};
 const MAX_SEARCHED: usize = 1024;
 
 /// The effect of a local increment on this site's sum.
-struct Added {
+struct SumUpdate {
     before: Number,
     total: Number,
     /// True if the sum already had pending increments.
@@ -33,7 +33,7 @@ struct Added {
     is_expiring: bool,
 }
 
-impl Added {
+impl SumUpdate {
     fn to(own: Option<&Increments>, by: &Number, format: u8) -> Self {
         Self {
             before: own.map_or(Number::ZERO, |own| own.total.clone()),
@@ -154,7 +154,7 @@ impl Keyspace {
     /// sum fits. `format` is that of this site's frames.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
         let cell = self.find_or_insert(key);
-        let Added {
+        let SumUpdate {
             before,
             total,
             was_pending,
@@ -189,7 +189,7 @@ impl Keyspace {
         by: &Number,
         history: &History,
         format: u8,
-    ) -> Option<Added> {
+    ) -> Option<SumUpdate> {
         let dot = Dot::new(self.me, Dot::PENDING);
         let expiry =
             Some(self.stored_expiry(cell)).filter(|expiry| follows_all_writes(*expiry, history))?;
@@ -198,27 +198,33 @@ impl Keyspace {
         };
 
         counter.change_sum(self.me, |own| {
-            let mut added = Added::to(Some(own), by, format);
-            added.is_expiring = expiry != NEVER;
-            own.extend(dot, &added.total, by).map(|()| added)
+            let mut update = SumUpdate::to(Some(own), by, format);
+            update.is_expiring = expiry != NEVER;
+            own.extend(dot, &update.total, by).map(|()| update)
         })
     }
 
-    fn add_to_object(&mut self, cell: u32, by: &Number, history: &History, format: u8) -> Added {
+    fn add_to_object(
+        &mut self,
+        cell: u32,
+        by: &Number,
+        history: &History,
+        format: u8,
+    ) -> SumUpdate {
         let Self { me, seed, .. } = *self;
         let dot = Dot::new(me, Dot::PENDING);
 
-        let mut added = Added::to(None, by, format);
+        let mut update = SumUpdate::to(None, by, format);
         self.change_object(cell, &mut |object| {
             object.prepare_write(dot, Env { history, seed });
             let own = object.own_increments(&Target::key(&[]), me);
-            added = Added::to(own.as_ref(), by, format);
+            update = SumUpdate::to(own.as_ref(), by, format);
 
             let mark = object.expiries.mark_of(me);
-            object.scalar.increment(dot, added.total.clone(), by, mark);
-            added.is_expiring = object.expiry() != NEVER;
+            object.scalar.increment(dot, update.total.clone(), by, mark);
+            update.is_expiring = object.expiry() != NEVER;
         });
-        added
+        update
     }
 
     /// Takes the pending counters in which this site's sum has a fraction or exceeds 64 bits. Each entry has the

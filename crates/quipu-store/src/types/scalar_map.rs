@@ -21,7 +21,7 @@ pub(crate) enum ScalarMap<T> {
 }
 
 /// An entry of a map. Packed encodings have to build the name or the scalar.
-pub(crate) type NamedScalar<'a> = (Cow<'a, [u8]>, Cow<'a, Scalar>);
+pub(crate) type MapEntry<'a> = (Cow<'a, [u8]>, Cow<'a, Scalar>);
 
 /// The name of an entry in a snapshot.
 #[derive(Serialize, Deserialize)]
@@ -62,7 +62,7 @@ pub(crate) trait ScalarTable: Sized {
     fn has_increments(&self) -> bool;
 
     /// Returns the scalars in a range of cells.
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = NamedScalar<'_>>;
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = MapEntry<'_>>;
 
     /// Returns true if `test` is true for one of the changes that wrote the scalars.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
@@ -118,7 +118,7 @@ impl<T: ScalarTable> ScalarMap<T> {
     }
 
     /// Returns all scalars, also those without a value.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = NamedScalar<'_>> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = MapEntry<'_>> {
         match self {
             Self::Small(block) => Either::Small(
                 block

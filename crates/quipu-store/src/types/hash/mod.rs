@@ -21,7 +21,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
-use super::scalar_map::{NamedScalar, ScalarMap};
+use super::scalar_map::{MapEntry, ScalarMap};
 use super::string::expiry::{mark_of, open_increments, update_annotations};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, NoChange, Part};
@@ -223,7 +223,7 @@ impl Fields {
     }
 
     /// Returns all fields if some of them may have increments, and otherwise none. The fields are not filtered.
-    pub(crate) fn counters(&self) -> impl Iterator<Item = NamedScalar<'_>> {
+    pub(crate) fn counters(&self) -> impl Iterator<Item = MapEntry<'_>> {
         self.has_increments()
             .then(|| self.iter())
             .into_iter()

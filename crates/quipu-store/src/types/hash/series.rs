@@ -1,6 +1,6 @@
 //! A *series*: the encoding of a small hash of counters whose names are timestamps, such as a sliding window.
 //!
-//! Each field is a row of a [`Grid`]. One track has the timestamps, and each writer has a track with its sums. Neighbouring
+//! Each field is a row of a [`PackedGrid`]. One track has the timestamps, and each writer has a track with its sums. Neighbouring
 //! *buckets* have similar timestamps, change numbers and totals, so these take a few bits each. A few other fields, such as
 //! a window's length, are kept as scalars.
 //!
@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::causal::{Dot, History, Incarnation};
-use crate::collections::grid::{Grid, MAX_ROWS, Record, Records, Track};
+use crate::collections::grid::{MAX_ROWS, PackedGrid, Record, Records, Track};
 use crate::collections::{Block, Packed};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
@@ -40,7 +40,7 @@ const TAG_BITS: u32 = 2;
 
 #[derive(Clone, Default)]
 pub(crate) struct Series {
-    grid: Grid,
+    grid: PackedGrid,
     others: Box<[OtherField]>,
 }
 
@@ -106,7 +106,7 @@ impl Series {
         }
 
         let mut series = Self {
-            grid: Grid::default(),
+            grid: PackedGrid::default(),
             others: others.into(),
         };
         series.set_times(&times);

@@ -10,7 +10,7 @@ use super::series::Series;
 use crate::causal::{Dot, History};
 use crate::collections::name::Name;
 use crate::collections::{Block, Cells, CollectionTable, Either, OVERHEAD, TableEntry};
-use crate::types::scalar_map::{NamedScalar, ScalarTable};
+use crate::types::scalar_map::{MapEntry, ScalarTable};
 use crate::types::string::expiry::{Timing, timing, visible_value};
 use crate::types::string::{PackedCounter, Scalar, Visible};
 
@@ -259,7 +259,7 @@ impl ScalarTable for BoxedFields {
         }
     }
 
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = NamedScalar<'_>> {
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = MapEntry<'_>> {
         match self {
             Self::Series(series) => {
                 Either::Small(series.iter().take_while(move |_| cells.contains(&0)))

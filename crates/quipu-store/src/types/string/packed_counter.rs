@@ -25,7 +25,7 @@ const MAX_WRITTEN: usize = 64;
 /// Size of a buffer that holds most counters, in bytes.
 const SCRATCH_CAPACITY: usize = 96;
 
-/// The number of low bits beside a sum's incarnation that hold its [`Shape`].
+/// The number of low bits beside a sum's incarnation that hold its [`SumShape`].
 const SHAPE_BITS: u32 = 2;
 
 /// A scalar with at least one sum. The default is only a placeholder for a free cell.
@@ -34,7 +34,7 @@ pub(crate) struct PackedCounter(Box<[u8]>);
 
 /// The kind of a sum, which determines its encoded parts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Shape {
+enum SumShape {
     /// The increments of one change. The distance is left out.
     OneChange,
     /// A folded sum, which has no distance either.
@@ -46,7 +46,7 @@ enum Shape {
 
 /// A sum whose totals are not decoded yet.
 struct EncodedSum<'a> {
-    shape: Shape,
+    shape: SumShape,
     first: u64,
     last: Dot,
     /// The rest of the counter, from the sum's total on.
@@ -85,11 +85,11 @@ impl PackedCounter {
         }
 
         for sum in increments {
-            write_sum(&mut bytes, Shape::of(sum), sum);
+            write_sum(&mut bytes, SumShape::of(sum), sum);
         }
         for Folded { last, total } in folded {
             let sum = Increments::new(last.number(), *last, total.clone());
-            write_sum(&mut bytes, Shape::Folded, &sum);
+            write_sum(&mut bytes, SumShape::Folded, &sum);
         }
         Some(Self(bytes[..].into()))
     }
@@ -117,7 +117,7 @@ impl PackedCounter {
         let result = change(&mut sum)?;
 
         let mut new = Vec::with_capacity(SCRATCH_CAPACITY);
-        write_sum(&mut new, Shape::of(&sum), &sum);
+        write_sum(&mut new, SumShape::of(&sum), &sum);
         if new.len() == span.len() {
             self.0[span].copy_from_slice(&new);
         } else {
@@ -131,7 +131,7 @@ impl PackedCounter {
     pub(crate) fn to_scalar(&self) -> Scalar {
         let mut more = Box::<More>::default();
         for sum in self.sums() {
-            if sum.shape == Shape::Folded {
+            if sum.shape == SumShape::Folded {
                 let Increments { last, total, .. } = sum.decode();
                 more.folded.push(Folded { last, total });
             } else {
@@ -175,7 +175,7 @@ impl PackedCounter {
     pub(super) fn total(&self) -> Number {
         self.sums()
             .fold(Number::ZERO, |all, mut sum| match sum.shape {
-                Shape::PartlyRemoved => all.plus(&sum.decode().remaining()),
+                SumShape::PartlyRemoved => all.plus(&sum.decode().remaining()),
                 _ => all.plus(&Number::unpack_short(&mut sum.totals)),
             })
     }
@@ -214,7 +214,7 @@ impl PackedCounter {
     }
 
     fn latest_of(&self, incarnation: Incarnation) -> Option<EncodedSum<'_>> {
-        let unfolded = self.sums().take_while(|sum| sum.shape != Shape::Folded);
+        let unfolded = self.sums().take_while(|sum| sum.shape != SumShape::Folded);
         unfolded
             .filter(|sum| sum.last.incarnation() == incarnation)
             .last()
@@ -237,7 +237,7 @@ impl PackedCounter {
     }
 }
 
-impl Shape {
+impl SumShape {
     fn of(sum: &Increments) -> Self {
         if sum.removed != (0, Number::ZERO) {
             Self::PartlyRemoved
@@ -268,7 +268,7 @@ impl<'a> EncodedSum<'a> {
     fn read(counter: &'a [u8], begin: usize) -> Self {
         let mut rest = &counter[begin..];
         let header = take(&mut rest);
-        let shape = Shape::in_header(header);
+        let shape = SumShape::in_header(header);
         let incarnation = Incarnation::try_from(header >> SHAPE_BITS).unwrap_or(Incarnation::MAX);
         let first = take(&mut rest);
         let distance = if shape.has_distance() {
@@ -279,7 +279,7 @@ impl<'a> EncodedSum<'a> {
 
         let totals = rest;
         Number::skip_short(&mut rest);
-        if shape == Shape::PartlyRemoved {
+        if shape == SumShape::PartlyRemoved {
             take(&mut rest);
             Number::skip_short(&mut rest);
         }
@@ -296,14 +296,14 @@ impl<'a> EncodedSum<'a> {
     fn decode(&self) -> Increments {
         let mut rest = self.totals;
         let mut sum = Increments::new(self.first, self.last, Number::unpack_short(&mut rest));
-        if self.shape == Shape::PartlyRemoved {
+        if self.shape == SumShape::PartlyRemoved {
             sum.removed = (take(&mut rest), Number::unpack_short(&mut rest));
         }
         sum
     }
 }
 
-fn write_sum(bytes: &mut Vec<u8>, shape: Shape, sum: &Increments) {
+fn write_sum(bytes: &mut Vec<u8>, shape: SumShape, sum: &Increments) {
     let Increments {
         first,
         last,
@@ -320,7 +320,7 @@ fn write_sum(bytes: &mut Vec<u8>, shape: Shape, sum: &Increments) {
     }
 
     total.pack_short(bytes);
-    if shape == Shape::PartlyRemoved {
+    if shape == SumShape::PartlyRemoved {
         write(bytes, removed.0);
         removed.1.pack_short(bytes);
     }

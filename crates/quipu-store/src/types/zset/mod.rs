@@ -21,7 +21,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{FieldSum, SeenSum};
-use super::scalar_map::{NamedScalar, ScalarMap};
+use super::scalar_map::{MapEntry, ScalarMap};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, Few, Older, Part};
 use crate::causal::{Author, Dot, History, Incarnation};
@@ -187,7 +187,7 @@ impl SortedSet {
     }
 
     /// Returns the members whose content is not just a single written score, or none if no member has increments.
-    pub(crate) fn incremented(&self) -> impl Iterator<Item = NamedScalar<'_>> {
+    pub(crate) fn incremented(&self) -> impl Iterator<Item = MapEntry<'_>> {
         let members = self
             .has_increments()
             .then(|| self.iter())

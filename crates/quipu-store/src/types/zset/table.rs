@@ -15,7 +15,7 @@ use crate::collections::order::{Order, Scores};
 use crate::collections::{OVERHEAD, Slab, Table, memory};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::scalar_map::{NamedScalar, ScalarTable};
+use crate::types::scalar_map::{MapEntry, ScalarTable};
 use crate::types::string::{Increments, PackedCounter, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
@@ -463,7 +463,7 @@ impl ScalarTable for ScoreTable {
         }
     }
 
-    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = NamedScalar<'_>> {
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = MapEntry<'_>> {
         self.table
             .range(cells)
             .filter_map(|(cell, name, _)| Some((name.into(), self.scalar_at(cell)?)))
