@@ -141,3 +141,6 @@ pub(crate) const ELECTED_SHARES: u8 = 9;
 
 /// The first format whose releases refuse the id of a cancelled sale.
 pub(crate) const CANCELLED_SALES: u8 = 9;
+
+/// The first format in which the additions to an HLL keep their dots until they are folded.
+pub(crate) const HLL_ADDITIONS: u8 = 9;

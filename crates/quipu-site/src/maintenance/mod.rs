@@ -32,7 +32,7 @@ pub(crate) use values::ValueRequests;
 /// Drops the store's metadata that is causally stable, such as tombstones. Also determines whether a `FLUSHALL` can be
 /// one change, and collects the recently read keys for the peers.
 ///
-/// It can make changes: it folds increments and edits, and replicates the whole of a state in which sites may differ
+/// It can make changes: it folds increments, edits and HLLs, and replicates the whole of a state in which sites may differ
 /// because several clients have written to it under the same replica id.
 pub(crate) fn collect_garbage(
     others: &[NodeName],
@@ -75,6 +75,25 @@ pub(crate) fn collect_garbage(
             .free_tombstones(others, &known_by_all, |author| peers.version_of(author));
     }
     edits::fold(&writers, peers, shared_log, cx);
+    fold_hlls(others, &writers, peers, cx);
+}
+
+/// Folds the additions to HLLs that all `writers` have, unless this site should not write yet.
+fn fold_hlls(others: &[NodeName], writers: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+    if !cx.store.keys.has_unfolded_hlls()
+        || cx.replica.is_loading()
+        || cx.replica.clock().is_unverified()
+    {
+        return;
+    }
+    if !cx
+        .replica
+        .crash_loop()
+        .is_some_and(|it| it.avoids_writes(cx.store))
+    {
+        cx.store
+            .fold_hlls(others, &peers.known_by_all(writers, cx.store));
+    }
 }
 
 /// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.

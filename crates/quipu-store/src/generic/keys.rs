@@ -208,6 +208,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         View::Set(members) => Some(members.clone().into_any()),
         View::SortedSet(scores) => Some(scores.clone().into_any()),
         View::List(list) => Some(list.clone().into_any()),
+        View::Hll(hll) => Some(hll.clone().into_any()),
         View::Object(object) => object.visible_part().cloned(),
     };
 

@@ -223,6 +223,11 @@ impl Keyspace {
                 (KeyEntry::List(_, list), AnyChange::List(change)) => {
                     observe(list, |list| list.apply(change, &cx))
                 }
+                (KeyEntry::Hll(_, hll), AnyChange::Hll(change)) => {
+                    let observed = observe(&mut **hll, |hll| hll.apply(change, &cx));
+                    self.unfolded_hlls.record(cell, Some(hll));
+                    observed
+                }
                 _ => return None,
             },
             _ => return None,

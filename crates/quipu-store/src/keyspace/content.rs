@@ -17,7 +17,7 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, SingleExpiry};
 use crate::types::string::value::{CLOCK_BITS, clock};
 use crate::types::{
-    AnySnapshot, CounterWithIds, Fields, Increments, Kind, List, Members, PackedCounter, Part,
+    AnySnapshot, CounterWithIds, Fields, Hll, Increments, Kind, List, Members, PackedCounter, Part,
     PlainString, Scalar, SortedSet, Target, Text, Typed, Visible, WrittenCounter,
 };
 
@@ -42,6 +42,7 @@ pub(crate) enum View<'a> {
     Set(&'a Members),
     SortedSet(&'a SortedSet),
     List(&'a List),
+    Hll(&'a Hll),
     Object(&'a Object),
 }
 
@@ -148,6 +149,7 @@ impl<'a> Content<'a> {
             View::Set(members) => members.is_visible().then_some(Kind::Set),
             View::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
             View::List(list) => list.is_visible().then_some(Kind::List),
+            View::Hll(hll) => hll.is_visible().then_some(Kind::Hll),
             View::Object(object) => object.kind(),
         }
     }
@@ -165,6 +167,7 @@ impl<'a> Content<'a> {
             View::Set(members) => Some(members),
             View::SortedSet(scores) => Some(scores),
             View::List(list) => Some(list),
+            View::Hll(hll) => Some(hll),
             View::Object(object) => object.visible_part().map(|part| &**part),
         }
     }
@@ -206,6 +209,7 @@ impl<'a> Content<'a> {
             View::Set(members) => (members as &dyn Any).downcast_ref(),
             View::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
             View::List(list) => (list as &dyn Any).downcast_ref(),
+            View::Hll(hll) => (hll as &dyn Any).downcast_ref(),
             View::Object(object) => object.part(),
         }
     }
@@ -219,7 +223,7 @@ impl<'a> Content<'a> {
             | View::PackedCounter(_)
             | View::String(_) => at.field.is_none().then(|| self.scalar()),
             View::Hash(fields) => fields.counter(at.field?),
-            View::Set(_) | View::SortedSet(_) | View::List(_) => None,
+            View::Set(_) | View::SortedSet(_) | View::List(_) | View::Hll(_) => None,
             View::Object(object) => object.counter_at(at),
         }
     }
@@ -319,6 +323,7 @@ impl<'a> Content<'a> {
                 block.prefetch();
             }
             View::Set(Members::Small(block)) => block.prefetch(),
+            View::Hll(hll) => cache::prefetch(hll),
             View::Object(object) => cache::prefetch(object),
             _ => {}
         }
@@ -344,7 +349,9 @@ impl<'a> Content<'a> {
             View::WrittenCounter(counter) => Visible::Sum(counter.value().into()),
             View::PackedCounter(counter) => counter.visible(),
             View::String(string) => Visible::Bytes(string.bytes()),
-            View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Visible::Nothing,
+            View::Hash(_) | View::Set(_) | View::SortedSet(_) | View::List(_) | View::Hll(_) => {
+                Visible::Nothing
+            }
             View::Object(object) => object.visible(history),
         }
     }
@@ -378,6 +385,7 @@ impl<'a> Content<'a> {
             View::Set(members) => Object::of_part(members.clone()),
             View::SortedSet(scores) => Object::of_part(scores.clone()),
             View::List(list) => Object::of_part(list.clone()),
+            View::Hll(hll) => Object::of_part(hll.clone()),
             View::Object(object) => return Cow::Borrowed(object),
         };
         let expiries = self.expiries().into_owned();
@@ -404,6 +412,7 @@ impl<'a> Content<'a> {
             View::Object(object) => return object.snapshot(cells),
             View::Hash(fields) => snapshot.fields = fields.snapshot(cells.clone()),
             View::Set(members) => snapshot.members = members.snapshot(cells.clone()),
+            View::Hll(hll) => snapshot.hlls = hll.snapshot(cells.clone()),
             _ => {}
         }
         if cells.start == 0 {
@@ -452,6 +461,7 @@ impl<'a> Content<'a> {
             View::WrittenCounter(counter) => size_of_val(counter) + counter.memory(),
             View::PackedCounter(counter) => counter.memory(),
             View::String(string) => string.memory(),
+            View::Hll(hll) => size_of_val(hll) + hll.memory(samples),
             View::Object(object) => object.memory(samples),
             _ => self.visible_part().map_or(0, |part| part.memory(samples)),
         };

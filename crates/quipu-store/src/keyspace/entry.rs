@@ -9,6 +9,7 @@
 //! | [counter with a written value](WrittenCounter) | about 64 bytes, and 17 for each of several writers |
 //! | [any other counter](PackedCounter) | about 5 to 12 bytes for each writer, and its written value |
 //! | hash, set, sorted set or list, and nothing else | a [block](crate::collections::Block), a chunk or a table |
+//! | [HLL](Hll), and nothing else | 72 bytes, and its additions |
 //! | any of these with a [single expiry](SingleExpiry) | 32 more bytes, in an array beside the table |
 //! | everything else | an [`Object`], and what that allocates |
 //!
@@ -28,8 +29,8 @@ use crate::collections::{Slab, SparseArray, TableEntry};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::SingleExpiry;
 use crate::types::{
-    AnyPart, CounterWithIds, Fields, Kind, List, Members, PackedCounter, PlainString, SortedSet,
-    WrittenCounter,
+    AnyPart, CounterWithIds, Fields, Hll, Kind, List, Members, PackedCounter, PlainString,
+    SortedSet, WrittenCounter,
 };
 
 /// A key in the table: its stored name, and its content.
@@ -52,6 +53,7 @@ pub(crate) enum KeyEntry {
     Set(Name, Members),
     SortedSet(Name, SortedSet),
     List(Name, List),
+    Hll(Name, Box<Hll>),
     Object(Name, Box<Object>),
 }
 
@@ -67,6 +69,7 @@ impl KeyEntry {
             Some(Kind::Set) => Self::Set(name, Members::default()),
             Some(Kind::SortedSet) => Self::SortedSet(name, SortedSet::default()),
             Some(Kind::List) => Self::List(name, List::default()),
+            Some(Kind::Hll) => Self::Hll(name, Box::default()),
             _ => Self::Object(name, Box::default()),
         }
     }
@@ -91,6 +94,7 @@ impl TableEntry for KeyEntry {
             | Self::Set(name, _)
             | Self::SortedSet(name, _)
             | Self::List(name, _)
+            | Self::Hll(name, _)
             | Self::Object(name, _) => name,
         }
     }
@@ -133,6 +137,7 @@ impl SideTables {
             KeyEntry::Set(_, members) => View::Set(members),
             KeyEntry::SortedSet(_, scores) => View::SortedSet(scores),
             KeyEntry::List(_, list) => View::List(list),
+            KeyEntry::Hll(_, hll) => View::Hll(hll),
             KeyEntry::Object(_, object) => return Some(Content::from(&**object)),
         };
         let stored_expiry = self.expiries.get(cell);
@@ -217,6 +222,7 @@ impl SideTables {
             KeyEntry::Set(_, members) => Object::of_part(take(members)),
             KeyEntry::SortedSet(_, scores) => Object::of_part(take(scores)),
             KeyEntry::List(_, list) => Object::of_part(take(list)),
+            KeyEntry::Hll(_, hll) => Object::of_part(take(&mut **hll)),
             _ => Object::of_scalar(self.content(cell, entry)?.scalar().into_owned()),
         });
         object.expiries = expiries;
@@ -269,6 +275,10 @@ impl SideTables {
                 AnyPart::Set(members) => KeyEntry::Set(name, take(members)),
                 AnyPart::SortedSet(scores) => KeyEntry::SortedSet(name, take(scores)),
                 AnyPart::List(list) => KeyEntry::List(name, take(list)),
+                // The leftovers of removed shares are found only in objects.
+                AnyPart::Hll(hll) if hll.share_ends().next().is_none() => {
+                    KeyEntry::Hll(name, take(hll))
+                }
                 _ => return None,
             };
             Some((entry, expiry))

@@ -9,7 +9,7 @@
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: the keys that remember ids.
 //! - `contested.rs`: the ids of transactions that several sites have run.
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
-//! - `edited.rs`: the strings with logged edits.
+//! - `edited.rs`: the strings with logged edits. `hlls.rs`: the HLLs that need a fold.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
 
 mod compact;
@@ -19,6 +19,7 @@ mod edited;
 mod entry;
 mod expired;
 mod fields;
+mod hlls;
 mod ids;
 mod increments;
 mod moves;
@@ -43,6 +44,7 @@ pub(crate) use edited::EditConflict;
 use edited::EditedStrings;
 use entry::{KeyEntry, SideTables};
 use fields::FieldIndex;
+use hlls::UnfoldedHlls;
 use ids::KeysWithIds;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
@@ -130,6 +132,7 @@ pub struct Keyspace {
     expired_fields: Vec<(Vec<u8>, usize)>,
     with_ids: KeysWithIds,
     edited: EditedStrings,
+    unfolded_hlls: UnfoldedHlls,
     /// The cells of the CRDT states for which sites may hold different contents under the same writer id.
     disputed: BTreeSet<u32>,
     /// The cell of each counter with increments of this site that are in no frame yet, and this site's sum before
@@ -168,6 +171,7 @@ impl Keyspace {
             expired_fields: Vec::new(),
             with_ids: KeysWithIds::default(),
             edited: EditedStrings::default(),
+            unfolded_hlls: UnfoldedHlls::default(),
             disputed: BTreeSet::new(),
             pending: Vec::new(),
             pending_decimals: Vec::new(),
@@ -507,6 +511,7 @@ impl Keyspace {
 
         change(object);
         self.edited.update(cell, backlog, object.edit_backlog());
+        self.unfolded_hlls.record(cell, object.part());
 
         object.hide_fields(self.now, self.seed);
         let new_times = object.field_times();

@@ -12,7 +12,6 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use quipu_crdt::wire;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -25,8 +24,8 @@ use crate::types::counter::ids::IdChange;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::types::hash::apply_to_field;
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields,
-    HllSketches, Kind, Members, Part, Parts, Scalar, Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields, Hll,
+    Kind, Members, Part, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -58,7 +57,7 @@ pub(crate) struct ObjectSnapshot<'a> {
     #[serde(borrow)]
     pub(crate) members: <Members as Container>::Snapshot<'a>,
     #[serde(borrow)]
-    pub(crate) hlls: <HllSketches as Container>::Snapshot<'a>,
+    pub(crate) hlls: <Hll as Container>::Snapshot<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
@@ -306,8 +305,7 @@ impl Object {
             Change::Add { members, .. } => self.add_members(members, author, env),
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Hll { registers, .. } => {
-                let registers = wire::decode(registers).unwrap_or_default();
-                let add = |hll: &mut HllSketches| hll.add(author.dot, &registers, mark);
+                let add = |hll: &mut Hll| hll.add_to_share(author.dot, registers, mark);
                 self.change_parts(env, |parts| add(parts.get_mut(env.seed)));
             }
             Change::Part { change, .. } => {
@@ -565,7 +563,7 @@ impl Object {
                 .map(|part| part.snapshot(cells.clone()))
                 .unwrap_or_default(),
             hlls: self
-                .part::<HllSketches>()
+                .part::<Hll>()
                 .map(|part| part.snapshot(cells.clone()))
                 .unwrap_or_default(),
             expiries: expiries.map(|expiry| (expiry.dot, expiry.until)).collect(),
@@ -661,7 +659,7 @@ impl Object {
             self.parts.restore_as::<Members>(members, name, env.seed);
         }
         if !hlls.is_empty() {
-            self.parts.restore_as::<HllSketches>(hlls, name, env.seed);
+            self.parts.restore_as::<Hll>(hlls, name, env.seed);
         }
 
         if let Some(PartsSnapshot {

@@ -20,6 +20,7 @@
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `tombstones.rs`: removed increments that a merge of snapshots must not bring back.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
+//! - `hll_folds.rs`: the search for HLLs whose additions can be folded.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
@@ -44,6 +45,7 @@ mod expiry;
 mod fences;
 pub(crate) mod fields;
 mod flush;
+mod hll_folds;
 mod homes;
 pub(crate) mod locks;
 pub(crate) mod missing;
@@ -191,6 +193,7 @@ pub struct Store {
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
     field_sweeps: FieldSweeps,
+    hll_sweep: hll_folds::HllSweep,
     updates: Updates,
     tombstones: Tombstones,
     save: Option<Box<Save>>,
@@ -275,6 +278,7 @@ impl Store {
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
             field_sweeps: FieldSweeps::default(),
+            hll_sweep: hll_folds::HllSweep::default(),
             missing: MissingValues::default(),
             updates: Updates::default(),
             tombstones: Tombstones::default(),

@@ -617,7 +617,7 @@ impl Store {
             self.read_reserved();
         }
         // A retained expiry follows a write in the same frame, which has reported the key with the right request.
-        if !matches!(change, Change::Retain { .. }) {
+        if !matches!(change, Change::Retain { .. }) && !change.is_hll_fold() {
             self.on_remote_change(key);
         }
         if matches!(change, Change::Patch { .. }) {

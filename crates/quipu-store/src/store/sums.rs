@@ -52,7 +52,9 @@ impl<'a> SumReader<'a> {
     /// Returns the sums in the string and all fields of a key. An incarnation's latest sum comes first.
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content.view {
-            View::String(_) | View::Set(_) | View::SortedSet(_) | View::List(_) => Vec::new(),
+            View::String(_) | View::Set(_) | View::SortedSet(_) | View::List(_) | View::Hll(_) => {
+                Vec::new()
+            }
             View::Counter(_) | View::CounterWithIds(_) | View::WrittenCounter(_) => {
                 let others = content
                     .view

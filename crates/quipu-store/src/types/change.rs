@@ -7,11 +7,12 @@ use smallvec::SmallVec;
 
 use super::counter::ids::IdChange;
 use super::expiries::NewExpiry;
+use super::hll::HllChange;
 use super::raft_group::RaftGroup;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation, NEVER};
 use crate::database::RESERVED;
-use crate::format::OLDEST;
+use crate::format::{HLL_ADDITIONS, OLDEST};
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
@@ -67,7 +68,7 @@ pub(crate) enum Change<'a> {
     /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never. Format 5 adds
     /// [`Change::Expiry`], which hides only the values that were written before the expiry.
     Expire { key: &'a Bytes, expiry: u64 },
-    /// Adds registers to the author's share of an HLL.
+    /// Adds registers to the author's share of an HLL. Up to format 8.
     Hll {
         key: &'a Bytes,
         registers: &'a Bytes,
@@ -349,6 +350,10 @@ impl Change<'_> {
                 change: AnyChange::State(_),
                 ..
             } => 6,
+            Self::Part {
+                change: AnyChange::Hll(_),
+                ..
+            } => HLL_ADDITIONS,
             Self::Part { .. }
             | Self::Patch { .. }
             | Self::Value { .. }
@@ -418,7 +423,7 @@ impl Change<'_> {
         .unwrap_or_default()
     }
 
-    /// Returns the type of the only part that the change touches, if that is a hash, a set, a sorted set or a list.
+    /// Returns the type of the only part that the change touches, if that type has a compact encoding.
     /// Returns `None` for all other changes, and for those that concern the expiries of a field.
     pub(crate) fn part(&self) -> Option<Kind> {
         match self {
@@ -431,9 +436,24 @@ impl Change<'_> {
                 change: AnyChange::List(_),
                 ..
             } => Some(Kind::List),
+            Self::Part {
+                change: AnyChange::Hll(_),
+                ..
+            } => Some(Kind::Hll),
             Self::WriteFields { .. } => Some(Kind::Hash),
             _ => self.field().map(|_| Kind::Hash),
         }
+    }
+
+    /// Returns true for the fold of an HLL, which is no write for the clients that watch or track its key.
+    pub(crate) const fn is_hll_fold(&self) -> bool {
+        matches!(
+            self,
+            Self::Part {
+                change: AnyChange::Hll(HllChange::Fold(_)),
+                ..
+            }
+        )
     }
 
     pub(crate) const fn is_flush(&self) -> bool {

@@ -67,7 +67,7 @@ pub(crate) use counter::few_ids::CounterWithIds;
 pub(crate) use counter::ids::Ids;
 pub(crate) use counter::source::SourceMarks;
 pub(crate) use hash::{FieldTimes, Fields};
-pub(crate) use hll::HllSketches;
+pub(crate) use hll::Hll;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
@@ -89,7 +89,7 @@ macro_rules! with_types {
         $generate! {
             Hash(Fields) = "hash",
             Set(Members) = "set",
-            Hll(HllSketches) = "string",
+            Hll(Hll) = "string",
             SortedSet(SortedSet) = "zset",
             List(List) = "list",
             Stream(Stream) = "stream",
@@ -287,6 +287,6 @@ fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     items
 }
 
-/// The uninhabited [`Part::Change`] of hashes, sets and HLLs. Their changes are variants of [`Change`] itself.
+/// The uninhabited [`Part::Change`] of hashes and sets. Their changes are variants of [`Change`] itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum NoChange {}

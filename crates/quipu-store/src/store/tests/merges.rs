@@ -37,8 +37,8 @@ fn a_merge_gives_the_same_content_as_the_frames() {
         for name in merged.keys().chain(replayed.keys()) {
             let key = String::from_utf8_lossy(name);
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
-            // The registers of an HLL do not show which of them a flush has removed.
-            let is_flushed_sketch = ours.is_some_and(|dump| dump.contains("Hll"))
+            // Before format 9, the registers of an HLL do not show which of them a flush has removed.
+            let is_flushed_sketch = ours.is_some_and(|dump| dump.contains("share"))
                 && trace.iter().any(|line| line.contains("FLUSHALL"));
             assert!(
                 ours == theirs || is_flushed_sketch,
@@ -51,7 +51,10 @@ fn a_merge_gives_the_same_content_as_the_frames() {
 
 #[test]
 fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
-    let [mut paris, mut tokyo] = pair();
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
+    for store in [&mut paris, &mut tokyo] {
+        store.upgrade_format(crate::format::HLL_ADDITIONS - 1);
+    }
     say(&mut paris, "PFADD p old");
     pass(&mut paris, &mut tokyo);
     say(&mut tokyo, "FLUSHALL");

@@ -1,44 +1,37 @@
 //! `PFADD`, `PFCOUNT` and `PFMERGE`. Merging the HLLs of all sites adds no error to the estimate.
 
-use quipu_crdt::{Lattice, wire};
 use quipu_rdb::{Value, hash_for_hll, read_hll};
 use serde_bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Hll, HllSketches, hll_of};
-use crate::format::TIMED;
+use super::registers::{Ranks, Register, pack, unpack};
+use super::{Hll, HllChange, legacy};
+use crate::format::{HLL_ADDITIONS, TIMED};
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
 use crate::store::class::STRING;
 use crate::store::{Portable, Store};
-use crate::types::{Change, Kind};
+use crate::types::{AnyChange, Change, Few, Kind};
 
 const WRONG_TYPE: ErrorReply =
     ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
-/// Returns the HLL under a key, whether it is stored as registers or as a string.
-fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
-    match hll_in_string(store, key)? {
-        None => Ok(store.part(key)?.map(HllSketches::union)),
-        found => Ok(found),
-    }
-}
-
-/// Decodes an HLL that a tool has copied with `GET` and `SET`. Returns `None` if the key holds no string, and fails
-/// if it holds any other string.
-fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
+/// Decodes the ranks of an HLL that a tool has copied with `GET` and `SET`. Returns `None` if the key holds no string,
+/// and fails if it holds any other string.
+fn ranks_in_string(store: &Store, key: &[u8]) -> Result<Option<Vec<u8>>> {
     if store.get(key).and_then(Content::kind) != Some(Kind::String) {
         return Ok(None);
     }
     let ranks = store.string(key)?.and_then(|string| read_hll(&string));
-    ranks.map(|ranks| Some(hll_of(&ranks))).ok_or(WRONG_TYPE)
+    ranks.map(Some).ok_or(WRONG_TYPE)
 }
 
 /// Converts an HLL that was copied as a string into registers. Its expiry stays.
 fn convert_string(store: &mut Store, key: &[u8]) -> Result {
-    if let Some(hll) = hll_in_string(store, key)? {
+    if let Some(ranks) = ranks_in_string(store, key)? {
         let expiry = store.get(key).map_or(NEVER, Content::expiry);
         store.reset_key(key);
-        add_registers(store, key, &hll);
+        add_ranks(store, key, ranks);
         if expiry != NEVER {
             store.set_expiry(key, expiry);
         }
@@ -47,8 +40,8 @@ fn convert_string(store: &mut Store, key: &[u8]) -> Result {
 }
 
 pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let sketches = if let Ok(sketches) = store.part::<HllSketches>(args[0]) {
-        sketches
+    let hll = if let Ok(hll) = store.part::<Hll>(args[0]) {
+        hll
     } else {
         convert_string(store, args[0])?;
         store.part(args[0])?
@@ -58,76 +51,95 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     // with elements from before format 5 keeps the hash of `quipu-crdt`, as does every HLL while the store has such a
     // format.
     let is_legacy =
-        store.format() < TIMED || sketches.is_some_and(|hll| hll.has_legacy_hash(&store.history));
-    let mut registers = Hll::default();
-    for element in &args[1..] {
-        let mut one = Hll::default();
-        if is_legacy {
-            one.add(element);
-        } else {
-            one.add_hash(hash_for_hll(element));
-        }
-        if !sketches.is_some_and(|hll| hll.has_register(&one)) {
-            registers.join(&one);
-        }
-    }
+        store.format() < TIMED || hll.is_some_and(|hll| hll.has_legacy_hash(&store.history));
+    let hash = if is_legacy { xxh3_64 } else { hash_for_hll };
+    let mut raised: Few<Register> = args[1..]
+        .iter()
+        .map(|element| Register::of_hash(hash(element)))
+        .filter(|register| !hll.is_some_and(|hll| hll.covers(*register)))
+        .collect();
 
-    let is_changed = sketches.is_none() || !registers.is_bottom();
+    let is_changed = hll.is_none() || !raised.is_empty();
     if is_changed {
         store.open_for_write(args[0]);
-        add_registers(store, args[0], &registers);
+        add_packed(store, args[0], &pack(&mut raised));
         store.raise(STRING, "pfadd", args[0]);
     }
     reply(out, is_changed)
 }
 
-fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {
-    let mut union = Hll::default();
+/// Returns the union of the HLLs under some keys, whether they are stored as registers or as strings.
+fn union(store: &Store, keys: &[&[u8]]) -> Result<Ranks> {
+    let mut union = Ranks::default();
+    let mut hlls = Vec::new();
     for key in keys {
-        match hll(store, key)? {
-            Some(first) if union.is_bottom() => union = first,
-            Some(hll) => union.join(&hll),
-            None => {}
+        match store.part::<Hll>(key) {
+            Ok(hll) => hlls.extend(hll),
+            Err(error) => union.raise_all(ranks_in_string(store, key)?.ok_or(error)?),
         }
     }
+    Hll::raise_union(&hlls, &mut union);
     Ok(union)
 }
 
 pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = match args {
-        [key] if let Ok(Some(hll)) = store.part::<HllSketches>(key) => hll.count(),
-        _ => union(store, args)?.value(),
+        [key] if let Ok(hll) = store.part::<Hll>(key) => hll.map_or(0, Hll::count),
+        _ => union(store, args)?.count(),
     };
     reply(out, usize::try_from(count).unwrap_or(usize::MAX))
 }
 
 pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let union = union(store, args)?;
-    convert_string(store, args[0])?;
-    store.open_for_write(args[0]);
-    add_registers(store, args[0], &union);
-    store.raise(STRING, "pfadd", args[0]);
+    let key = args[0];
+    let known = union(store, &[key])?;
+    let mut raised = union(store, &args[1..])?;
+    convert_string(store, key)?;
+
+    // Adding the destination's own registers again would undo a concurrent removal.
+    raised.subtract(&known);
+    let packed = raised.pack();
+    if packed.is_empty() && store.has(key) {
+        store.notify(key);
+    } else {
+        store.open_for_write(key);
+        add_packed(store, key, &packed);
+    }
+    store.raise(STRING, "pfadd", key);
     reply(out, OK)
 }
 
-fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
-    let registers = wire::encode(registers);
-    store.change(&Change::Hll {
-        key: Bytes::new(key),
-        registers: Bytes::new(&registers),
-    });
+/// Adds the rank of each register.
+fn add_ranks(store: &mut Store, key: &[u8], ranks: Vec<u8>) {
+    let mut all = Ranks::default();
+    all.raise_all(ranks);
+    add_packed(store, key, &all.pack());
 }
 
-impl Portable for HllSketches {
+fn add_packed(store: &mut Store, key: &[u8], packed: &[u8]) {
+    let key = Bytes::new(key);
+    if store.format() >= HLL_ADDITIONS {
+        let change = AnyChange::Hll(HllChange::Add(Bytes::new(packed)));
+        store.change(&Change::Part { key, change });
+    } else {
+        let registers = legacy::encode(&unpack(packed));
+        store.change(&Change::Hll {
+            key,
+            registers: Bytes::new(&registers),
+        });
+    }
+}
+
+impl Portable for Hll {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        add_registers(store, key, &self.union());
+        add_packed(store, key, &self.ranks().pack());
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
         let Value::String(text) = value else {
             return None;
         };
-        add_registers(store, key, &hll_of(&read_hll(text)?));
+        add_ranks(store, key, read_hll(text)?);
         Some(())
     }
 }

@@ -187,27 +187,25 @@ impl Bits {
     }
 
     /// Returns the string that results from applying these bits to `write`.
-    pub(super) fn on(&self, write: Option<&ScalarWrite>) -> Cow<'_, [u8]> {
+    pub(super) fn on<'a>(&'a self, write: Option<&'a ScalarWrite>) -> Cow<'a, [u8]> {
         self.part_on(write, 0..self.length_on(write))
     }
 
     /// Returns a byte range of the string that results from applying these bits to `write`. The range must
-    /// lie within the string.
-    fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
+    /// lie within the string. It is copied only if it has several sources.
+    fn part_on<'a>(&'a self, write: Option<&'a ScalarWrite>, bytes: Range<usize>) -> Cow<'a, [u8]> {
         let old = within(&self.old, &bytes);
-        if write.is_none() && self.recent() == 0 {
-            return Cow::Borrowed(old);
-        }
         // No changed bit lies beyond 32-bit positions.
         let Ok(first) = u32::try_from(8 * bytes.start as u64) else {
             return Cow::Borrowed(old);
         };
-
-        let mut part = write.map_or_else(Vec::new, |write| {
-            within(write.value.bytes(), &bytes).to_vec()
-        });
-        part.resize(bytes.len(), 0);
         let is_within = |at: &u32| byte(*at) < bytes.end;
+
+        let mut part =
+            Cow::Borrowed(write.map_or(old, |write| within(write.value.bytes(), &bytes)));
+        if part.len() < bytes.len() {
+            part.to_mut().resize(bytes.len(), 0);
+        }
 
         if let Some(write) = write {
             let zeros = self
@@ -215,18 +213,20 @@ impl Bits {
                 .range((write.dot, first)..=(write.dot, u32::MAX))
                 .map(|(_, at)| *at);
             for at in zeros.take_while(is_within) {
-                put(&mut part, at - first, false);
+                put(part.to_mut(), at - first, false);
+            }
+            if !old.is_empty() {
+                for (byte, old) in part.to_mut().iter_mut().zip(old) {
+                    *byte |= old;
+                }
             }
         }
 
-        for (byte, old) in part.iter_mut().zip(old) {
-            *byte |= old;
-        }
         let ones = self.ones.range((first, Dot::MIN)..).map(|(at, _)| *at);
         for at in ones.take_while(is_within) {
-            put(&mut part, at - first, true);
+            put(part.to_mut(), at - first, true);
         }
-        Cow::Owned(part)
+        part
     }
 
     /// Returns true if `test` is true for the latest change of some incarnation. For expiries, all bits of an

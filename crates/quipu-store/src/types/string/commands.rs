@@ -4,6 +4,7 @@
 //! home wins over plain writes. Since format 7, `APPEND` and `SETRANGE` replace nothing: they are edits, which merge.
 
 pub(crate) mod bits;
+mod bitwise;
 pub(crate) mod conditions;
 pub(crate) mod lcs;
 
@@ -29,13 +30,13 @@ use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
 use crate::store::{Store, races};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::{HllSketches, Target};
+use crate::types::{Hll, Target};
 use conditions::Comparison;
 
 /// Returns a key's string, or a `HyperLogLog` in Redis's string encoding, which tools copy with `GET` and `SET`.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
-        Err(_) if let Ok(Some(hll)) = store.part::<HllSketches>(key) => {
+        Err(_) if let Ok(Some(hll)) = store.part::<Hll>(key) => {
             Ok(Some(Cow::Owned(hll.to_bytes())))
         }
         string => string,

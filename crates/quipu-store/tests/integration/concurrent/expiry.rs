@@ -140,7 +140,7 @@ fn writes_after_an_expiry_are_kept() {
     check("HSET k f 1", &apart("HSET k g 2"), "HGETALL k", "{2 g}");
     check("SET k x", &apart("SET k new"), "GET k", "new");
 
-    // All increments of a site have the time of its last one. So do its additions to a `HyperLogLog`.
+    // All increments of a site have the time of its last one. Additions to a `HyperLogLog` keep their own.
     let run = |before, site, new, query| {
         run(
             before,
@@ -152,7 +152,7 @@ fn writes_after_an_expiry_are_kept() {
     assert_eq!(run("INCRBY k 10", 1, "INCR k", "GET k"), ["1", "1"]);
     assert_eq!(run("INCRBY k 10", 0, "INCR k", "GET k"), ["11", "11"]);
     assert_eq!(run("PFADD k x", 1, "PFADD k a b", "PFCOUNT k"), ["2", "2"]);
-    assert_eq!(run("PFADD k x", 0, "PFADD k a b", "PFCOUNT k"), ["3", "3"]);
+    assert_eq!(run("PFADD k x", 0, "PFADD k a b", "PFCOUNT k"), ["2", "2"]);
 
     // The other site's expiry was set before the new value was written, and has passed.
     let apart = [(1, 1, "EXPIRE k 8"), (0, 10, "SADD k new")];

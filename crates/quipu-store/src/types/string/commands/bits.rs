@@ -1,24 +1,26 @@
 //! The bitmap commands. Concurrent changes by `SETBIT` merge, and so do those by `BITFIELD` if `merges_edits` is true.
 //! `BITOP` writes a whole string.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
+use super::bitwise::{count_ones, find_other, join};
 use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::class::STRING;
 use crate::store::{Store, races};
-use crate::types::Kind;
 use crate::types::string::bits::has;
 use crate::types::string::edit::Edit;
 use crate::types::string::field::{BitField, FieldAction, Overflow};
 use crate::types::string::writes::{
     edit, merges_edits, redo_edits, set_bit, set_string, string_text, write_part,
 };
+use crate::types::{Kind, Text};
 
-/// Number of bytes that `BITPOS` reads at a time.
-const SEARCH_STEP: usize = 4096;
+/// Number of bytes that are read at a time. A part with recently changed bits is a copy, which should fit into the CPU cache.
+const READ_STEP: usize = 8192;
 
 /// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
@@ -78,6 +80,17 @@ fn bit_range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize
     units.start * width..units.end * width
 }
 
+/// Returns the bytes that hold a range of bits, in parts. Each comes with the position of its first byte.
+fn parts<'a>(
+    string: &'a Text<'_>,
+    bits: &Range<usize>,
+) -> impl Iterator<Item = (usize, Cow<'a, [u8]>)> {
+    let end = bits.end.div_ceil(8);
+    (bits.start / 8..end)
+        .step_by(READ_STEP)
+        .map(move |from| (from, string.get(from..end.min(from + READ_STEP))))
+}
+
 /// Returns the number of bits in the optional unit `BYTE` or `BIT`.
 fn width_of(unit: &[&[u8]]) -> Result<usize> {
     match unit {
@@ -107,16 +120,20 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         bit_range(ends, width, string.len())
     };
 
-    let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
-    let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
+    let all: u64 = parts(&string, &bits)
+        .map(|(_, part)| count_ones(&part))
+        .sum();
+
     // The first and the last byte can have bits outside of the range.
-    let before = bytes
-        .first()
-        .map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
-    let after = match bytes.last() {
-        Some(byte) if bits.end % 8 > 0 => (byte & 0xff >> (bits.end % 8)).count_ones(),
-        _ => 0,
+    let byte_at = |bit: usize| {
+        string
+            .get(bit / 8..bit.div_ceil(8))
+            .first()
+            .copied()
+            .unwrap_or(0)
     };
+    let before = (byte_at(bits.start) & !(0xff >> (bits.start % 8))).count_ones();
+    let after = (byte_at(bits.end) & 0xff >> (bits.end % 8)).count_ones();
     reply(out, all - u64::from(before + after))
 }
 
@@ -135,14 +152,11 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     };
 
     let bits = bit_range([start, end.unwrap_or(-1)], width, string.len());
-    let found = (bits.start / 8..bits.end.div_ceil(8))
-        .step_by(SEARCH_STEP)
-        .find_map(|from| {
-            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCH_STEP));
-            let before = 8 * from;
-            let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
-            find_bit(&part, &bits, is_one).map(|at| before + at)
-        });
+    let found = parts(&string, &bits).find_map(|(from, part)| {
+        let before = 8 * from;
+        let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
+        find_bit(&part, &bits, is_one).map(|at| before + at)
+    });
 
     // The string counts as padded with zeros, unless the client gave an end.
     let found =
@@ -159,7 +173,7 @@ fn find_bit(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     let mut at = bits.start / 8;
     let end = bits.end.div_ceil(8);
     while at < end {
-        at += string[at..end].iter().position(|byte| *byte != other)?;
+        at += find_other(&string[at..end], other)?;
         let mut byte = string[at] ^ other;
         // The first and the last byte can have bits outside of the range.
         if at == bits.start / 8 {
@@ -191,31 +205,37 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// Returns the result of a `BITOP` operation on the strings under `keys`. Shorter ones are padded with zeros.
 fn combine(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
-    let join: fn(u8, u8) -> u8 = match () {
-        () if is(operation, "and") => |one, other| one & other,
-        () if is(operation, "or") => |one, other| one | other,
-        () if is(operation, "xor") => |one, other| one ^ other,
-        () if is(operation, "not") && keys.len() == 1 => |_, _| 0,
+    let join: fn(&mut [u8], &[u8]) = match () {
+        () if is(operation, "and") => |target, source| {
+            join(target, source, |one, other| one & other);
+            target[source.len()..].fill(0);
+        },
+        () if is(operation, "or") => {
+            |target, source| join(target, source, |one, other| one | other)
+        }
+        () if is(operation, "xor") => {
+            |target, source| join(target, source, |one, other| one ^ other)
+        }
+        () if is(operation, "not") && keys.len() == 1 => {
+            let string = store.string(keys[0])?.unwrap_or_default();
+            return Ok(string.iter().map(|byte| !byte).collect());
+        }
         () if is(operation, "not") => {
             return Err("ERR BITOP NOT must be called with a single source key.".into());
         }
         () => return Err(ErrorReply::SYNTAX),
     };
 
+    // Some strings are built when they are read, so only one is held at a time.
     let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
-    if is(operation, "not") {
-        result = result.into_iter().map(|byte| !byte).collect();
-    }
-
-    // A string with changed bits is built when it is read, so only one is held at a time.
     for key in &keys[1..] {
-        let string = store.string(key)?.unwrap_or_default();
+        let string = string_text(store, key)?.unwrap_or_default();
         result.resize(result.len().max(string.len()), 0);
-        for (byte, other) in result.iter_mut().zip(&*string) {
-            *byte = join(*byte, *other);
-        }
-        if is(operation, "and") {
-            result[string.len()..].fill(0);
+        for (from, target) in (0..).step_by(READ_STEP).zip(result.chunks_mut(READ_STEP)) {
+            join(
+                target,
+                &string.get(from.min(string.len())..from + target.len()),
+            );
         }
     }
     Ok(result)
