@@ -10,8 +10,10 @@ COPY xtask xtask
 RUN cargo build --release --locked --package quipu --bin quipu
 
 FROM debian:trixie-slim
+# The system's authorities verify NATS, and Redis during a migration.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=build /quipu/target/release/quipu /usr/local/bin/quipu
-RUN useradd --system quipu && install --directory --owner=quipu /data
+RUN useradd --system quipu && install --directory --owner=quipu --mode=700 /data
 USER quipu
 VOLUME /data
 EXPOSE 6379

@@ -15,11 +15,8 @@ x-nats: &nats
     - --store_dir=/data
     - --addr=0.0.0.0
     - --port=4222
-    - --user=quipu
-    - --pass=${NATS_PASSWORD:?set the password of NATS}
-    - --cluster_name=quipu
-    - --cluster=nats://quipu:${NATS_PASSWORD}@0.0.0.0:6222
-    - --routes=nats://quipu:${NATS_PASSWORD}@nats-1:6222,nats://quipu:${NATS_PASSWORD}@nats-2:6222,nats://quipu:${NATS_PASSWORD}@nats-3:6222
+    - --config=/etc/quipu/nats.conf
+  configs: [{ source: nats.conf, target: /etc/quipu/nats.conf }]
 
 x-server: &server
   image: quipu
@@ -29,15 +26,16 @@ x-server: &server
   # The servers stop before NATS, which takes their last writes.
   depends_on: [nats-1, nats-2, nats-3]
   environment:
-    QUIPU_SHARED_LOG: nats://quipu:${NATS_PASSWORD}@nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
     QUIPU_RANGES: "4"
     QUIPU_CORES: "2"
     QUIPU_FAILOVER: "yes"
     # A majority has each acknowledged write. List the prefixes that must work in a partition instead.
     QUIPU_CONSISTENCY: strong,likes:=local,cart:=local
     QUIPU_METRICS: 0.0.0.0:9100
-    QUIPU_REQUIREPASS: ${QUIPU_REQUIREPASS:?set the password of clients}
-    QUIPU_SECRET: ${QUIPU_SECRET:?set the secret of the cluster}
+    QUIPU_CONFIG: /etc/quipu/private.conf
+    QUIPU_SECRET_FILE: /etc/quipu/secret
+  configs: [{ source: private.conf, target: /etc/quipu/private.conf }]
+  secrets: [{ source: secret, target: /etc/quipu/secret }]
   healthcheck:
     # The image has no HTTP client. Each process has a port.
     test:
@@ -74,6 +72,29 @@ services:
     <<: *server
     command: [serve, --site, cyd, --announce, "cyd:6379"]
     volumes: ["cyd:/data"]
+
+# Files keep the secrets out of the process list and of `docker inspect`. This needs Compose 2.23.1 or later.
+configs:
+  private.conf:
+    content: |
+      requirepass '${QUIPU_REQUIREPASS:?set the password of clients}'
+      shared-log nats://quipu:${NATS_PASSWORD:?set the password of NATS}@nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
+  nats.conf:
+    content: |
+      authorization { user: quipu, password: "${NATS_PASSWORD}" }
+      cluster {
+        name: quipu
+        listen: "0.0.0.0:6222"
+        authorization { user: quipu, password: "${NATS_PASSWORD}" }
+        routes: [
+          "nats://quipu:${NATS_PASSWORD}@nats-1:6222"
+          "nats://quipu:${NATS_PASSWORD}@nats-2:6222"
+          "nats://quipu:${NATS_PASSWORD}@nats-3:6222"
+        ]
+      }
+
+secrets:
+  secret: { environment: QUIPU_SECRET }
 
 volumes:
   nats-1:

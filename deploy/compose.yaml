@@ -14,8 +14,10 @@ x-site: &site
     # A majority has each acknowledged write. List the prefixes that must work in a partition instead.
     QUIPU_CONSISTENCY: strong,likes:=local,cart:=local
     QUIPU_METRICS: 0.0.0.0:9100
-    QUIPU_REQUIREPASS: ${QUIPU_REQUIREPASS:?set the password of clients}
-    QUIPU_SECRET: ${QUIPU_SECRET:?set the secret of the cluster}
+    QUIPU_CONFIG: /etc/quipu/private.conf
+    QUIPU_SECRET_FILE: /etc/quipu/secret
+  configs: [{ source: private.conf, target: /etc/quipu/private.conf }]
+  secrets: [{ source: secret, target: /etc/quipu/secret }]
   healthcheck:
     # The image has no HTTP client.
     test:
@@ -43,6 +45,15 @@ services:
     command: [serve, --site, oslo, --announce, "oslo:6379"]
     ports: ["127.0.0.1:7003:6379"]
     volumes: ["oslo:/data"]
+
+# Files keep the secrets out of the process list and of `docker inspect`. This needs Compose 2.23.1 or later.
+configs:
+  private.conf:
+    content: |
+      requirepass '${QUIPU_REQUIREPASS:?set the password of clients}'
+
+secrets:
+  secret: { environment: QUIPU_SECRET }
 
 volumes:
   paris:

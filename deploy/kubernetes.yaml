@@ -1,5 +1,6 @@
 # Three sites from one template. docs/server/deploy.md explains it.
-#   kubectl create secret generic quipu --from-literal=password=PASSWORD --from-literal=secret=SECRET
+#   (umask 077; for name in password secret; do printf %s "$(openssl rand -hex 32)" > $name; done)
+#   kubectl create secret generic quipu --from-file=password --from-file=secret
 #   kubectl apply --filename deploy/kubernetes.yaml
 apiVersion: v1
 kind: Service
@@ -87,8 +88,9 @@ spec:
               value: 0.0.0.0:9100
             - name: QUIPU_REQUIREPASS
               valueFrom: { secretKeyRef: { name: quipu, key: password } }
-            - name: QUIPU_SECRET
-              valueFrom: { secretKeyRef: { name: quipu, key: secret } }
+            # Kubernetes updates the file, so the secret can be rotated without a restart.
+            - name: QUIPU_SECRET_FILE
+              value: /etc/quipu/secret
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: metrics, containerPort: 9100 }
@@ -112,6 +114,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: secret, mountPath: /etc/quipu, readOnly: true }
+      volumes:
+        - name: secret
+          secret: { secretName: quipu, defaultMode: 0440, items: [{ key: secret, path: secret }] }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -5,6 +5,7 @@
 mod sharded;
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use quipu_testkit::{
@@ -51,6 +52,30 @@ fn to_variables<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Variable
         .collect()
 }
 
+/// Writes the files that the templates mount. A config has the lines after `content: |`. Secrets are `sesame`.
+fn write_mounts(dir: &Path, compose_file: &str) {
+    fs::write(dir.join("secret"), "sesame").unwrap();
+
+    let text = with_secrets(compose_file);
+    let parts: Vec<_> = text.split(":\n    content: |\n").collect();
+    for pair in parts.windows(2) {
+        let name = pair[0].rsplit(' ').next().unwrap();
+        let lines = pair[1]
+            .lines()
+            .map_while(|line| line.strip_prefix("      "));
+        fs::write(dir.join(name), lines.collect::<Vec<_>>().join("\n")).unwrap();
+    }
+}
+
+/// Replaces each variable in a Compose file by `sesame`.
+fn with_secrets(text: &str) -> String {
+    let mut text = text.to_owned();
+    while let Some((before, rest)) = text.split_once("${") {
+        text = format!("{before}sesame{}", rest.split_once('}').unwrap().1);
+    }
+    text
+}
+
 /// Returns the environment variables that the Dockerfile sets.
 fn image_variables() -> Variables {
     to_variables(
@@ -68,14 +93,7 @@ impl Template {
             .lines()
             .filter_map(|line| line.trim().split_once(": "))
             .filter(|(name, _)| name.starts_with("QUIPU_"));
-        let own = own.map(|(name, value)| {
-            let value = if value.starts_with("${") {
-                "sesame"
-            } else {
-                value.trim_matches('"')
-            };
-            (name, value)
-        });
+        let own = own.map(|(name, value)| (name, value.trim_matches('"')));
 
         let variables = [image_variables(), to_variables(own)].concat();
         let hosts = lines_after(text.split("\nvolumes:").nth(1).unwrap(), "")
@@ -84,11 +102,13 @@ impl Template {
             .zip(lines_after(&text, "command: "))
             .map(|(host, command)| (host.to_owned(), parse_list(command), variables.clone()));
 
+        let dir = temp_dir();
+        write_mounts(dir.path(), &text);
         let probe = format!("exec {}", lines_after(&text, "- exec ").next().unwrap());
         Self {
             containers: containers.collect(),
             probe,
-            dir: temp_dir(),
+            dir,
             first_port: free_ports(6),
         }
     }
@@ -152,10 +172,12 @@ impl Template {
             .collect();
         assert_eq!(probes.len(), 3);
 
+        let dir = temp_dir();
+        write_mounts(dir.path(), "");
         Self {
             containers: containers.collect(),
             probe: probes.join(" && "),
-            dir: temp_dir(),
+            dir,
             first_port: free_ports(6),
         }
     }
@@ -179,6 +201,7 @@ impl Template {
             "6379" => self.port(index).to_string(),
             "/data" => format!("volume-{index}"),
             _ => text
+                .replace("/etc/quipu/", "")
                 .replace("0.0.0.0:9100", &format!("127.0.0.1:{metrics}"))
                 .replace("/9100", &format!("/{metrics}"))
                 .replace("0.0.0.0", "127.0.0.1"),
@@ -330,6 +353,15 @@ fn a_site_without_a_majority_rejects_pushes_to_queues_and_accepts_plain_writes()
             (template.is_ready(0) == stays_ready).then_some(())
         });
     });
+}
+
+#[test]
+fn no_container_of_compose_has_a_secret_in_its_arguments_or_its_environment() {
+    for name in ["compose.yaml", "compose-sharded.yaml"] {
+        let text = read_deploy_file(name);
+        let (containers, _) = text.split_once("\nconfigs:").unwrap();
+        assert!(!containers.contains("${"), "{name}");
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@
 //! `cargo xtask record` adds one.
 
 mod elected;
-mod link;
+pub(crate) mod link;
 mod record;
 
 use std::fs;

@@ -7,10 +7,12 @@ mod split;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quipu_testkit::{Signal, wait_for};
+use quipu_testkit::{Client, Signal, wait_for};
 
 use crate::nats::NatsCluster;
-use crate::ranges::{Machine, cluster_call, move_range};
+use crate::production::{self, ADMIN_FLAGS, DOCTOR_FLAGS};
+use crate::ranges::{Connect, Machine, cluster_call_with};
+use crate::routes::check_delivery;
 use crate::{check_concurrently, run_quipu, run_then_stop};
 
 /// The number of counters and of stocks.
@@ -22,22 +24,31 @@ const UNITS: u64 = 100_000;
 /// The expected state of counters and stocks. Each round adds one to every counter, and sells one unit of every stock.
 struct Ledger {
     rounds: u64,
+    connect: Connect,
 }
 
 impl Ledger {
     fn open(port: u16) -> Self {
+        Self::open_with(Client::try_connect, port)
+    }
+
+    fn open_with(connect: Connect, port: u16) -> Self {
         for item in 0..ITEMS {
-            let added = cluster_call(port, &format!("QUIPU.STOCK ADD stock:{item} {UNITS}"));
+            let added = cluster_call_with(
+                connect,
+                port,
+                &format!("QUIPU.STOCK ADD stock:{item} {UNITS}"),
+            );
             assert_eq!(added, format!(":{UNITS}"));
         }
 
-        let mut ledger = Self { rounds: 0 };
+        let mut ledger = Self { rounds: 0, connect };
         ledger.add_round(port);
         ledger
     }
 
     fn add_round(&mut self, port: u16) {
-        send_round(port, self.rounds);
+        send_round(self.connect, port, self.rounds);
         self.rounds += 1;
     }
 
@@ -60,7 +71,7 @@ impl Ledger {
     fn check(&mut self, port: u16) {
         // A retry would repair a loss.
         self.check_values(port);
-        (0..self.rounds).for_each(|round| send_round(port, round));
+        (0..self.rounds).for_each(|round| send_round(self.connect, port, round));
         self.add_round(port);
         self.check_values(port);
     }
@@ -70,18 +81,24 @@ impl Ledger {
         let count = format!("\"{}\"", self.rounds);
         let left = format!("\"left\" :{} ", UNITS - self.rounds);
         for item in 0..ITEMS {
-            until_reply(port, &format!("GET count:{item}"), |reply| reply == count);
-            until_reply(port, &format!("QUIPU.STOCK SHOW stock:{item}"), |reply| {
-                reply.contains(&left) && reply.ends_with("\"lost\" :0]")
+            until_reply_with(self.connect, port, &format!("GET count:{item}"), |reply| {
+                reply == count
             });
+            until_reply_with(
+                self.connect,
+                port,
+                &format!("QUIPU.STOCK SHOW stock:{item}"),
+                |reply| reply.contains(&left) && reply.ends_with("\"lost\" :0]"),
+            );
         }
     }
 }
 
-fn send_round(port: u16, round: u64) {
+fn send_round(connect: Connect, port: u16, round: u64) {
     for item in 0..ITEMS {
         for command in ["QUIPU.INCRBY count", "QUIPU.STOCK TAKE stock"] {
-            until_reply(
+            until_reply_with(
+                connect,
                 port,
                 &format!("{command}:{item} 1 ID round-{round}"),
                 |reply| reply.starts_with(':'),
@@ -93,9 +110,14 @@ fn send_round(port: u16, round: u64) {
 /// Repeats a command, with its redirections, until its reply is the wanted one.
 #[track_caller]
 pub(crate) fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
+    until_reply_with(Client::try_connect, port, command, is_wanted);
+}
+
+#[track_caller]
+fn until_reply_with(connect: Connect, port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
     let mut reply = String::new();
     let result = quipu_testkit::try_wait_for(command, quipu_testkit::TIMEOUT, || {
-        reply = cluster_call(port, command);
+        reply = cluster_call_with(connect, port, command);
         is_wanted(&reply).then_some(())
     });
     assert!(result.is_ok(), "{command}: {reply}");
@@ -137,41 +159,48 @@ fn drain(machine: &Machine, options: &str) {
 }
 
 #[test]
-#[ignore = "needs nats-server-2.10"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn one_server_grows_to_four_machines_without_losing_a_count() {
-    let mut ann = Machine::start("--site ann");
+    let mut ann = Machine::in_production("--site ann");
     let port = ann.port;
-    let mut ledger = Ledger::open(port);
+    let mut ledger = Ledger::open_with(|port| production::connect_as(port, "app"), port);
 
     ann.stop();
-    split(&ann, "--ranges 4");
-    let mut nats = NatsCluster::start();
+    split(&ann, "--config quipu.conf --ranges 4");
+    let mut nats = NatsCluster::in_production();
     let log = nats.option();
     let options = |name: &str, ranges: u16| format!("--site {name} --ranges {ranges} {log}");
     ann.restart_with(&options("ann", 4));
     until_field(&ann, "ranges_caught_up", "0,1,2,3");
     ledger.check(port);
 
-    let join = |name, range: u16| Machine::start(&format!("{} --hold {range}", options(name, 4)));
+    let join =
+        |name, range: u16| Machine::in_production(&format!("{} --hold {range}", options(name, 4)));
     let [bob, cem, dan] = [join("bob", 1), join("cem", 2), join("dan", 3)];
     ledger.write_during(port, || {
         // Range 3 keeps two holders.
-        move_range(1, port, bob.port).unwrap();
-        move_range(2, port, cem.port).unwrap();
+        for (range, target) in [("1", &bob), ("2", &cem)] {
+            until_field(target, "ranges_caught_up", range);
+            let to = target.port;
+            let line =
+                format!("move {range} --server 127.0.0.1:{port} --to 127.0.0.1:{to} {ADMIN_FLAGS}");
+            expect_exit(&ann, &line, 0, "");
+        }
         until_field(&dan, "ranges_caught_up", "3");
     });
     ledger.check(port);
 
-    let node = nats.leader("shop-4-1-0");
+    let node = nats.leader("quipu-4-1-0");
     ledger.write_during(port, || {
         nats.fail(node, Signal::KILL);
-        nats.leader("shop-4-1-0");
+        nats.leader("quipu-4-1-0");
     });
     ledger.check(port);
 
     let eva = join("eva", 1);
     ledger.write_during(port, || {
-        drain(&bob, &format!("--to 127.0.0.1:{}", eva.port));
+        until_field(&eva, "ranges_caught_up", "1");
+        drain(&bob, &format!("--to 127.0.0.1:{} {ADMIN_FLAGS}", eva.port));
     });
     ledger.check(port);
 
@@ -182,7 +211,7 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
         machine.stop();
     }
     check_concurrently(&machines, |(_, machine)| {
-        split(machine, &format!("--ranges 8 {log}"));
+        split(machine, &format!("--config quipu.conf --ranges 8 {log}"));
     });
     for (name, machine) in &mut machines {
         machine.restart_with(&options(name, 8));
@@ -193,8 +222,13 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
         until_field(machine, "ranges_caught_up", ranges);
         ledger.check_values(machine.port);
     }
-    let doctor = format!("doctor --server 127.0.0.1:{port}");
+
+    let doctor = format!("doctor --server 127.0.0.1:{port} {DOCTOR_FLAGS}");
     wait_for("a healthy cluster", || {
         (run_quipu(&machines[0].1.dir, &doctor).0 == Some(0)).then_some(())
     });
+
+    let mut subscriber = machines[1].1.client(0);
+    subscriber.call("SUBSCRIBE news");
+    check_delivery(&mut machines[0].1.client(0), &mut subscriber);
 }

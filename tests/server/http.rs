@@ -5,9 +5,11 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quipu_testkit::{Site, connect, temp_dir, wait_for};
 use serde_json::{Value, json};
 
+use crate::production;
 use crate::tls::{create_certificates, expect_hello};
 
 /// An HTTP response. A body that is not JSON is stored as a JSON string.
@@ -50,7 +52,10 @@ impl HttpApi for Site {
 
 /// Sends a request on a new connection, and returns the connection without reading the response.
 pub(crate) fn send_request(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
-    let mut stream = connect(port);
+    send_over(connect(port), line, head, body)
+}
+
+fn send_over<S: Read + Write>(mut stream: S, line: &str, head: &str, body: &str) -> BufReader<S> {
     let host = if head.contains("Host:") {
         ""
     } else {
@@ -67,10 +72,26 @@ pub(crate) fn send_request(port: u16, line: &str, head: &str, body: &str) -> Buf
 
 /// Sends a request on a new connection, and reads the response.
 pub(crate) fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
+    read_response(send_request(port, line, head, body))
+}
+
+/// Sends a request without a body over TLS, as a user of the production configuration.
+pub(crate) fn request_in_production(port: u16, line: &str, user: Option<&str>) -> Response {
+    let login = user.map(|user| BASE64_STANDARD.encode(format!("{user}:{user}-password")));
+    let head = login.map_or_else(String::new, |login| {
+        format!("Authorization: Basic {login}\r\n")
+    });
+    read_response(send_over(
+        production::encrypt(connect(port)),
+        line,
+        &head,
+        "",
+    ))
+}
+
+fn read_response(mut stream: impl Read) -> Response {
     let mut text = String::new();
-    send_request(port, line, head, body)
-        .read_to_string(&mut text)
-        .unwrap();
+    stream.read_to_string(&mut text).unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     let body = serde_json::from_str(body).unwrap_or_else(|_| body.into());

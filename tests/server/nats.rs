@@ -1,6 +1,6 @@
 //! A NATS server and a NATS cluster for the tests of the shared log. The log is named `shop`.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,6 +9,8 @@ use quipu_testkit::{
     wait_for,
 };
 use serde_json::Value;
+
+use crate::production;
 
 /// A running NATS server.
 pub(crate) struct Nats {
@@ -111,6 +113,7 @@ pub(crate) struct NatsCluster {
     nodes: [Server; 3],
     /// False for a node that is killed, frozen or draining.
     is_healthy: [bool; 3],
+    is_production: bool,
     _routes: Ports,
     _dir: TempDir,
 }
@@ -120,35 +123,50 @@ impl NatsCluster {
     pub(crate) fn start() -> Self {
         // A node that has lost the race described at `try_start` never recovers, so the cluster is replaced.
         (0..5)
-            .find_map(|_| Self::try_start())
+            .find_map(|_| Self::try_start(false))
+            .expect("a NATS cluster")
+    }
+
+    /// Starts nodes with the [`production`] configuration, whose log is named `quipu`.
+    pub(crate) fn in_production() -> Self {
+        (0..5)
+            .find_map(|_| Self::try_start(true))
             .expect("a NATS cluster")
     }
 
     /// NATS 2.10.23 to 2.10.29 start the goroutine that sends Raft messages before they store the account that it reads.
     /// If it runs too early, the node sends no Raft message until it restarts. With one thread, that takes a preemption
     /// within a few instructions. The setting also covers [`Self::restart`].
-    fn try_start() -> Option<Self> {
+    fn try_start(is_production: bool) -> Option<Self> {
         let dir = temp_dir();
         let ports = Ports::reserve(3);
         let route = |node: u16| format!("nats://127.0.0.1:{}", ports.first() + node);
 
         let nodes = [0, 1, 2].map(|node| {
             let name = format!("nats-{node}");
-            let mut command = tool_command("nats-server-2.10");
+            let store = dir.path().join(&name);
+            let mut command = if is_production {
+                production::nats_command(&store)
+            } else {
+                let mut command = tool_command("nats-server-2.10");
+                command
+                    .args(["--addr", "127.0.0.1", "--user", "ann", "--pass", "s3cret"])
+                    .args(["--jetstream", "--store_dir"])
+                    .arg(store);
+                command
+            };
             command
                 .env("GOMAXPROCS", "1")
-                .args(["--addr", "127.0.0.1", "--user", "ann", "--pass", "s3cret"])
                 .args(["--name", &name, "--cluster_name", "test"])
                 .args(["--cluster", &route(node)])
-                .args(["--routes", &[0, 1, 2].map(route).join(",")])
-                .args(["--jetstream", "--store_dir"])
-                .arg(dir.path().join(&name));
+                .args(["--routes", &[0, 1, 2].map(route).join(",")]);
             Server::start(&name, command)
         });
 
         let cluster = Self {
             nodes,
             is_healthy: [true; 3],
+            is_production,
             _routes: ports,
             _dir: dir,
         };
@@ -160,6 +178,11 @@ impl NatsCluster {
 
     /// Returns the flag that makes a site use the shared log on any of the nodes.
     pub(crate) fn option(&self) -> String {
+        if self.is_production {
+            let urls = [0, 1, 2].map(|node| production::nats_url(self.port(node)));
+            return format!("--log {}", urls.join(","));
+        }
+
         let url = |node| format!("nats://ann:s3cret@127.0.0.1:{}", self.port(node));
         format!("--log {}/shop", [0, 1, 2].map(url).join(","))
     }
@@ -201,7 +224,12 @@ impl NatsCluster {
 
     fn attempt(&self, subject: &str, body: &str) -> Option<Value> {
         let node = (0..3).find(|node| self.is_healthy[*node])?;
-        try_request(self.port(node), subject, body, Duration::from_millis(500))
+        let request = if self.is_production {
+            try_request_in_production
+        } else {
+            try_request
+        };
+        request(self.port(node), subject, body, Duration::from_millis(500))
             .filter(|reply| reply["error"].is_null())
     }
 }
@@ -213,11 +241,28 @@ pub(crate) fn try_request(
     body: &str,
     timeout: Duration,
 ) -> Option<Value> {
-    let mut stream = try_connect(port).ok()?;
+    let stream = try_connect(port).ok()?;
+    stream.set_read_timeout(Some(timeout)).ok()?;
+    exchange(stream, "ann", subject, body)
+}
+
+fn try_request_in_production(
+    port: u16,
+    subject: &str,
+    body: &str,
+    timeout: Duration,
+) -> Option<Value> {
+    let stream = try_connect(port).ok()?;
     stream.set_read_timeout(Some(timeout)).ok()?;
 
-    let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
-    let inbox = format!("reply.{}", stream.local_addr().ok()?.port());
+    // NATS introduces itself before TLS begins.
+    BufReader::new(&stream).read_line(&mut String::new()).ok()?;
+    exchange(production::encrypt(stream), "quipu", subject, body)
+}
+
+fn exchange(mut stream: impl Read + Write, user: &str, subject: &str, body: &str) -> Option<Value> {
+    let login = format!(r#"CONNECT {{"verbose":false,"user":"{user}","pass":"s3cret"}}"#);
+    let inbox = format!("_INBOX.{}", fastrand::u64(..));
     let size = body.len();
     write!(
         stream,

@@ -1,5 +1,5 @@
 //! Pairwise testing: each combination from [`table`] gets a cluster and an operation, such as a restart. The same
-//! invariants must hold before and after the operation.
+//! invariants must hold before and after the operation. All clusters have the [`production`] configuration.
 //!
 //! `QUIPU_COMBINATIONS` limits the number of clusters for each operation.
 
@@ -8,9 +8,9 @@ mod table;
 
 use quipu_testkit::{Client, temp_dir, wait_for};
 
-use crate::http;
 use crate::settings::startup_error;
-use cluster::Cluster;
+use crate::{http, production};
+use cluster::{Cluster, call, client};
 use table::{Combination, Home, Operation, Topology};
 
 /// Keys that are written once and must survive. With shards, both ranges have some.
@@ -20,31 +20,31 @@ const BYSTANDERS: [&str; 4] = ["bar", "foo", "session:1", "session:2"];
 const JOBS: usize = 4000;
 
 #[test]
-#[ignore = "needs nats-server and openssl"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn every_pair_of_features_survives_a_restart() {
     check_all(Operation::Restart);
 }
 
 #[test]
-#[ignore = "needs nats-server and openssl"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn every_pair_of_features_survives_a_restore() {
     check_all(Operation::Restore);
 }
 
 #[test]
-#[ignore = "needs nats-server and openssl"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn every_pair_of_features_survives_a_move() {
     check_all(Operation::Move);
 }
 
 #[test]
-#[ignore = "needs nats-server and openssl"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn every_pair_of_features_survives_the_replacement_of_a_site() {
     check_all(Operation::Forget);
 }
 
 #[test]
-#[ignore = "needs nats-server and openssl"]
+#[ignore = "needs nats-server-2.12 and openssl"]
 fn every_pair_of_features_survives_a_flush() {
     check_all(Operation::Flush);
 }
@@ -101,22 +101,14 @@ impl Trial {
 
     /// Writes the `BYSTANDERS` and the jobs into an empty cluster, and resets the expected state.
     fn fill(&mut self) {
-        let cluster = &self.cluster;
         let port = self.cluster.sites[0].port;
         for key in BYSTANDERS {
-            assert_eq!(
-                cluster.call(port, &format!("SET {key} kept EX 9000")),
-                "+OK"
-            );
+            assert_eq!(call(port, &format!("SET {key} kept EX 9000")), "+OK");
         }
 
         let jobs: Vec<_> = (0..JOBS).map(job).collect();
         for jobs in jobs.chunks(50) {
-            assert!(
-                cluster
-                    .call(port, &format!("RPUSH jobs {}", jobs.join(" ")))
-                    .starts_with(':')
-            );
+            assert!(call(port, &format!("RPUSH jobs {}", jobs.join(" "))).starts_with(':'));
         }
 
         self.count = 0;
@@ -153,7 +145,7 @@ impl Trial {
                 cluster.add_site("lima", "");
             }
             Operation::Flush => {
-                assert_eq!(cluster.call(cluster.sites[last].port, "FLUSHALL"), "+OK");
+                assert_eq!(call(cluster.sites[last].port, "FLUSHALL"), "+OK");
                 cluster.until_everywhere("DBSIZE", ":0");
                 self.fill();
             }
@@ -167,6 +159,7 @@ impl Trial {
         self.check_locks();
         self.check_queue();
         self.check_users();
+        self.check_routes();
         for key in BYSTANDERS {
             self.cluster
                 .until_everywhere(&format!("GET {key}"), "\"kept\"");
@@ -181,7 +174,7 @@ impl Trial {
 
         for site in &self.cluster.sites {
             wait_for(&format!("a spare voter at {}", site.name), || {
-                let info = self.cluster.call(site.port, "INFO replication");
+                let info = call(site.port, "INFO replication");
                 let mut spares = info.split("spare_voters").skip(1).peekable();
                 (spares.peek().is_some() && spares.all(|rest| rest[1..].starts_with('1')))
                     .then_some(())
@@ -197,19 +190,15 @@ impl Trial {
         let cache = cluster.features.has_tracking.then(|| self.caching_client());
 
         for site in &cluster.sites {
-            let reply = cluster.call(site.port, "INCR count");
+            let reply = call(site.port, "INCR count");
             assert!(reply.starts_with(':'), "{reply}");
             self.count += 1;
         }
 
         if cluster.features.has_http {
             let port = cluster.sites[1].http_port();
-            let response = http::request(
-                port,
-                "POST /v1/counters/count",
-                &cluster.authorization(),
-                "",
-            );
+            let response =
+                http::request_in_production(port, "POST /v1/counters/count", Some("app"));
             assert_eq!(response.status, 200, "{}", response.body);
             self.count += 1;
         }
@@ -221,7 +210,7 @@ impl Trial {
     }
 
     fn caching_client(&self) -> Client {
-        let mut client = self.cluster.client(self.cluster.sites[1].port);
+        let mut client = client(self.cluster.sites[1].port);
         client.call("HELLO 3");
         client.expect(&[("CLIENT TRACKING ON", "+OK")]);
 
@@ -246,7 +235,7 @@ impl Trial {
             let replies: Vec<_> = std::thread::scope(|scope| {
                 let racers: Vec<_> = sites
                     .iter()
-                    .map(|site| scope.spawn(|| cluster.call(site.port, &command)))
+                    .map(|site| scope.spawn(|| call(site.port, &command)))
                     .collect();
                 racers
                     .into_iter()
@@ -273,7 +262,7 @@ impl Trial {
         cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
 
         for site in &cluster.sites {
-            let info = cluster.call(site.port, "INFO memory");
+            let info = call(site.port, "INFO memory");
             let used = info
                 .split("used_memory:")
                 .nth(1)
@@ -281,13 +270,13 @@ impl Trial {
                 .unwrap();
             let limit = used.parse::<usize>().unwrap() + 500 * JOBS;
             assert_eq!(
-                cluster.call(site.port, &format!("CONFIG SET maxmemory {limit}")),
+                call(site.port, &format!("CONFIG SET maxmemory {limit}")),
                 "+OK"
             );
         }
 
         assert_eq!(
-            cluster.call(cluster.sites[1].port, "LPOP jobs"),
+            call(cluster.sites[1].port, "LPOP jobs"),
             format!("\"{}\"", job(self.popped))
         );
         self.popped += 1;
@@ -295,25 +284,31 @@ impl Trial {
         cluster.until_everywhere("CONFIG SET maxmemory 0", "+OK");
     }
 
-    /// Checks that every site enforces the ACL, if the combination has one.
+    /// Checks that every site enforces the ACL.
     fn check_users(&self) {
-        if !self.cluster.features.has_acl {
-            return;
-        }
-
         for site in &self.cluster.sites {
-            let mut client = Client::connect(site.port);
+            let mut client = production::connect_anonymously(site.port).unwrap();
             client.expect(&[
                 ("GET bar", "-NOAUTH Authentication required."),
-                ("AUTH app app", "+OK"),
+                ("AUTH app app-password", "+OK"),
             ]);
             assert!(client.call("FLUSHALL").starts_with("-NOPERM"));
             if self.cluster.features.has_http {
                 assert_eq!(
-                    http::request(site.http_port(), "POST /v1/counters/count", "", "").status,
+                    http::request_in_production(site.http_port(), "POST /v1/counters/count", None)
+                        .status,
                     401
                 );
             }
+        }
+    }
+
+    /// Waits until every site can reach and authenticate all other servers.
+    fn check_routes(&self) {
+        for site in &self.cluster.sites {
+            client(site.port).until("INFO routes", |routes| {
+                routes.matches("status=").count() == routes.matches("status=ok").count()
+            });
         }
     }
 
@@ -333,7 +328,7 @@ impl Trial {
 
         let cluster = &self.cluster;
         let port = self.cluster.sites[0].port;
-        let list = cluster.call(port, "COMMAND LIST");
+        let list = call(port, "COMMAND LIST");
         let names: Vec<_> = list
             .split('"')
             .skip(1)
@@ -345,7 +340,7 @@ impl Trial {
         for name in names {
             for arguments in ["", "bar", "count 0.01"] {
                 let command = format!("{} {arguments}", name.replace('|', " "));
-                let reply = cluster.client(port).try_call(&command);
+                let reply = client(port).try_call(&command);
                 assert!(reply.is_ok(), "{command}: {reply:?}");
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! A server *holds* the ranges whose keys it stores.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_testkit::{
@@ -10,7 +11,7 @@ use quipu_testkit::{
 };
 
 use crate::nats::Nats;
-use crate::run_then_stop;
+use crate::{production, run_then_stop};
 
 /// One key from each of three ranges, in the order of the ranges.
 pub(crate) const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -33,7 +34,17 @@ impl Machine {
     }
 
     pub(crate) fn start_at(port: u16, options: &str) -> Self {
+        Self::start_in(temp_dir(), port, options)
+    }
+
+    /// Starts a machine with the [`production`] configuration, which also applies to its restarts and its clients.
+    pub(crate) fn in_production(options: &str) -> Self {
         let dir = temp_dir();
+        production::install(dir.path());
+        Self::start_in(dir, free_ports(MAX_PROCESSES), options)
+    }
+
+    fn start_in(dir: TempDir, port: u16, options: &str) -> Self {
         let process = launch(&dir, port, options);
         Self {
             process,
@@ -58,6 +69,9 @@ impl Machine {
 
     /// Connects to the process with this index.
     pub(crate) fn client(&self, process: u16) -> Client {
+        if is_production(&self.dir) {
+            return wait_for("a login", || production::connect(self.port + process).ok());
+        }
         Client::connect(self.port + process)
     }
 
@@ -133,9 +147,18 @@ fn cluster_help_lists_only_supported_subcommands() {
     );
 }
 
+fn is_production(dir: &TempDir) -> bool {
+    dir.path().join("site.key").exists()
+}
+
 /// Starts `quipu serve`, and waits for its startup banner.
 fn launch(dir: &TempDir, port: u16, options: &str) -> Process {
-    let mut command = quipu_command(&format!("serve --port {port} --data data {options}"));
+    let flags = if is_production(dir) {
+        "--config quipu.conf --tls-port"
+    } else {
+        "--port"
+    };
+    let mut command = quipu_command(&format!("serve {flags} {port} --data data {options}"));
     let process = Process::spawn(options, command.envs([SPEEDUP]).current_dir(dir));
     process.until_logged("try    redis-cli");
     process
@@ -143,10 +166,17 @@ fn launch(dir: &TempDir, port: u16, options: &str) -> Process {
 
 /// Sends a command as a Redis Cluster client does: to the given port, and then wherever `MOVED` redirects it. Retries
 /// from the first port while a server is unreachable or loading.
-pub(crate) fn cluster_call(mut port: u16, command: &str) -> String {
+pub(crate) fn cluster_call(port: u16, command: &str) -> String {
+    cluster_call_with(Client::try_connect, port, command)
+}
+
+/// A function that connects to a port, and logs in if necessary.
+pub(crate) type Connect = fn(u16) -> io::Result<Client>;
+
+pub(crate) fn cluster_call_with(connect: Connect, mut port: u16, command: &str) -> String {
     let seed_port = port;
     wait_for(command, || {
-        let reply = Client::try_connect(port).and_then(|mut client| client.try_call(command));
+        let reply = connect(port).and_then(|mut client| client.try_call(command));
         let moved = reply
             .as_deref()
             .ok()

@@ -371,7 +371,9 @@ fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
     let options = "--bind ::ffff:127.0.0.1 --requirepass sesame";
     let mut paris = Site::start("paris", options);
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
-    Site::start("stranger", &peer).until_reported("the cluster's secret");
+    Site::start("stranger", &peer)
+        .process
+        .until_logged("the cluster's secret");
 
     paris.stop();
     paris.options.clear();

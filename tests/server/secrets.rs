@@ -1,10 +1,15 @@
-//! The rotation of the cluster's secret.
+//! The cluster's secret: its rotation, and the servers that lack it.
 
 use std::fs;
+use std::io::{Read, Write};
 
-use quipu_testkit::{Site, temp_dir, wait_for};
+use quipu_crdt::ReplicaId;
+use quipu_site::{Hello, Role};
+use quipu_testkit::{Site, TempDir, connect, temp_dir, wait_for};
 
+use crate::formats::link::{compute_proof, read_message};
 use crate::settings::startup_error;
+use crate::spawn_server;
 
 /// The contents of the file during a rotation.
 pub(crate) const STEPS: [&str; 4] = ["old", "old\nnew", "new\nold", "new"];
@@ -36,6 +41,79 @@ pub(crate) fn replace(site: &Site, secrets: &str) {
     wait_for("the reload", || (ids() != before).then_some(()));
 }
 
+/// Starts a server, and checks that it stops because of its secret.
+pub(crate) fn expect_refusal(dir: &TempDir, options: &str) {
+    let server = spawn_server(dir, &format!("--port 0 --data data {options}"));
+    assert_eq!(server.until_exited(), Some(254));
+    assert!(server.log().contains("does not have the cluster's secret"));
+}
+
+/// Dials a server as a site of release 0.1.4 with the secret `sesame` would, and checks that it gets no link.
+pub(crate) fn expect_refused_legacy_handshake(server: &Site) {
+    let hello = Hello {
+        site: "cairo".to_owned(),
+        incarnation: ReplicaId::new("cairo".into(), 1),
+        cluster: 0,
+        address: "127.0.0.1:0".to_owned(),
+        challenge: 1,
+        proof: Vec::new().into(),
+        formats: (4, 7),
+        directory: 1,
+        bootstrap: 0,
+        role: Role::Voter,
+    };
+    let hello = hello.encode();
+    let head = format!("*2\r\n$10\r\nQUIPU.LINK\r\n${}\r\n", hello.len());
+
+    // A witness learns of the end of an upgrade shortly after the sites.
+    wait_for("the refusal", || {
+        let mut stream = connect(server.port);
+        stream
+            .write_all(&[head.as_bytes(), &hello, b"\r\n"].concat())
+            .unwrap();
+        let proof = compute_proof("sesame", &read_message(&mut stream));
+        let lengths = [33, 0, 0, 0, 32];
+        stream.write_all(&[&lengths[..], &proof].concat()).unwrap();
+
+        stream.read_to_end(&mut Vec::new()).unwrap();
+        server
+            .log()
+            .contains("the handshake of releases up to 0.1.4 is refused")
+            .then_some(())
+    });
+}
+
+#[test]
+fn no_server_of_a_new_cluster_accepts_the_legacy_handshake() {
+    let paris = start("paris", "sesame", "");
+    let oslo = start("oslo", "sesame", &format!("--witness {}", peer(&paris)));
+    oslo.process.until_logged("link to paris: in sync");
+
+    // These two have not met their cluster yet.
+    let absent = format!("--peer 127.0.0.1:{}", quipu_testkit::free_port());
+    let rome = start("rome", "sesame", &absent);
+    let lima = start("lima", "sesame", &format!("--witness {absent}"));
+    [paris, oslo, rome, lima]
+        .iter()
+        .for_each(expect_refused_legacy_handshake);
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn a_member_that_starts_with_another_secret_stops_and_the_others_keep_running() {
+    let paris = Site::start("paris", "--secret new");
+    let join = |name| Site::start(name, &format!("--secret new {}", peer(&paris)));
+    let [mut tokyo, oslo] = ["tokyo", "oslo"].map(join);
+    tokyo
+        .client()
+        .until("QUIPU.MEMBERS", |members| members.contains("oslo"));
+
+    tokyo.stop();
+    expect_refusal(&tokyo.dir, "--secret old");
+    oslo.client().until("SET k v", |reply| reply == "+OK");
+    paris.client().until("EXISTS k", |reply| reply == ":1");
+}
+
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_are_one_step_apart_link_in_both_directions() {
@@ -58,11 +136,13 @@ fn a_rotation_keeps_the_links_and_locks_out_the_old_secret() {
         tokyo.until_member();
     }
 
-    let rome = start("rome", "old", &peer(&paris));
-    rome.process
-        .until_logged("does not have the cluster's secret");
-    replace(&rome, "\u{feff}# since Monday\r\n\r\n new \r\n");
-    rome.until_member();
+    expect_refusal(&temp_dir(), &format!("--secret old {}", peer(&paris)));
+    start(
+        "rome",
+        "\u{feff}# since Monday\r\n\r\n new \r\n",
+        &peer(&paris),
+    )
+    .until_member();
 }
 
 #[test]

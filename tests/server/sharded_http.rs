@@ -351,10 +351,10 @@ fn a_scan_that_a_busy_script_has_rejected_is_retried() {
 }
 
 #[test]
-fn a_holder_serves_only_servers_with_its_password_or_secret() {
-    for (options, status) in [
-        ("--requirepass sesame", 503),
-        ("--requirepass sesame --secret shared", 200),
+fn a_holder_serves_other_servers_whatever_its_password_is() {
+    for options in [
+        "--requirepass sesame",
+        "--requirepass sesame --secret shared",
     ] {
         let machine = start(2, options);
         machine.client(1).expect(&[
@@ -365,8 +365,37 @@ fn a_holder_serves_only_servers_with_its_password_or_secret() {
             Page::at(&machine, 0)
                 .request("POST /v1/counters/foo", &json!({}))
                 .status,
-            status
+            200
         );
+    }
+}
+
+#[test]
+fn a_token_cannot_exceed_the_size_of_a_key_without_the_command_memory() {
+    for rule in [
+        "user default on nopass ~* +@all -memory",
+        "rename-command MEMORY other",
+    ] {
+        let dir = temp_dir();
+        let file = dir.path().join("quipu.conf");
+        std::fs::write(&file, rule).unwrap();
+        let machine = start(
+            2,
+            &format!("--http-max-key-size 4kb --config {}", file.display()),
+        );
+        let page = Page::at(&machine, 0);
+
+        for (number, key) in [(0, "bar"), (1, "foo")] {
+            for step in 1..=3 {
+                let command = json!(["SADD", key, step.to_string().repeat(1500)]);
+                let result = page.send_batch(3 * number + step, &[command])[0].to_string();
+                assert_eq!(
+                    result.contains("the limit is 4096"),
+                    step == 3,
+                    "{rule}: {result}"
+                );
+            }
+        }
     }
 }
 

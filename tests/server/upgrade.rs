@@ -1,5 +1,6 @@
 //! Rolling upgrades: the sites of a cluster get a new program, one at a time and while clients write.
 
+mod authentication;
 mod load;
 
 use std::ffi::OsStr;

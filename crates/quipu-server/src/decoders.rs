@@ -262,6 +262,7 @@ impl FuzzSite {
             | Message::Stuck
             | Message::Inquiry(_)
             | Message::InquiryAnswer(_)
+            | Message::Format(_)
             | Message::Clock(_)
             | Message::Diverged(_)
             | Message::EscrowRequest { .. }

@@ -150,6 +150,16 @@ pub fn serve(
     serve_boxed(config, Box::new(ready), Rc::new(log))
 }
 
+/// Returns a new secret.
+///
+/// # Errors
+/// [`StartError::Runtime`] if the system has no random numbers.
+pub fn random_secret() -> Result<String, StartError> {
+    let mut secret = [0; 32];
+    fill_random(&mut secret).map_err(|error| StartError::Runtime(io::Error::other(error)))?;
+    Ok(hex(&secret))
+}
+
 /// The body of [`serve`]. It is not generic, so the server is compiled once, and not again by the caller.
 ///
 /// Turns `fsync` off for a read replica.
@@ -180,9 +190,7 @@ fn run(
     let lacks_secret = config.is_single_without_secret();
     if lacks_secret {
         // Nobody knows a random secret, so no other site can link.
-        let mut secret = [0; 32];
-        fill_random(&mut secret).map_err(|error| StartError::Runtime(io::Error::other(error)))?;
-        config.secret = Some(hex(&secret));
+        config.secret = Some(random_secret()?);
     }
 
     config.check()?;

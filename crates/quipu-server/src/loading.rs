@@ -15,11 +15,11 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
-use tokio_rustls::TlsAcceptor;
 
 use crate::client::listen::{Arrival, Listener};
 use crate::logging::{Logger, megabytes};
 use crate::net::stream::accept;
+use crate::net::tls::TlsAcceptor;
 use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
 use crate::tasks::{Boxed, lock, poll_until, spawn};
 use crate::{client, http};

@@ -7,7 +7,7 @@ use quipu_testkit::{
     wait_for,
 };
 
-use super::{image_variables, lines_after, parse_list, read_deploy_file};
+use super::{image_variables, lines_after, parse_list, read_deploy_file, write_mounts};
 
 const HOSTS: [&str; 6] = ["nats-1", "nats-2", "nats-3", "ann", "bob", "cyd"];
 
@@ -32,9 +32,6 @@ impl ShardedTemplate {
             .map(|(name, value)| format!("{name}: {value}"));
         let mut text =
             read_deploy_file("compose-sharded.yaml") + &image.collect::<Vec<_>>().join("\n");
-        while let Some((before, rest)) = text.split_once("${") {
-            text = format!("{before}sesame{}", rest.split_once('}').unwrap().1);
-        }
 
         // A local port can contain the digits of another port, so the numbers are inserted last.
         for (index, port) in PORTS.iter().enumerate() {
@@ -56,6 +53,7 @@ impl ShardedTemplate {
         }
         text.replace("0.0.0.0", "127.0.0.1")
             .replace("/data", HOSTS[container])
+            .replace("/etc/quipu/", "")
             .replace("$$", "$")
     }
 
@@ -74,7 +72,11 @@ impl ShardedTemplate {
         command.args(parse_list(
             lines_after(&text, "command: ").nth(container).unwrap(),
         ));
-        Process::spawn(HOSTS[container], command.current_dir(&self.dir))
+
+        let dir = self.dir.path().join(HOSTS[container]);
+        std::fs::create_dir(&dir).unwrap();
+        write_mounts(&dir, &text);
+        Process::spawn(HOSTS[container], command.current_dir(dir))
     }
 
     fn is_ready(&self, container: usize) -> bool {

@@ -14,17 +14,17 @@ use quipu_testkit::{accept, connect};
 /// The first fields of a hello, the first message of a link: site, incarnation, cluster, address and challenge.
 type HelloPrefix<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
 
-/// Returns the proof for the challenge in `hello`, with an empty secret. The first byte of `hello` is a constant.
-fn compute_proof(hello: &[u8]) -> Vec<u8> {
+/// Returns the proof for the challenge in `hello`. The first byte of `hello` is a constant.
+pub(crate) fn compute_proof(secret: &str, hello: &[u8]) -> Vec<u8> {
     let (site, _, _, _, challenge): HelloPrefix = postcard::from_bytes(&hello[1..]).unwrap();
-    let mut code = Hmac::<sha2::Sha256>::new_from_slice(b"").unwrap();
+    let mut code = Hmac::<sha2::Sha256>::new_from_slice(secret.as_bytes()).unwrap();
     code.update(&challenge.to_le_bytes());
     code.update(site.as_bytes());
     code.finalize().into_bytes().to_vec()
 }
 
 /// Reads a length-prefixed message that contains one postcard byte string, and returns that string.
-fn read_message(stream: &mut impl Read) -> Vec<u8> {
+pub(crate) fn read_message(stream: &mut impl Read) -> Vec<u8> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).unwrap();
     let mut message = vec![0; u32::from_le_bytes(length) as usize];
@@ -66,7 +66,7 @@ pub(super) fn replay_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream 
     let (_, theirs, _) = split_command(&command[..length]);
 
     let mut rest = recorded;
-    let ours = with_proof(read_message(&mut rest), &compute_proof(theirs));
+    let ours = with_proof(read_message(&mut rest), &compute_proof("", theirs));
 
     // The message keeps its length.
     let head = recorded.len() - rest.len() - ours.len();
@@ -85,7 +85,7 @@ pub(super) fn replay_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     let (command, _, mut rest) = split_command(recorded);
     stream.write_all(command).unwrap();
 
-    let answer = compute_proof(&read_message(&mut stream));
+    let answer = compute_proof("", &read_message(&mut stream));
     let all = rest;
     let length = read_message(&mut rest).len();
     let head = all.len() - rest.len() - length;

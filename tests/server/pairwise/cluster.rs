@@ -3,16 +3,11 @@
 use std::fs;
 use std::process::Command;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quipu_testkit::{Client, Process, Run, TempDir, free_ports, quipu_command, temp_dir, wait_for};
 
 use super::table::{Combination, Home, Topology};
-use crate::nats::Nats;
+use crate::production::{self, ADMIN_FLAGS};
 use crate::run_quipu;
-use crate::tls::create_certificates;
-
-const USERS: &str =
-    "user default off\nuser admin on >secret ~* &* +@all\nuser app on >app ~* &* +@all -flushall\n";
 
 /// The errors of a command that has not run, and that a client repeats.
 const TRANSIENT: [&str; 3] = ["-LOADING", "-CLUSTERDOWN", "-TRYAGAIN"];
@@ -44,19 +39,18 @@ pub(super) struct Cluster {
     /// The servers that hold data. The first one has bootstrapped the cluster.
     pub(super) sites: Vec<Server>,
     pub(super) witness: Option<Server>,
-    nats: Option<Nats>,
+    nats: Option<quipu_testkit::Server>,
     dir: TempDir,
 }
 
 impl Cluster {
     pub(super) fn start(features: Combination) -> Self {
         let dir = temp_dir();
-        fs::write(dir.path().join("users.acl"), USERS).unwrap();
-        if features.has_tls {
-            create_certificates(dir.path(), &["site"]);
-        }
+        production::install(dir.path());
 
-        let nats = (features.topology != Topology::Links).then(Nats::start);
+        let nats = (features.topology != Topology::Links).then(|| {
+            quipu_testkit::Server::start("nats", production::nats_command(&dir.path().join("nats")))
+        });
         let mut cluster = Self {
             features,
             sites: Vec::new(),
@@ -90,7 +84,7 @@ impl Cluster {
         }
 
         site.process = Some(self.launch(&site));
-        self.call(site.port, "DBSIZE");
+        call(site.port, "DBSIZE");
         self.sites.push(site);
     }
 
@@ -121,13 +115,7 @@ impl Cluster {
 
     /// Chooses the port and the arguments of a server, but does not start it.
     fn new_server(&self, name: &'static str, options: &str) -> Server {
-        let Combination {
-            home,
-            topology,
-            has_acl,
-            has_tls,
-            ..
-        } = self.features;
+        let Combination { home, topology, .. } = self.features;
 
         let port = free_ports(2);
         let peer = self
@@ -137,18 +125,13 @@ impl Cluster {
         let replication = self
             .nats
             .as_ref()
-            .map(Nats::option)
+            .map(|nats| format!("--log {}", production::nats_url(nats.port())))
             .or(peer)
             .unwrap_or_default();
 
         let flags = [
-            (home != Home::Fixed, "--failover"),
+            (home == Home::Fixed, "--failover no"),
             (topology == Topology::Shards, "--ranges 2"),
-            (has_acl, "--aclfile users.acl --secret sesame"),
-            (
-                has_tls,
-                "--tls-cert-file site.crt --tls-key-file site.key --tls-ca-cert-file ca.crt --tls-cluster yes",
-            ),
         ];
         let flags: Vec<_> = flags
             .into_iter()
@@ -156,7 +139,7 @@ impl Cluster {
             .collect();
 
         let options = format!(
-            "--site {name} --port {port} --data {name} {replication} {} {options}",
+            "--config quipu.conf --site {name} --tls-port {port} --data {name} {replication} {} {options}",
             flags.join(" ")
         );
         Server {
@@ -183,52 +166,10 @@ impl Cluster {
 
     /// Like [`Self::quipu`], but adds the address and the login of a site.
     pub(super) fn quipu_at(&self, site: &Server, line: &str) {
-        let login = if self.features.has_acl {
-            "--user admin --requirepass secret"
-        } else {
-            ""
-        };
-        self.quipu(&format!("{line} --server 127.0.0.1:{} {login}", site.port));
-    }
-
-    /// Returns a client that may run all commands.
-    pub(super) fn client(&self, port: u16) -> Client {
-        let mut client = Client::connect(port);
-        if self.features.has_acl {
-            assert_eq!(
-                client.until("AUTH admin secret", |reply| !reply.starts_with("-LOADING")),
-                "+OK"
-            );
-        }
-        client
-    }
-
-    /// Returns the HTTP header that logs in as `admin`, or an empty string without an ACL.
-    pub(super) fn authorization(&self) -> String {
-        let header = format!(
-            "Authorization: Basic {}\r\n",
-            BASE64_STANDARD.encode("admin:secret")
-        );
-        if self.features.has_acl {
-            header
-        } else {
-            String::new()
-        }
-    }
-
-    /// Sends a command to the port `first`. Follows `MOVED`, retries after [`TRANSIENT`] errors, and returns the reply.
-    pub(super) fn call(&self, first: u16, command: &str) -> String {
-        let mut port = first;
-        wait_for(&format!("{command:.40} at {first}"), || {
-            let reply = self.client(port).call(command);
-            let moved = reply
-                .strip_prefix("-MOVED ")
-                .and_then(|rest| rest.rsplit_once(':'));
-            port = moved.map_or(first, |(_, port)| port.parse().unwrap());
-            let is_final =
-                moved.is_none() && !TRANSIENT.iter().any(|error| reply.starts_with(error));
-            is_final.then_some(reply)
-        })
+        self.quipu(&format!(
+            "{line} --server 127.0.0.1:{} {ADMIN_FLAGS}",
+            site.port
+        ));
     }
 
     /// Waits until a command has this reply at every site.
@@ -236,8 +177,27 @@ impl Cluster {
         for site in &self.sites {
             let what = format!("{expected} for {command} at {}", site.name);
             wait_for(&what, || {
-                (self.call(site.port, command) == expected).then_some(())
+                (call(site.port, command) == expected).then_some(())
             });
         }
     }
+}
+
+/// Sends a command to the port `first`. Follows `MOVED`, retries after [`TRANSIENT`] errors, and returns the reply.
+pub(super) fn call(first: u16, command: &str) -> String {
+    let mut port = first;
+    wait_for(&format!("{command:.40} at {first}"), || {
+        let reply = client(port).call(command);
+        let moved = reply
+            .strip_prefix("-MOVED ")
+            .and_then(|rest| rest.rsplit_once(':'));
+        port = moved.map_or(first, |(_, port)| port.parse().unwrap());
+        let is_final = moved.is_none() && !TRANSIENT.iter().any(|error| reply.starts_with(error));
+        is_final.then_some(reply)
+    })
+}
+
+/// Returns a client that may run all commands.
+pub(super) fn client(port: u16) -> Client {
+    wait_for("a login", || production::connect(port).ok())
 }

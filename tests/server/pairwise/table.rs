@@ -32,18 +32,12 @@ pub(super) enum Operation {
 
 /// One cluster, and what an operator does to it.
 #[derive(Clone, Copy, Debug)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "the features are independent"
-)]
 pub(super) struct Combination {
     pub(super) operation: Operation,
     pub(super) home: Home,
     pub(super) mode: &'static str,
     pub(super) policy: &'static str,
     pub(super) topology: Topology,
-    pub(super) has_acl: bool,
-    pub(super) has_tls: bool,
     pub(super) has_tracking: bool,
     pub(super) has_http: bool,
 }
@@ -57,7 +51,7 @@ const OPERATIONS: [Operation; 5] = [
 ];
 
 /// The number of values of each dimension, in the order of the fields of [`Combination`].
-const SIZES: [usize; 9] = [OPERATIONS.len(), 3, 3, 3, 3, 2, 2, 2, 2];
+const SIZES: [usize; 7] = [OPERATIONS.len(), 3, 3, 3, 3, 2, 2];
 
 /// The index of a value in each dimension.
 type Row = [usize; SIZES.len()];
@@ -67,25 +61,13 @@ type Values = u32;
 
 impl Combination {
     fn from_row(row: Row) -> Self {
-        let [
-            operation,
-            home,
-            mode,
-            policy,
-            topology,
-            acl,
-            tls,
-            tracking,
-            http,
-        ] = row;
+        let [operation, home, mode, policy, topology, tracking, http] = row;
         Self {
             operation: OPERATIONS[operation],
             home: [Home::Fixed, Home::Elected, Home::Witness][home],
             mode: ["decisions", "strong", "local"][mode],
             policy: ["noeviction", "allkeys-lru", "volatile-lru"][policy],
             topology: [Topology::Links, Topology::SharedLog, Topology::Shards][topology],
-            has_acl: acl == 1,
-            has_tls: tls == 1,
             has_tracking: tracking == 1,
             has_http: http == 1,
         }

@@ -1,5 +1,6 @@
 //! A blocking RESP client.
 
+use std::fmt::Debug;
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -10,8 +11,20 @@ use crate::{Reply, TIMEOUT, try_wait_for};
 /// A connection to a server. Most methods take a command as a line of text, and return the text of its [`Reply`].
 #[derive(Debug)]
 pub struct Client {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Box<dyn Stream>>,
     timeout: Duration,
+}
+
+/// A socket, or a layer such as TLS on top of one.
+pub trait Stream: Read + Write + Debug + Send + Sync {
+    /// Returns the socket.
+    fn socket(&self) -> &TcpStream;
+}
+
+impl Stream for TcpStream {
+    fn socket(&self) -> &TcpStream {
+        self
+    }
 }
 
 impl Client {
@@ -26,16 +39,17 @@ impl Client {
         try_connect(port).map(Self::new)
     }
 
-    fn new(stream: TcpStream) -> Self {
+    /// Uses an open connection.
+    pub fn new(stream: impl Stream + 'static) -> Self {
         Self {
-            stream: BufReader::new(stream),
+            stream: BufReader::new(Box::new(stream)),
             timeout: TIMEOUT,
         }
     }
 
     /// Sets the timeout of each later read, write and wait.
     pub fn set_timeout(&mut self, timeout: Duration) {
-        set_timeout(self.stream.get_ref(), timeout).unwrap();
+        set_timeout(self.stream.get_ref().socket(), timeout).unwrap();
         self.timeout = timeout;
     }
 
@@ -174,7 +188,7 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
-    use std::panic::catch_unwind;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
 
     use super::*;
     use crate::accept;
@@ -187,7 +201,7 @@ mod tests {
 
         let mut server = accept(&listener);
         server.write_all(replies.as_bytes()).unwrap();
-        let panic = catch_unwind(|| wait(client)).unwrap_err();
+        let panic = catch_unwind(AssertUnwindSafe(|| wait(client))).unwrap_err();
         *panic.downcast().unwrap()
     }
 

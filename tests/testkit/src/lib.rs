@@ -57,7 +57,7 @@ mod wait;
 pub use rustix::process::Signal;
 pub use tempfile::TempDir;
 
-pub use client::Client;
+pub use client::{Client, Stream};
 pub use directories::{root, scratch_dir, temp_dir};
 pub use error::Error;
 pub use ports::{Ports, free_port, free_ports};

@@ -1,14 +1,15 @@
 //! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
 //!
 //! - `survey.rs` collects the answers of the sites.
-//! - `races.rs`, `ranges.rs`, `restores.rs`, `health.rs`, `stocks.rs` and `settings.rs` derive findings from them, without I/O.
 //! - `report.rs` has the findings, and formats them.
+//! - Each other file derives the findings of one topic from the answers, without I/O.
 
 mod health;
 mod races;
 mod ranges;
 mod report;
 mod restores;
+mod routes;
 mod settings;
 mod stocks;
 mod survey;
@@ -24,6 +25,7 @@ pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
         ranges::check(survey),
         restores::check(survey),
         health::check(survey),
+        routes::check(survey),
         stocks::check(survey),
         races::check(survey, ignored),
         settings::check(survey),

@@ -223,14 +223,18 @@ impl SiteStatus {
 
     /// Returns the status of a site that has only answered `INFO`.
     pub(super) fn new(address: String, info: &str) -> Self {
-        let fields = info.lines().filter_map(|line| line.split_once(':'));
         let mut site = Self {
             address,
             ..Self::default()
         };
-        site.info
-            .extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        site.add_info(info);
         site
+    }
+
+    fn add_info(&mut self, info: &str) {
+        let fields = info.lines().filter_map(|line| line.split_once(':'));
+        self.info
+            .extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 
     /// Queries a site for its `INFO`, members, modes and races. `start` is the start of the survey.
@@ -259,6 +263,10 @@ impl SiteStatus {
             // The site has read its clock between these two times.
             site.clock = Some(time.saturating_sub(received)..=time.saturating_sub(sent));
         }
+
+        // The server probes its routes before it replies. Releases up to 0.1.5 reply with an empty text.
+        let routes = site.call(access, &["INFO", "routes"])?;
+        site.add_info(&routes.concat());
         if site.is_witness() {
             // A witness has no keys, so it has no members, modes or races to ask for.
             return Ok(site);

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use quipu_server::offline::prepare_start;
-use quipu_server::{Config, Level, Ready, check_layout, plan_ranges, serve};
+use quipu_server::{Config, Level, Ready, StartError, check_layout, plan_ranges, serve};
 
 pub use error::ServiceError;
 use introduction::Introduction;
@@ -90,9 +90,14 @@ pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError
         }
     };
 
-    serve(config, on_ready, move |level, text| {
+    let result = serve(config, on_ready, move |level, text| {
         server_log.write(level, &text);
-    })?;
+    });
+    if is_worker && matches!(result, Err(StartError::Secret(_))) {
+        processes::report_refusal();
+    }
+    result?;
+
     if !is_worker && level <= Level::Notice {
         messages.write(Level::Notice, STOPPED);
     }

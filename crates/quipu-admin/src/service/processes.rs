@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 
-use quipu_server::{Config, Holding, Level, format_ranges, numbers};
+use quipu_server::{Config, Holding, Level, format_ranges, numbers, random_secret};
 use rustix::process::{Pid, Signal, getpid, kill_process};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -30,20 +30,37 @@ const READY: &str = "ready";
 /// The beginning of the line that a process writes when its ranges change.
 const HOLDS: &str = "holds ";
 
+/// The line that a process writes before it exits because it lacks the cluster's secret. A restart would not help.
+const REFUSED: &str = "refused";
+
+/// The reports of a process that has ended.
+#[derive(Default)]
+struct Reports {
+    /// Its latest ranges.
+    ranges: Option<Vec<u16>>,
+    is_refused: bool,
+}
+
 /// A worker process.
 struct Process {
     index: usize,
     child: Child,
     ready: Receiver<()>,
-    /// The thread that reads its output. It returns the latest ranges that the process has reported.
-    reader: JoinHandle<Option<Vec<u16>>>,
+    /// The thread that reads its output.
+    reader: JoinHandle<Reports>,
 }
 
 impl Process {
-    fn start(program: &Path, plan: &Holding, index: usize) -> io::Result<Self> {
+    fn start(
+        program: &Path,
+        plan: &Holding,
+        index: usize,
+        secret: Option<&str>,
+    ) -> io::Result<Self> {
         let mut command = Command::new(program);
         command
             .args(std::env::args_os().skip(1))
+            .envs(secret.map(|secret| ("QUIPU_SECRET", secret)))
             .env(PLAN_VARIABLE, serde_json::to_string(plan)?)
             .env(PROCESS_VARIABLE, index.to_string());
         let mut child = command
@@ -53,15 +70,21 @@ impl Process {
         let output = child.stdout.take().map(BufReader::new);
         let (is_ready, ready) = sync_channel(1);
         let reader = thread::Builder::new().spawn(move || {
-            let mut ranges = None;
-            for line in output?.lines().map_while(Result::ok) {
+            let mut reports = Reports::default();
+            for line in output
+                .into_iter()
+                .flat_map(BufRead::lines)
+                .map_while(Result::ok)
+            {
                 if let Some(list) = line.strip_prefix(HOLDS) {
-                    ranges = Some(numbers(list).unwrap_or_default());
+                    reports.ranges = Some(numbers(list).unwrap_or_default());
                 } else if line == READY {
                     _ = is_ready.try_send(());
+                } else if line == REFUSED {
+                    reports.is_refused = true;
                 }
             }
-            ranges
+            reports
         })?;
         Ok(Self {
             index,
@@ -97,6 +120,12 @@ pub(super) fn report_ranges(ranges: &[u16]) {
     let _ = writeln!(io::stdout(), "{HOLDS}{}", format_ranges(ranges));
 }
 
+/// Tells the parent that this worker lacks the cluster's secret.
+pub(super) fn report_refusal() {
+    // A parent that has exited restarts nothing.
+    let _ = writeln!(io::stdout(), "{REFUSED}");
+}
+
 /// Arranges that this process gets SIGTERM when its parent exits.
 #[cfg(target_os = "linux")]
 pub(super) fn end_with_parent() {
@@ -124,8 +153,8 @@ pub(super) fn end_with_parent() {
 
 /// Starts the workers, and restarts each one that exits. On SIGINT or SIGTERM, stops them and returns their exit code.
 ///
-/// If a worker exits before all are ready, the others are stopped too. Fails if a worker cannot be spawned, even for a
-/// restart. Ignores SIGHUP. A worker that has given up all its ranges is not restarted.
+/// If a worker exits before all are ready, or lacks the secret, the others are stopped too. Fails if a worker cannot
+/// be spawned, even for a restart. Ignores SIGHUP. A worker that has given up all its ranges is not restarted.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn run(
     config: &Config,
@@ -137,9 +166,12 @@ pub(super) fn run(
     let program = std::env::current_exe().map_err(ServiceError::Spawn)?;
     let mut signals =
         Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(ServiceError::Spawn)?;
+    let secret = private_secret(config)?;
+    let start = |plan: &Holding, index| Process::start(&program, plan, index, secret.as_deref());
+
     let mut processes = Vec::new();
     for index in 0..plan.processes.len() {
-        match Process::start(&program, &plan, index) {
+        match start(&plan, index) {
             Ok(process) => processes.push(process),
             Err(error) => {
                 stop_all(processes);
@@ -164,7 +196,8 @@ pub(super) fn run(
             is_stopping = true;
             processes.iter().for_each(Process::stop);
         }
-        for mut process in std::mem::take(&mut processes) {
+        let mut unchecked = std::mem::take(&mut processes).into_iter();
+        while let Some(mut process) = unchecked.next() {
             match process.child.try_wait() {
                 Ok(Some(status)) if is_stopping => {
                     if !status.success() {
@@ -173,7 +206,12 @@ pub(super) fn run(
                 }
                 Ok(Some(status)) => {
                     let index = process.index;
-                    if let Ok(Some(ranges)) = process.reader.join() {
+                    let reports = process.reader.join().unwrap_or_default();
+                    if reports.is_refused {
+                        stop_all(unchecked.chain(processes).collect());
+                        return Ok(code_of(status));
+                    }
+                    if let Some(ranges) = reports.ranges {
                         plan.processes[index] = ranges;
                     }
                     if plan.processes[index].is_empty() {
@@ -183,8 +221,7 @@ pub(super) fn run(
                     let message = format!("process {index} exited ({status}); restarting it");
                     messages.write(Level::Warning, &message);
                     sleep(RESTART_DELAY);
-                    processes
-                        .push(Process::start(&program, &plan, index).map_err(ServiceError::Spawn)?);
+                    processes.push(start(&plan, index).map_err(ServiceError::Spawn)?);
                 }
                 _ => processes.push(process),
             }
@@ -198,6 +235,13 @@ pub(super) fn run(
         messages.write(Level::Notice, STOPPED);
     }
     Ok(code)
+}
+
+/// Returns a random secret for workers that have none, and connect only to each other.
+fn private_secret(config: &Config) -> Result<Option<String>, ServiceError> {
+    let is_needed =
+        config.secret.is_none() && config.secret_file.is_none() && config.shared_log.is_none();
+    Ok(is_needed.then(random_secret).transpose()?)
 }
 
 /// Stops the processes and waits for them. Returns the exit code of the first that has failed, or success.

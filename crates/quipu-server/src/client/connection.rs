@@ -1,8 +1,8 @@
 //! The task of one client's connection: it reads input, executes commands, waits where they must, and sends replies.
 //!
-//! Other sites and proxies connect to the same port. Their first bytes identify them, and the socket is then passed on.
-//! A *proxy* is another server that forwards the commands of its HTTP clients. A [`Session`] is the state that Redis
-//! keeps for a connection, and a *shard* is this server's copy of one range, or of all keys.
+//! Other servers connect to the same port. Their first bytes identify them, and the socket is then passed on.
+//! A [`Session`] is the state that Redis keeps for a connection, and a *shard* is this server's copy of one range, or of
+//! all keys.
 
 mod tokens;
 
@@ -21,14 +21,14 @@ use super::admission::wait_for_room;
 use super::export;
 use super::fan_out::expected_range;
 use super::pipeline::{MAX_OUTPUT, Stop, execute};
-use super::proxy;
+use super::servers;
 use super::session::Session;
 use super::wait_for::WaitFor;
-use crate::net::framing::parse_link_command;
+use crate::net::auth::Greeting;
+use crate::net::framing::SILENCE_TIMEOUT;
 use crate::net::resp::{Request, parse};
-use crate::net::stream::{Accepted, ReadEnd};
+use crate::net::stream::{Accepted, ReadEnd, WriteEnd};
 use crate::registry::{Block, Buffer, Client, Outgoing, Push};
-use crate::replication::handshake::{self, Transport};
 use crate::server::{ServerHandle, ShardHandle, ShardMoved};
 use crate::status::prometheus;
 use crate::tasks::{POLL_INTERVAL, isolate};
@@ -51,7 +51,7 @@ const MAX_GROWTH: usize = 64;
 /// Longest command, and most input read while a client reads no replies. In bytes, as in Redis.
 const MAX_COMMAND: usize = 1 << 30;
 
-/// The time within which a connection beyond `maxclients` must identify itself as a site or a proxy.
+/// The time within which a connection beyond `maxclients` must identify itself as a server.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Time without input after which a closing connection is dropped. Input that arrives at a closed socket resets the
@@ -62,27 +62,36 @@ const LINGER: Duration = Duration::from_millis(50);
 enum ConnectionEnd {
     /// The client has disconnected, or the server closes the connection.
     Left,
-    /// The other end is a site that requests a link.
-    Link(Vec<u8>),
-    /// The other end is a server with commands of its HTTP clients.
-    Proxy,
+    /// The other end is a server.
+    Server(Greeting),
 }
 
-/// Serves one client until it disconnects. If the other end is a site or a proxy, serves its link or its commands
-/// instead.
+/// Serves one client until it disconnects. If the other end is a server, passes the connection on.
 pub(crate) async fn serve(
     server: ServerHandle,
     socket: Accepted,
     client: Rc<Client>,
 ) -> io::Result<()> {
-    let keepalive = server.borrow().tunables.tcp_keepalive;
-    let acceptor = server.borrow().certificates.acceptor();
     let opened = tokio::select! {
-        opened = socket.open(acceptor, keepalive) => opened,
+        opened = open(&server, socket) => opened,
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
     let (mut reader, writer) =
         opened.inspect_err(|error| server.borrow_mut().drop_unopened(&client, error))?;
+
+    if reader.session().is_some_and(|tls| tls.is_for_servers) {
+        let greeting = servers::read_greeting(&mut reader, SILENCE_TIMEOUT).await;
+        server.borrow_mut().global.clients.remove(&client);
+        let greeting = greeting.ok_or(io::ErrorKind::PermissionDenied)?;
+        return Box::pin(servers::serve(
+            server,
+            greeting,
+            reader,
+            writer,
+            &client.address,
+        ))
+        .await;
+    }
 
     let mut session = Session::new(&server.borrow(), &client);
     let outgoing = Rc::new(Outgoing::new(writer, session.client()));
@@ -113,22 +122,13 @@ pub(crate) async fn serve(
     };
     match end {
         ConnectionEnd::Left => outgoing.into_socket().close().await,
-        ConnectionEnd::Link(hello) => {
-            let transport = Transport::Socket(reader.session().copied());
-            handshake::accept(
-                ShardHandle::first(&server),
-                reader,
-                outgoing.into_socket(),
-                transport,
-                hello,
-            )
-            .await?;
-        }
-        ConnectionEnd::Proxy => {
-            Box::pin(proxy::accept(
+        ConnectionEnd::Server(greeting) => {
+            let writer = outgoing.into_socket();
+            Box::pin(servers::serve(
                 server,
+                greeting,
                 reader,
-                outgoing.into_socket(),
+                writer,
                 &client.address,
             ))
             .await?;
@@ -137,44 +137,24 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Refuses a connection with an error because there are too many clients. Sites and proxies are served anyway.
+/// Refuses a connection with an error because there are too many clients. Other servers are served anyway.
 pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) -> io::Result<()> {
-    let acceptor = server.borrow().certificates.acceptor();
-    let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
-
-    let mut input = Vec::with_capacity(INITIAL_INPUT);
-    let first = async {
-        while input.len() < INITIAL_INPUT
-            && parse_link_command(&input).is_none()
-            && input != proxy::GREETING
-        {
-            if reader.read_buf(&mut input).await? == 0 {
-                break;
-            }
-        }
-        io::Result::Ok(())
-    };
-    // A site sends its hello immediately after connecting.
-    let _ = timeout(HELLO_TIMEOUT, first).await;
-
-    if let Some(hello) = parse_link_command(&input) {
-        let transport = Transport::Socket(reader.session().copied());
-        return handshake::accept(
-            ShardHandle::first(&server),
-            reader,
-            writer,
-            transport,
-            hello,
-        )
-        .await;
-    }
-    if input == proxy::GREETING {
-        return Box::pin(proxy::accept(server, reader, writer, "proxy:0")).await;
+    let (mut reader, mut writer) = open(&server, socket).await?;
+    if let Some(greeting) = servers::read_greeting(&mut reader, HELLO_TIMEOUT).await {
+        return Box::pin(servers::serve(server, greeting, reader, writer, "proxy:0")).await;
     }
 
     writer.write_all(format!("-{error}\r\n").as_bytes()).await?;
     writer.close().await;
     Ok(())
+}
+
+/// Begins the connection of a client or a server.
+async fn open(server: &ServerHandle, socket: Accepted) -> io::Result<(ReadEnd, WriteEnd)> {
+    let keepalive = server.borrow().tunables.tcp_keepalive;
+    let acceptor = server.borrow().certificates.acceptor();
+    let acceptor = acceptor.map(|it| it.admitting_servers(&server.borrow().global.config));
+    socket.open(acceptor, keepalive).await
 }
 
 /// The parts of a connection that its commands need.
@@ -206,7 +186,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Executes commands and delivers messages until the connection ends, or turns out to be a site or a proxy. An HTTP
+    /// Executes commands and delivers messages until the connection ends, or turns out to be from a server. An HTTP
     /// request for `/metrics` is answered, and ends the connection.
     async fn read_loop(&mut self) -> io::Result<ConnectionEnd> {
         // The input length below which the next command cannot be complete.
@@ -236,11 +216,8 @@ impl<'a> Connection<'a> {
                 self.outgoing.append(&mut response);
                 break;
             }
-            if let Some(hello) = parse_link_command(&self.input.bytes) {
-                return Ok(ConnectionEnd::Link(hello));
-            }
-            if self.input.bytes == proxy::GREETING {
-                return Ok(ConnectionEnd::Proxy);
+            if let Some(greeting) = Greeting::parse(&self.input.bytes) {
+                return Ok(ConnectionEnd::Server(greeting));
             }
 
             match self.run_commands().await? {

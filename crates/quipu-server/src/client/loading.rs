@@ -7,14 +7,13 @@ use std::sync::Mutex;
 use quipu_store::{CommandSpec, Output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
 
 use super::listen::Arrival;
-use super::proxy::GREETING;
 use crate::config::Tunables;
-use crate::net::framing::parse_link_command;
+use crate::net::auth::Greeting;
 use crate::net::resp::{Request, Writer, parse};
 use crate::net::stream::Accepted;
+use crate::net::tls::TlsAcceptor;
 use crate::status::info::text_at_start;
 use crate::storage::loading::LoadStatus;
 use crate::tasks::lock;
@@ -53,10 +52,7 @@ pub(crate) async fn serve(
         input.extend_from_slice(&buffer[..length]);
 
         // Other servers and scrapers would misread the reply. They try again.
-        if parse_link_command(&input).is_some()
-            || input == GREETING
-            || input.starts_with(b"GET /metrics ")
-        {
+        if Greeting::parse(&input).is_some() || input.starts_with(b"GET /metrics ") {
             return None;
         }
 

@@ -8,6 +8,7 @@
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
 //! `loading.rs` answers clients while the server reads its data directory. `token.rs` has session tokens.
+//! `servers.rs` accepts other servers.
 
 mod admission;
 pub(crate) mod commands;
@@ -20,6 +21,7 @@ pub(crate) mod listen;
 pub(crate) mod loading;
 mod pipeline;
 pub(crate) mod proxy;
+mod servers;
 pub(crate) mod session;
 mod subscriptions;
 mod token;

@@ -522,6 +522,7 @@ impl Session {
         self.client.profile.name.take();
         self.client.profile.is_no_touch.set(false);
         self.client.buffers.set_protected(false);
+        self.client.set_measuring(false);
 
         self.database = 0;
         self.reads_here = false;

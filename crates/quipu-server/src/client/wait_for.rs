@@ -11,6 +11,7 @@ use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::server::{Server, Shards};
 use crate::shard::{Shard, ShardHost};
+use crate::status::info;
 
 /// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
@@ -38,6 +39,8 @@ pub(crate) enum WaitFor {
     Element(u64),
     /// The save of an RDB file with this number has ended.
     Saved(u64),
+    /// The round of probes with this number has ended.
+    Probed(u64),
     /// This site no longer follows a Redis.
     ReplicationStopped(Arc<FollowProgress>),
 }
@@ -52,6 +55,7 @@ impl WaitFor {
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) => shard.saves.has_ended(*number),
+            Self::Probed(round) => server.probes.has_ended(*round),
             Self::ReplicationStopped(_) => server.global.migration.following().is_none(),
         }
     }
@@ -138,6 +142,7 @@ impl WaitFor {
                 out.error(&format!("ERR cannot save: {error}"));
             }
             Self::Saved(_) => out.status("OK"),
+            Self::Probed(_) => out.text(info::routes(server).as_bytes()),
             Self::ReplicationStopped(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => out.error(&TokenError::Behind.to_string()),

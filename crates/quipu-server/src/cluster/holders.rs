@@ -22,6 +22,9 @@ pub(crate) struct Holder {
     /// The name of its region, which can be empty.
     #[serde(default)]
     pub(crate) region: String,
+    /// True if it accepts all [services](crate::net::auth::Service). Releases up to 0.1.5 accept only proxies.
+    #[serde(default)]
+    pub(crate) has_services: bool,
 }
 
 impl Holder {

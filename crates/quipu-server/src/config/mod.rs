@@ -273,6 +273,11 @@ impl Config {
         self.secrets().next().is_some()
     }
 
+    /// Returns the password if there is no secret. The proxies of releases up to 0.1.5 prove it instead.
+    pub(crate) fn legacy_proxy_secret(&self) -> Option<String> {
+        self.password.clone().filter(|_| !self.has_secret())
+    }
+
     /// Returns the [ids](secrets::id) of the secrets, separated by commas.
     pub(crate) fn secret_ids(&self) -> String {
         self.secrets()

@@ -52,6 +52,9 @@ pub(super) enum AccessError {
     NotForSources,
     #[error("TOOLARGE the key would take about {size} bytes, and the limit is {limit}")]
     KeyTooLarge { size: usize, limit: usize },
+    /// The size of the key is unknown, because of this error reply.
+    #[error("{0}")]
+    Unmeasured(String),
 
     #[error("RATELIMIT the key gets more than {limit} writes per second (http-key-rate)")]
     KeyRate { limit: u64 },

@@ -5,13 +5,13 @@ use axum::http::HeaderValue;
 use axum::http::header::{CONNECTION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
 
 use super::problem::Problem;
 use super::timeouts::TimedWriter;
 use super::{ResponseFuture, TIMEOUT, serve_http1};
 use crate::client::loading::LOADING;
 use crate::net::stream::open;
+use crate::net::tls::TlsAcceptor;
 use crate::registry::Buffers;
 
 /// Answers one request: `/health` as usual, and any other with `LOADING`.

@@ -99,13 +99,7 @@ impl<'a> Permits<'a> {
                 .filter(|(other, _)| other == key)
                 .map(|(_, size)| size);
             size += pending.sum::<usize>();
-            match caller.call(&[b"MEMORY", b"USAGE", key]).await {
-                Reply::Integer(used) => size += usize::try_from(used).unwrap_or(0),
-                Reply::Error(error) if is_unavailable(error.as_bytes()) => {
-                    return Err(AccessError::Unavailable(error));
-                }
-                _ => {}
-            }
+            size += measure(caller, key).await?;
         }
 
         let limit = max_key_size(&caller.server.borrow());
@@ -114,6 +108,28 @@ impl<'a> Permits<'a> {
         }
         self.added.push((key.to_vec(), added));
         Ok(())
+    }
+}
+
+/// Returns the size of a key in bytes, whatever commands the caller may use. A key of unknown size must not grow.
+async fn measure(caller: &mut HttpClient, key: &[u8]) -> Result<usize, AccessError> {
+    let command: &[&[u8]] = &[b"MEMORY", b"USAGE", key];
+    caller.session.client().set_measuring(true);
+    let mut reply = caller.call(command).await;
+    caller.session.client().set_measuring(false);
+
+    // A holder of release 0.1.5 measures keys only for users.
+    if matches!(&reply, Reply::Error(error) if error.starts_with("NOPERM")) {
+        reply = caller.call(command).await;
+    }
+
+    match reply {
+        Reply::Integer(used) => Ok(usize::try_from(used).unwrap_or(0)),
+        Reply::Error(error) if is_unavailable(error.as_bytes()) => {
+            Err(AccessError::Unavailable(error))
+        }
+        Reply::Error(error) => Err(AccessError::Unmeasured(error)),
+        _ => Ok(0),
     }
 }
 

@@ -13,7 +13,7 @@ use super::start::OpenedShard;
 use crate::clock::{delay, instant};
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
-use crate::replication::{handshake, shared_log};
+use crate::replication::{handshake, probe, shared_log};
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::saves::{chunk_queue, write_rdb};
@@ -46,6 +46,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
     spawn(essential(reload_secrets(Rc::clone(server))));
+    spawn(essential(probe::probe_all(Rc::clone(server))));
     spawn(essential(ownership::watch_for_split(Rc::clone(server))));
 
     if server.borrow().ranges.is_none() {

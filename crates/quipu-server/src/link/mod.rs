@@ -2,12 +2,14 @@
 //!
 //! - `state.rs`: one link. `keepalive.rs`: keepalives during long work. `refusals.rs`: the refusals worth a warning.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
+//! - `secret_check.rs`: the stop of a server with a wrong secret.
 
 mod chunks;
 pub(crate) mod fuzzing;
 pub(crate) mod keepalive;
 mod queues;
 mod refusals;
+pub(crate) mod secret_check;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;

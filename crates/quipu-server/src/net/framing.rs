@@ -1,4 +1,4 @@
-//! The wire format of links: the command that begins one, the proof of the secret, and the framing of messages.
+//! The wire format of connections between servers: the framing of messages.
 //!
 //! To *frame* a message is to prefix it with its length, as a little-endian `u32`. This is unrelated to the frames of
 //! changes in the WAL.
@@ -6,15 +6,11 @@
 use std::io;
 use std::time::Duration;
 
-use hmac::{Hmac, KeyInit, Mac};
 use quipu_site::Reason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-
-use super::resp::{Request, parse};
 
 /// Time without a single byte after which a site counts as disconnected. A message may take longer.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,34 +113,6 @@ pub(crate) fn link_error(reason: Reason) -> io::Error {
         io::ErrorKind::Other
     };
     io::Error::new(kind, reason.text)
-}
-
-/// The command with which a site begins a link.
-pub(crate) const COMMAND: &[u8] = b"QUIPU.LINK";
-
-/// The encoded beginning of the command.
-const BEGINNING: &[u8] = b"*2\r\n$10\r\nQUIPU.LINK\r\n";
-
-/// Returns the encoded hello of another site, if the input begins with a complete `QUIPU.LINK` command.
-pub(crate) fn parse_link_command(input: &[u8]) -> Option<Vec<u8>> {
-    if !input.starts_with(BEGINNING) {
-        return None;
-    }
-    match parse(input, true) {
-        Request::Command(args, _) => Some(args[1].to_vec()),
-        _ => None,
-    }
-}
-
-/// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give
-/// the same answer. `binding` belongs to one encrypted connection, so a man in the middle cannot relay it.
-pub(crate) fn proof(secret: Option<&str>, challenge: u128, site: &str, binding: &[u8]) -> Vec<u8> {
-    let mut code = Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes())
-        .expect("any length will do");
-    code.update(&challenge.to_le_bytes());
-    code.update(site.as_bytes());
-    code.update(binding);
-    code.finalize().into_bytes().to_vec()
 }
 
 #[cfg(test)]

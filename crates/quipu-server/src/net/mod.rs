@@ -6,7 +6,9 @@
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //! - `frame_queue.rs`: the messages of many tasks over one connection.
+//! - `auth.rs`: the proof of the cluster's secret.
 
+pub(crate) mod auth;
 pub(crate) mod error;
 pub(crate) mod frame_queue;
 pub(crate) mod framing;

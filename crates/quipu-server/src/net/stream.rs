@@ -12,9 +12,10 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHa
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream, UnixStream, unix};
 use tokio::time::{sleep, timeout};
-use tokio_rustls::{TlsAcceptor, TlsStream};
+use tokio_rustls::TlsStream;
 
 use super::limits::set_keepalive;
+use super::tls::{SERVER_PROTOCOL, TlsAcceptor};
 use crate::tasks::TICK;
 
 /// The first byte of every encrypted connection. No command begins with it.
@@ -72,6 +73,8 @@ pub(crate) struct TlsSession {
     pub(crate) binding: [u8; 32],
     /// True if the other end has shown a valid certificate.
     pub(crate) has_certificate: bool,
+    /// True if the handshake has skipped the rules for clients, so only a server may use the connection.
+    pub(crate) is_for_servers: bool,
 }
 
 /// The sending half.
@@ -105,7 +108,7 @@ pub(crate) async fn open(
 ) -> io::Result<(ReadEnd, WriteEnd)> {
     match acceptor {
         Some(acceptor) if is_required || is_encrypted(&socket).await => {
-            encrypted(timeout(TLS_TIMEOUT, acceptor.accept(socket)).await??.into())
+            encrypted(timeout(TLS_TIMEOUT, Box::pin(acceptor.accept(socket))).await??)
         }
         _ => Ok(plain(socket)),
     }
@@ -142,6 +145,7 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
     let session = TlsSession {
         binding: binding.map_err(io::Error::other)?,
         has_certificate,
+        is_for_servers: stream.get_ref().1.alpn_protocol() == Some(SERVER_PROTOCOL),
     };
 
     let (reader, writer) = split(stream);

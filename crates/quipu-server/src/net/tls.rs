@@ -3,11 +3,13 @@
 //! They are read again when the files change, so a renewed certificate needs no restart.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
@@ -16,17 +18,56 @@ use tokio_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{Acceptor, ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
     SupportedProtocolVersion, version,
 };
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::error::{PemError, RandomError, TlsError};
 use super::pem::{self, explain_certificate_error};
+use crate::config::Config;
 use crate::config::network::{Tls, TlsRule};
+
+/// The application protocol (ALPN) of a server that proves only the secret, and has no certificate for clients.
+pub(super) const SERVER_PROTOCOL: &[u8] = b"quipu-server";
+
+/// The accepting end of TLS handshakes.
+#[derive(Clone)]
+pub(crate) struct TlsAcceptor {
+    clients: Arc<ServerConfig>,
+    /// The settings for [`SERVER_PROTOCOL`].
+    servers: Arc<ServerConfig>,
+    admits_servers: bool,
+}
+
+impl TlsAcceptor {
+    /// Exempts other servers from `tls-auth-clients`, if a secret authenticates them instead. The caller must not serve
+    /// a client on such a connection.
+    pub(crate) fn admitting_servers(self, config: &Config) -> Self {
+        Self {
+            admits_servers: config.has_secret() && config.tls.cluster != TlsRule::Yes,
+            ..self
+        }
+    }
+
+    pub(super) async fn accept(self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
+        let is_server = start
+            .client_hello()
+            .alpn()
+            .is_some_and(|mut names| names.any(|name| name == SERVER_PROTOCOL));
+
+        let config = if is_server && self.admits_servers {
+            self.servers
+        } else {
+            self.clients
+        };
+        Ok(start.into_stream(config).await?.into())
+    }
+}
 
 /// The certificates as connections need them.
 #[derive(Clone, Default)]
@@ -53,7 +94,18 @@ impl Certificates {
             _ => return Err(TlsError::NoIdentity),
         };
 
-        let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
+        let clients = server_config(tls, cert_file, key_file)?;
+        let mut servers = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&versions(tls)?)?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::clone(&clients.cert_resolver));
+        servers.alpn_protocols = vec![SERVER_PROTOCOL.to_vec()];
+        let acceptor = Some(TlsAcceptor {
+            clients: clients.into(),
+            servers: servers.into(),
+            admits_servers: false,
+        });
+
         let connector = if tls.cluster == TlsRule::No {
             None
         } else {
@@ -195,6 +247,17 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     Ok(config)
 }
 
+/// Returns the connector for a server whose port accepts only TLS, where `tls-cluster` would allow a plain connection.
+/// Its certificate is meant for clients, and may come from any authority. The proof of the secret covers the session.
+pub(crate) fn unverified_connector(tls: &Tls) -> Result<TlsConnector, TlsError> {
+    let mut config = named_config(tls, RootCertStore::empty())?;
+    config
+        .dangerous()
+        .set_certificate_verifier(Arc::new(AnyCertificate));
+    config.alpn_protocols = vec![SERVER_PROTOCOL.to_vec()];
+    Ok(Arc::new(config).into())
+}
+
 /// Returns the settings of connections to a Redis-compatible server. Its certificate must be signed by one of
 /// the given authorities. Without any, it must be signed by one of the system's, and name the server.
 pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
@@ -299,6 +362,47 @@ impl ServerCertVerifier for AnyName {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
+    }
+}
+
+/// Verifies nothing. See [`unverified_connector`].
+#[derive(Debug)]
+struct AnyCertificate;
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        provider()
+            .signature_verification_algorithms
+            .supported_schemes()
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) struct Client {
     is_own: bool,
     /// True if the commands come from another server, on behalf of its client.
     is_of_proxy: bool,
+    is_measuring: Cell<bool>,
     /// The times of the connection and of the latest input, in milliseconds since 1970.
     connected_at: u64,
     last_input_at: Cell<u64>,
@@ -147,6 +148,16 @@ impl Client {
 
     pub(crate) const fn is_of_proxy(&self) -> bool {
         self.is_of_proxy
+    }
+
+    /// Returns true while the server calls `MEMORY USAGE` to enforce a limit on this client. Neither the ACL nor
+    /// `rename-command` applies to that call.
+    pub(crate) const fn is_measuring(&self) -> bool {
+        self.is_measuring.get()
+    }
+
+    pub(crate) fn set_measuring(&self, is_measuring: bool) {
+        self.is_measuring.set(is_measuring);
     }
 
     pub(crate) fn user(&self) -> Ref<'_, String> {

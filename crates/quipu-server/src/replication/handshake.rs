@@ -1,12 +1,11 @@
 //! Establishing, authenticating and closing a link between sites.
 //!
-//! The dialing site sends `QUIPU.LINK` with its hello to the other site's client port. Each end then answers the
-//! other's challenge with an HMAC, which proves that it has the cluster's secret without revealing it.
+//! The dialing site sends `QUIPU.LINK` with its hello to the other site's client port. Each end then
+//! [proves the cluster's secret](crate::net::auth).
 //!
 //! During a rotation, a site has several secrets. The accepting site proves its first one, and the dialing site answers
 //! with the same, if it has it. The messages do not differ from those of a site with one secret.
 
-use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -15,34 +14,30 @@ use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Now, Role};
 use quipu_store::FrameError;
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use tokio_rustls::rustls;
 
+use super::dial::connect;
 use super::traffic::{WriteBatch, read_all, write_all};
 use super::tunnel;
 use crate::clock::{self, instant};
-use crate::config::network::{SharedLog, TlsRule};
+use crate::config::network::SharedLog;
+use crate::error::StartError;
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
-use crate::net::framing::{
-    COMMAND, SILENCE_TIMEOUT, frame, link_error, proof, receive, send, with_timeout,
-};
-use crate::net::pem::explain_certificate_error;
-use crate::net::resp::encode;
-use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
-use crate::net::tls::name_of;
+use crate::net::auth::{self, Greeting, Proof};
+use crate::net::framing::{SILENCE_TIMEOUT, frame, link_error, receive, send, with_timeout};
+use crate::net::stream::TlsSession;
 use crate::pubsub::feed::Feed;
-use crate::server::{ServerHandle, ShardHandle, ShardMoved};
+use crate::server::{ShardHandle, ShardMoved};
 use crate::shard::{Global, Shard};
 use crate::tasks::spawn;
 
 /// The maximum size of a message before the other end is authenticated, in bytes.
 const MAX_HELLO: usize = 16 << 10;
 
-/// The first format whose releases use a [key of its own](dialer_proof) for the proof of the dialing site.
-const DIALER_KEY: u8 = 8;
+/// The name under which refused servers are logged. Their own names are not authenticated.
+const STRANGER: &str = "an unknown server";
 
 /// The time for which a stop waits for all links.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,19 +55,12 @@ pub(crate) enum Transport {
 }
 
 impl Transport {
-    const fn tls(self) -> Option<TlsSession> {
+    const fn tls(&self) -> Option<&TlsSession> {
         if let Self::Socket(session) = self {
-            session
+            session.as_ref()
         } else {
             None
         }
-    }
-
-    /// Returns the TLS channel binding, or no bytes without TLS.
-    fn binding(self) -> Vec<u8> {
-        self.tls()
-            .map(|session| session.binding.to_vec())
-            .unwrap_or_default()
     }
 }
 
@@ -96,53 +84,114 @@ pub(crate) async fn accept(
     };
     shard.get()?.host.site.on_hello(&theirs, clock::now());
 
-    let is_trusted = matches!(
-        transport,
-        Transport::SharedLog
-            | Transport::Socket(Some(TlsSession {
-                has_certificate: true,
-                ..
-            }))
-    );
-    if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
+    let is_tunnel = matches!(transport, Transport::SharedLog);
+    if !is_tunnel && !auth::is_transport_allowed(&shard.global().config, transport.tls()) {
         let error =
             "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
         shard.get()?.logger.log_link_state(&theirs.site, error);
         return Err(ErrorKind::PermissionDenied.into());
     }
 
-    let binding = transport.binding();
-    let secret = secrets(&shard, &theirs).into_iter().next();
-    let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
-    let ours = shard.get()?.host.site.hello(fastrand::u128(..), answer);
+    let secret = secrets(&shard, &theirs).swap_remove(0);
+    let answer = acceptor_proof(&secret, &theirs, transport).into_bytes();
+    let ours = shard
+        .get()?
+        .host
+        .site
+        .hello(auth::challenge()?, answer.into_vec());
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
 
-    let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
     // The other end receives no content unless it knows the secret.
-    if answer != dialer_proof(secret.as_deref(), &theirs, &ours, &binding) {
-        return Err(io::Error::new(
-            ErrorKind::PermissionDenied,
-            "a site without the cluster's secret",
-        ));
-    }
-
-    // The proof of an older release can be obtained without the secret. Once the cluster has a newer format, it refuses
-    // such sites anyway. An older witness may still be in use, and gets its link when this site dials it.
-    let is_older_witness = theirs.role == Role::Witness && theirs.formats.1 < DIALER_KEY;
-    if is_older_witness && shard.get()?.host.site.format() >= DIALER_KEY {
+    let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
+    if !dialer_proof(&secret, &theirs, &ours, transport).matches(&answer) {
+        shard
+            .get()?
+            .logger
+            .log_link_state(STRANGER, "refused, because it has another secret");
         return Err(ErrorKind::PermissionDenied.into());
     }
 
+    let is_forgeable = theirs.has_legacy_handshake() && !secret.is_empty();
+    if is_forgeable && !shard.get()?.host.site.accepts_legacy_handshake() {
+        return refuse_legacy(&shard, reader, writer, &ours, &theirs).await;
+    }
+
+    record_match(&shard, &ours, &theirs);
     if ends_after_hellos(&shard, &ours, &theirs) {
         return Ok(());
     }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
+/// Refuses the handshake of a release up to 0.1.4. An older server that the cluster still needs gets its link when
+/// this one dials it.
+async fn refuse_legacy(
+    shard: &ShardHandle,
+    mut reader: impl AsyncRead + Unpin,
+    mut writer: impl AsyncWrite + Unpin,
+    ours: &Hello,
+    theirs: &Hello,
+) -> io::Result<()> {
+    let reason = format!(
+        "the handshake of releases up to 0.1.4 is refused: install the newer Quipu for {}",
+        theirs.site.escape_debug()
+    );
+    shard.get()?.logger.log_link_state(STRANGER, &reason);
+
+    // A link with a witness has no message for this.
+    if ![ours.role, theirs.role].contains(&Role::Witness) {
+        with_timeout(send_problem(&mut reader, &mut writer, &reason)).await?;
+    }
+    Err(ErrorKind::PermissionDenied.into())
+}
+
+/// Sends the reason for the end of a link. It could get lost if the connection were closed before it is read.
+async fn send_problem(
+    reader: &mut (impl AsyncRead + Unpin),
+    writer: &mut (impl AsyncWrite + Unpin),
+    reason: &str,
+) -> io::Result<()> {
+    let message = Message::Problem(reason).encode();
+    writer.write_all(&frame(Vec::new(), &message)?).await?;
+    writer.shutdown().await?;
+    copy(reader, &mut sink()).await.map(drop)
+}
+
+/// Records that the other end has this server's secret. A server also dials its own address in a list of peers.
+fn record_match(shard: &ShardHandle, ours: &Hello, theirs: &Hello) {
+    if ours.site != theirs.site {
+        shard.server().borrow_mut().secret_check.confirm();
+    }
+}
+
+/// Records that the other end has another secret, and stops this server if [its own](crate::link::secret_check) is wrong.
+fn record_mismatch(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> Result<(), ShardMoved> {
+    let servers = match (ours.cluster, theirs.cluster) {
+        (0, 0) => shard.global().config.peers.len().max(2),
+        // A server that has not joined yet has no say.
+        (0, _) => 1,
+        (own, other) if own == other => shard.get()?.host.site.servers().len(),
+        _ => return Ok(()),
+    };
+
+    let mut server = shard.server().borrow_mut();
+    if server
+        .secret_check
+        .record_mismatch(&theirs.site, servers, clock::monotonic())
+    {
+        server.failure = Some(StartError::Secret(format!(
+            "this server does not have the cluster's secret: give it that of {} with --secret-file",
+            theirs.site.escape_debug()
+        )));
+        server.stop.notify_one();
+    }
+    Ok(())
+}
+
 /// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
 /// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = shard.get()?.host.site.hello(fastrand::u128(..), Vec::new());
+    let ours = shard.get()?.host.site.hello(auth::challenge()?, Vec::new());
     let sent_at = clock::now();
 
     let tunnel_address = SharedLog::parse(address);
@@ -173,11 +222,8 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     }
 
     let direct = tunnel_address.map_or(address, |(_, direct)| direct);
-    let (reader, mut writer) = connect(shard.server(), direct).await?;
-    writer
-        .write_all(&encode(&[COMMAND, &ours.encode()]))
-        .await?;
-    writer.flush().await?;
+    let greeting = Greeting::Link(ours.encode()).encode();
+    let (reader, writer) = connect(shard.server(), direct, &greeting).await?;
     let transport = Transport::Socket(reader.session().copied());
     authenticate(shard, address, reader, writer, transport, &ours, sent_at).await
 }
@@ -193,36 +239,27 @@ async fn authenticate(
     sent_at: Now,
 ) -> io::Result<()> {
     let _connection = shard.get()?.links.connection_token();
-    let binding = transport.binding();
 
-    let theirs: ByteBuf =
-        receive(&mut reader, MAX_HELLO)
-            .await
-            .map_err(|error| match error.kind() {
-                // The other end checks this site's certificate after the handshake has ended here.
-                _ if error
-                    .get_ref()
-                    .is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) =>
-                {
-                    io::Error::other(format!(
-                        "no TLS: {error}; compare --tls-ca-cert-file at both sites"
-                    ))
-                }
-                ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
-                _ => error,
-            })?;
+    let theirs: ByteBuf = receive(&mut reader, MAX_HELLO)
+        .await
+        .map_err(|error| auth::explain_first_reply(error, "this is not a Quipu server"))?;
     let theirs = read_hello(&theirs)?;
     shard.get()?.host.site.on_hello(&theirs, clock::now());
 
     let is_proven =
-        |secret: &String| theirs.proof == proof(Some(secret), ours.challenge, &ours.site, &binding);
-    let secret = secrets(&shard, &theirs).into_iter().find(is_proven);
-    if secret.is_none() {
-        let error = "the site does not have the cluster's secret";
+        |secret: &String| acceptor_proof(secret, ours, transport).matches(&theirs.proof);
+    let Some(secret) = secrets(&shard, &theirs).into_iter().find(is_proven) else {
+        record_mismatch(&shard, ours, &theirs)?;
+        // An empty proof tells the other end that the secrets differ. It then closes the connection.
+        send(&mut writer, &ByteBuf::new()).await?;
+        with_timeout(copy(&mut reader, &mut sink())).await.ok();
+
+        let error = "the site does not have the cluster's secret, or this one does not";
         return Err(io::Error::new(ErrorKind::PermissionDenied, error));
-    }
-    let answer = dialer_proof(secret.as_deref(), ours, &theirs, &binding);
-    send(&mut writer, &ByteBuf::from(answer)).await?;
+    };
+    record_match(&shard, ours, &theirs);
+    let answer = dialer_proof(&secret, ours, &theirs, transport);
+    send(&mut writer, &answer.into_bytes()).await?;
 
     shard
         .get()?
@@ -239,21 +276,23 @@ async fn authenticate(
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
+/// Returns the accepting site's answer to the dialing site's challenge.
+fn acceptor_proof(secret: &str, dialer: &Hello, transport: Transport) -> Proof {
+    Proof::new(secret, dialer.challenge, &dialer.site, transport.tls())
+}
+
 /// Returns the dialing site's answer to the accepting site's challenge.
 ///
 /// An accepting site answers any challenge. If both ends used the same key, a stranger could get the answer for one
 /// connection by opening a second one (a reflection attack).
-fn dialer_proof(secret: Option<&str>, dialer: &Hello, acceptor: &Hello, binding: &[u8]) -> Vec<u8> {
-    let has_own_key = dialer.formats.1.min(acceptor.formats.1) >= DIALER_KEY;
-    let key = secret
-        .filter(|secret| has_own_key && !secret.is_empty())
-        .map(|secret| format!("dialer {secret}"));
-    proof(
-        key.as_deref().or(secret),
-        acceptor.challenge,
-        &acceptor.site,
-        binding,
-    )
+fn dialer_proof(secret: &str, dialer: &Hello, acceptor: &Hello, transport: Transport) -> Proof {
+    let is_legacy = dialer.has_legacy_handshake() || acceptor.has_legacy_handshake();
+    let prefix = if is_legacy || secret.is_empty() {
+        ""
+    } else {
+        "dialer "
+    };
+    acceptor_proof(&format!("{prefix}{secret}"), acceptor, transport)
 }
 
 /// Returns true if a connection ends after the hellos, without an error: it is between two sites that are
@@ -266,40 +305,6 @@ fn ends_after_hellos(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool 
                 == (&theirs.site, theirs.directory, &theirs.address);
     ours.bootstrap != 0 && ours.bootstrap == theirs.bootstrap
         || is_same_site && shard.global().config.peers.len() > 1
-}
-
-/// Connects to a site, with TLS if `tls-cluster` enables it. If TLS is optional and the handshake fails, it connects
-/// again without TLS.
-pub(crate) async fn connect(
-    server: &ServerHandle,
-    address: &str,
-) -> io::Result<(ReadEnd, WriteEnd)> {
-    let connector = server.borrow().certificates.connector();
-    let rule = server.borrow().global.config.tls.cluster;
-    let begin = async || {
-        let socket = with_timeout(TcpStream::connect(address)).await?;
-        socket.set_nodelay(true)?;
-        io::Result::Ok(socket)
-    };
-
-    let socket = begin().await?;
-    let Some(connector) = connector else {
-        return Ok(plain(socket));
-    };
-
-    match with_timeout(connector.connect(name_of(address), socket)).await {
-        Ok(stream) => encrypted(stream.into()),
-        Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
-        Err(error) => {
-            let cause = explain_certificate_error(&error)
-                .map(|cause| format!(" ({cause})"))
-                .unwrap_or_default();
-            Err(io::Error::new(
-                error.kind(),
-                format!("no TLS: {error}{cause}"),
-            ))
-        }
-    }
 }
 
 fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
@@ -317,8 +322,7 @@ fn secrets(shard: &ShardHandle, theirs: &Hello) -> Vec<String> {
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
     match &config.legacy.secret {
         Some(legacy) if is_first_release => vec![legacy.clone()],
-        _ if config.has_secret() => config.secrets().map(str::to_owned).collect(),
-        _ => vec![String::new()],
+        _ => auth::secrets(config),
     }
 }
 
@@ -382,13 +386,9 @@ async fn run(
     );
 
     if error.kind() == ErrorKind::InvalidInput {
-        // The reason can get lost if the connection is closed before the other end has read it.
         let send_reason = async {
-            let error = Message::Problem(&error.to_string()).encode();
             writer.write_all(batch.rest()).await?;
-            writer.write_all(&frame(Vec::new(), &error)?).await?;
-            writer.shutdown().await?;
-            copy(&mut reader, &mut sink()).await
+            send_problem(&mut reader, &mut writer, &error.to_string()).await
         };
         // The reason was logged here, whether or not it arrives there.
         let _ = with_timeout(send_reason).await;
@@ -490,9 +490,10 @@ mod tests {
             ..current.clone()
         };
 
-        let reflected = proof(Some("secret"), 42, "paris", &[]);
+        let plain = Transport::Socket(None);
+        let reflected = acceptor_proof("secret", &current, plain).into_bytes();
         let is_valid =
-            |dialer, acceptor| dialer_proof(Some("secret"), dialer, acceptor, &[]) == reflected;
+            |dialer, acceptor| dialer_proof("secret", dialer, acceptor, plain).matches(&reflected);
         assert!(!is_valid(&current, &current));
         assert!(is_valid(&older, &current) && is_valid(&current, &older));
     }

@@ -1,7 +1,7 @@
 //! Pub/Sub messages for the cluster's other servers. As in Redis Cluster, they are sent to every server.
 //! Delivery is at most once.
 //!
-//! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply acknowledges one call.
+//! A server connects to each other one and [proves the secret](crate::net::auth). Each reply acknowledges one message.
 //! A *stamp* is the version of a range, and covers the writes that precede the next messages. If the other server
 //! holds that range, it acknowledges the stamp only once it has those writes.
 //!
@@ -18,9 +18,10 @@ use quipu_site::Publication;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
-use super::handshake;
+use super::dial;
 use crate::clock::monotonic;
-use crate::net::framing::{SILENCE_TIMEOUT, with_timeout};
+use crate::net::auth::Service;
+use crate::net::framing::{SILENCE_TIMEOUT, frame, with_timeout};
 use crate::net::resp::{encode, write_command};
 use crate::net::signal::Signal;
 use crate::net::stream::{ReadEnd, WriteEnd};
@@ -31,7 +32,7 @@ use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
 
 /// The number of bytes of messages that are taken from the feed at a time. One write has up to twice as many.
-const BATCH: usize = 64 << 10;
+pub(super) const BATCH: usize = 64 << 10;
 
 /// The maximum length of a reply, in bytes.
 const MAX_REPLY: u64 = 4096;
@@ -102,6 +103,9 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     server.global.broker.remove_route(&route.address);
 }
 
+/// A function that appends a message to the bytes for a connection.
+type Encoder = fn(Vec<u8>, &[u8]) -> io::Result<Vec<u8>>;
+
 /// The connection to one server.
 struct RelayConnection<'a> {
     server: &'a ServerHandle,
@@ -115,55 +119,58 @@ struct RelayConnection<'a> {
 impl RelayConnection<'_> {
     /// Connects, and sends messages until the connection fails.
     async fn run(&self, address: &str) -> io::Result<Infallible> {
-        let password = self.server.borrow().global.config.password.clone();
-        let greeting = password.map_or_else(
-            || encode(&["PING"]),
-            |password| encode(&["AUTH", &password]),
-        );
-
-        let (reader, mut writer) = handshake::connect(self.server, address).await?;
-        let mut reader = BufReader::new(reader);
-        let greet = async {
-            writer.write_all(&greeting).await?;
-            writer.flush().await?;
-            read_reply(&mut reader).await
-        };
-        // After an error, the replies to the messages show whether they are accepted.
-        with_timeout(greet).await?;
+        let (reader, writer, encoder) = self.connect(address).await?;
 
         self.feed.resume();
         self.server.borrow_mut().global.broker.measure_routes();
         tokio::select! {
-            result = self.write_all(writer) => result,
+            result = self.write_all(writer, encoder) => result,
             result = self.read_all(reader) => result,
             () = self.wait_for_silence() => Err(io::Error::other(format!("no answer for {} seconds", SILENCE_TIMEOUT.as_secs()))),
         }
     }
 
-    /// Sends the feed's messages, stamps and lists of dropped messages as `QUIPU.RELAY` commands.
-    async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
+    /// Opens the connection. Releases up to 0.1.5 accept messages only from a client, which needs their password.
+    async fn connect(&self, address: &str) -> io::Result<(BufReader<ReadEnd>, WriteEnd, Encoder)> {
+        let may_be_older = || {
+            let ranges = &self.server.borrow().ranges;
+            ranges
+                .as_ref()
+                .is_some_and(|ranges| !ranges.has_services(address))
+        };
+        match dial::open(self.server, address, Service::Relay).await {
+            Ok((reader, writer)) => return Ok((BufReader::new(reader), writer, frame)),
+            Err(error) if error.kind() == io::ErrorKind::Unsupported && may_be_older() => {}
+            Err(error) => return Err(error),
+        }
+
+        let password = self.server.borrow().global.config.password.clone();
+        let login = password.map_or_else(
+            || encode(&["PING"]),
+            |password| encode(&["AUTH", &password]),
+        );
+        let (reader, writer) = dial::connect(self.server, address, &login).await?;
+
+        // After an error, the replies to the messages show whether they are accepted.
+        let mut reader = BufReader::new(reader);
+        with_timeout(read_reply(&mut reader)).await?;
+        Ok((reader, writer, legacy_command))
+    }
+
+    /// Sends the feed's messages, stamps and lists of dropped messages.
+    async fn write_all(&self, mut writer: WriteEnd, encoder: Encoder) -> io::Result<Infallible> {
         let mut sent_stamps = BTreeMap::new();
         loop {
             self.feed.ready().await;
             wait_for_script(self.server).await;
             let stamps = new_stamps(&mut self.server.borrow_mut(), &mut sent_stamps);
 
-            let mut commands = Vec::new();
+            let mut bytes = Vec::new();
             for message in self.feed.take(BATCH, stamps) {
-                let args: &[&[u8]] = if let Some(Publication {
-                    channel, payload, ..
-                }) = Publication::decode(&message)
-                {
-                    &[b"QUIPU.RELAY", channel, payload]
-                } else if let Some(Signal::After { .. }) = Signal::decode(&message) {
-                    &[b"QUIPU.RELAY", b"", &message, b"AFTER"]
-                } else {
-                    &[b"QUIPU.RELAY", b"", &message, b"DROPPED"]
-                };
-                write_command(&mut commands, args)?;
+                bytes = encoder(bytes, &message)?;
             }
 
-            for (number, chunk) in commands.chunks(2 * BATCH).enumerate() {
+            for (number, chunk) in bytes.chunks(2 * BATCH).enumerate() {
                 writer.write_all(chunk).await?;
                 // A large message gets no reply for a long time, so its chunks count as progress.
                 self.progress
@@ -210,6 +217,22 @@ impl RelayConnection<'_> {
             };
         }
     }
+}
+
+/// Appends a message as a call of `QUIPU.RELAY`.
+fn legacy_command(mut bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
+    let args: &[&[u8]] = if let Some(Publication {
+        channel, payload, ..
+    }) = Publication::decode(message)
+    {
+        &[b"QUIPU.RELAY", channel, payload]
+    } else if let Some(Signal::After { .. }) = Signal::decode(message) {
+        &[b"QUIPU.RELAY", b"", message, b"AFTER"]
+    } else {
+        &[b"QUIPU.RELAY", b"", message, b"DROPPED"]
+    };
+    write_command(&mut bytes, args)?;
+    Ok(bytes)
 }
 
 /// Commits all shards, and returns the stamps that have changed. `sent` has the latest stamp of each range, and is

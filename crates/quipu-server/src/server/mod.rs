@@ -4,10 +4,12 @@
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of HTTP clients.
+//! - `probes.rs`: the state of the routes to other servers.
 
 mod configured_users;
 pub(crate) mod eviction;
 pub(crate) mod handle;
+pub(crate) mod probes;
 pub(crate) mod quotas;
 mod replicated;
 pub(crate) mod sentinel;
@@ -30,6 +32,7 @@ use crate::cluster::proxies::Proxies;
 use crate::cluster::route::RouteError;
 use crate::config::Tunables;
 use crate::error::StartError;
+use crate::link::secret_check::SecretCheck;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::{Counters, HttpCounters};
 use crate::metrics::slow_log::SlowLog;
@@ -44,6 +47,7 @@ use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
+use probes::Probes;
 use quotas::Quotas;
 use replicated::Merged;
 use sentinel::Sentinel;
@@ -57,6 +61,8 @@ pub(crate) struct Server {
     /// The servers over which the keys are sharded, if they are.
     pub(crate) ranges: Option<Ranges>,
     pub(crate) proxies: Proxies,
+    pub(crate) probes: Probes,
+    pub(crate) secret_check: SecretCheck,
     pub(crate) acl: Acl,
     pub(crate) certificates: Certificates,
     pub(crate) monitors: Monitors,
@@ -116,6 +122,8 @@ impl Server {
             tunables: Tunables::default(),
             ranges,
             proxies: Proxies::default(),
+            probes: Probes::default(),
+            secret_check: SecretCheck::new(clock::monotonic()),
             acl: Acl::new(catalog),
             certificates,
             monitors: Monitors::default(),

@@ -1,6 +1,7 @@
 //! The sources of settings, in the order of their precedence: flags, the environment, the file, and the defaults of
 //! a container image.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -96,6 +97,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     reject_redis_data(&config.data, &lines)?;
 
     warnings.extend(all().filter_map(|setting| layers.credential_warning(setting)));
+    warnings.extend(sources.exposed_secrets());
     warnings.extend(layers.value("maxmemory").and_then(memory_warning));
     for name in ["disk-reserve", "wal-retention"] {
         warnings.extend(
@@ -134,6 +136,32 @@ impl Sources<'_> {
             }
         }
         (settings, others)
+    }
+
+    /// Returns a warning for each flag with a secret, which all users of the machine can read.
+    fn exposed_secrets(&self) -> BTreeSet<String> {
+        const FILE: &str = "the file of --config";
+        let warn = |(name, value): &(String, String)| {
+            let (flag, place) = match find(name).map_or(name.as_str(), |setting| setting.name) {
+                _ if value.is_empty() => return None,
+                "secret" => ("secret", "--secret-file"),
+                "requirepass" => ("requirepass", "--aclfile or the file of --config"),
+                "user" if value.contains(" >") => ("user", "--aclfile"),
+                "log" if value.contains('@') => (
+                    "shared-log",
+                    "--shared-log-credentials or the file of --config",
+                ),
+                flag @ ("token-secret"
+                | "masterauth"
+                | "tls-key-file-pass"
+                | "tls-client-key-file-pass") => (flag, FILE),
+                _ => return None,
+            };
+            Some(format!(
+                "the process list shows the value of --{flag} to other users: use {place}"
+            ))
+        };
+        self.flags.iter().filter_map(warn).collect()
     }
 
     /// Returns the lines of the configuration file, and of the files that it includes.

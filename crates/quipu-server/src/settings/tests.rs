@@ -323,3 +323,22 @@ fn a_small_amount_of_disk_space_without_a_unit_gets_a_warning() {
     assert_eq!(warnings("wal-retention 100; disk-reserve 500"), 2);
     assert_eq!(warnings("wal-retention 100mb; disk-reserve 0"), 0);
 }
+
+#[test]
+fn a_secret_in_a_flag_gets_a_warning_that_names_the_file_option() {
+    for (line, option) in [
+        ("secret hunter2", "--secret-file"),
+        ("requirepass hunter2", "--aclfile"),
+        ("user ann on >hunter2", "--aclfile"),
+        ("masterauth hunter2", "--config"),
+        ("token-secret hunter2-hunter2-hunter2-hunter2-", "--config"),
+        ("log nats://ann:hunter2@host", "--shared-log-credentials"),
+    ] {
+        let warning = loaded(line, "", "port 1").unwrap().warnings.concat();
+        assert!(
+            warning.contains(option) && !warning.contains("hunter2"),
+            "{line}"
+        );
+        assert_eq!(loaded("", "", line).unwrap().warnings.concat(), "");
+    }
+}

@@ -115,6 +115,15 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
     }
 }
 
+/// Returns the text of `INFO routes`, with the results of the latest probes.
+pub(crate) fn routes(server: &Server) -> String {
+    let mut info = Info("# Routes\r\n".to_owned());
+    for (index, result) in server.probes.results().iter().enumerate() {
+        info.add(&format!("route{index}"), result);
+    }
+    server.shards.long_names().spell_out(info.0)
+}
+
 /// The text of `INFO`. Writing to a string does not fail.
 struct Info(String);
 

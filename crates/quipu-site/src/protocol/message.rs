@@ -180,6 +180,8 @@ pub enum Message<'a> {
     Inquiry(Inquiry),
     /// The answer to each [`Message::Inquiry`]. Since format 9.
     InquiryAnswer(InquiryAnswer),
+    /// The format that the sender writes, for a witness. It is sent on a new link, and after a change. Since format 9.
+    Format(u8),
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
@@ -355,6 +357,14 @@ const fn first_release() -> (u8, u8) {
 impl Hello {
     /// The first byte of the handshake. It is the same in all releases, whatever their format.
     pub const BEGIN: u8 = 4;
+
+    /// The first format whose releases have a handshake that a dialing site cannot pass without the secret.
+    pub(crate) const SECURE_FORMAT: u8 = 8;
+
+    /// Returns true if the sender claims a release up to 0.1.4. If it has dialed, its proof can be forged.
+    pub const fn has_legacy_handshake(&self) -> bool {
+        self.formats.1 < Self::SECURE_FORMAT
+    }
 
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {

@@ -51,6 +51,16 @@ impl Site {
             .on_answer(address, theirs, asked.monotonic, now.monotonic);
     }
 
+    /// Returns true if a site may dial this one with the [legacy handshake](Hello::has_legacy_handshake). That is so
+    /// only in a cluster that is known to be in an upgrade from such a release.
+    pub fn accepts_legacy_handshake(&self) -> bool {
+        if self.is_witness() {
+            self.election.links.has_legacy_sites()
+        } else {
+            self.cluster() != 0 && self.format() < Hello::SECURE_FORMAT
+        }
+    }
+
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
     ///
     /// # Errors
@@ -187,18 +197,17 @@ impl Site {
 
     /// Sends a peer everything that is due, with about `room` bytes of data: a clock reading and subscriber counts, and
     /// then either the next part of a snapshot, or a heartbeat, frames, Raft entries and requests. A link with a
-    /// witness gets only Raft entries.
+    /// witness gets only Raft entries and the format.
     pub(super) fn fill_link(
         &mut self,
         name: NodeName,
         room: usize,
         io: &mut Io<'_>,
     ) -> Result<(), Reason> {
-        // A link with a witness carries only Raft's messages.
         if self.election.links.get(name).is_some() {
-            self.election
-                .send_entries(name, room, &mut io.cx(&mut self.store, &mut self.replica));
-            return Ok(());
+            let cx = &mut io.cx(&mut self.store, &mut self.replica);
+            self.election.send_entries(name, room, cx);
+            return self.election.links.maintain(name, cx);
         }
 
         let can_send_readings =
@@ -299,6 +308,7 @@ impl Site {
             Message::Raft { group, message } | Message::Entries { group, message } => {
                 election.receive(name, group, message, peers, cx);
             }
+            Message::Format(format) => election.links.record_format(name, format),
             // A link with a witness carries nothing else.
             _ if election.links.get(name).is_some() => {}
             Message::ForLeader(envelope) => election.receive_envelope(name, envelope, peers, cx)?,

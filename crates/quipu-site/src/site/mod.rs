@@ -319,6 +319,20 @@ impl Site {
         members::addresses(&self.store)
     }
 
+    /// Returns the members, the witnesses and this server, with their addresses.
+    pub fn servers(&self) -> BTreeMap<String, String> {
+        let mut servers = self.members();
+        for name in members::witnesses(&self.store) {
+            let address = members::witness_address(&self.store, name);
+            servers.insert(name.to_string(), address.unwrap_or_default());
+        }
+        servers.insert(
+            self.name().to_string(),
+            self.replica.settings().address.clone(),
+        );
+        servers
+    }
+
     /// Returns the cluster's number, or 0 if the site has not joined one.
     pub fn cluster(&self) -> u64 {
         members::cluster(&self.store)

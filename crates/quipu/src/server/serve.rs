@@ -33,7 +33,7 @@ Examples:
   quipu serve --site tokyo --port 7002 --data ./tokyo --peer 127.0.0.1:6379
   quipu serve --site rome --port 7003 --data ./rome --peer 127.0.0.1:6379 --witness
   quipu serve --site oslo --shared-log nats://127.0.0.1:4222
-  quipu serve --bind 0.0.0.0 --requirepass PASSWORD --secret SECRET --fsync always
+  quipu serve --bind 0.0.0.0 --aclfile users.acl --secret-file secrets --fsync always
   quipu serve --cores 4 --port 7000
   quipu serve --port 0 --tls-port 6379 --tls-cert-file cert.pem --tls-key-file key.pem
 

@@ -8,6 +8,7 @@ use super::client::checked_name;
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::acl::DEFAULT;
 use crate::client::session::Session;
+use crate::client::wait_for::WaitFor;
 use crate::server::Server;
 use crate::status::info;
 
@@ -55,6 +56,13 @@ pub(super) fn time(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) -> Result {
+    if matches!(sections, [section] if is(section, "routes")) {
+        // Each probe has its own timeout.
+        let probed = WaitFor::Probed(server.probes.request());
+        session.wait(server, server.shards.first(), probed, 0);
+        return Ok(Response::Written);
+    }
+
     Ok(Response::Text(info::text(
         server,
         sections,

@@ -71,7 +71,7 @@ pub(super) fn publish<const IS_SHARDED: bool>(
     Ok(shard.publish(global, message).into())
 }
 
-/// `QUIPU.RELAY channel message`: delivers a message that another server has published.
+/// `QUIPU.RELAY channel message`: delivers a message that a server of a release up to 0.1.5 has published.
 ///
 /// With the option `DROPPED`, the message lists the channels on which that server has dropped messages, and the
 /// subscribers that have missed one are disconnected. With `AFTER`, it is a stamp, and the connection waits until this

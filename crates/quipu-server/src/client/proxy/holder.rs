@@ -13,7 +13,7 @@ use std::rc::Rc;
 use serde_bytes::ByteBuf;
 use tokio::io::BufReader;
 
-use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, accept_handshake};
+use super::wire::{HolderMessage, MAX_MESSAGE, MEASURING_USER, ProxyRequest};
 use crate::acl::{DEFAULT, User};
 use crate::client::in_memory::{self, EncodedReplies};
 use crate::client::session::Session;
@@ -36,19 +36,13 @@ struct ServedProxy {
     running: Cell<usize>,
 }
 
-/// Authenticates a proxy at `address` that has sent its greeting, `QUIPU.PROXY`, and serves it until the connection
-/// ends. Closes the connection at once if this server is not sharded.
-pub(in crate::client) async fn accept(
+/// Serves the authenticated proxy at `address` until the connection ends.
+pub(in crate::client) async fn serve(
     server: ServerHandle,
-    mut reader: ReadEnd,
-    mut writer: WriteEnd,
+    reader: ReadEnd,
+    writer: WriteEnd,
     address: &str,
-) -> io::Result<()> {
-    if server.borrow().ranges.is_none() {
-        return Ok(());
-    }
-    accept_handshake(&server, &mut reader, &mut writer).await?;
-
+) {
     let mut session = open_session(&mut server.borrow_mut(), address);
     let client = Rc::clone(session.client());
     server
@@ -71,7 +65,6 @@ pub(in crate::client) async fn accept(
     }
 
     session.close(&mut proxy.server.borrow_mut());
-    Ok(())
 }
 
 /// Registers a new client for the proxy at `address`, and returns its session.
@@ -119,7 +112,12 @@ impl ServedProxy {
     }
 
     /// Runs a request in a session of its own.
-    async fn run_request(&self, request: ProxyRequest) -> ProxyOutcome {
+    async fn run_request(&self, mut request: ProxyRequest) -> ProxyOutcome {
+        let is_measuring = request.user == MEASURING_USER;
+        if is_measuring {
+            DEFAULT.clone_into(&mut request.user);
+        }
+
         // HTTP clients with an access token act as the default user, even if that user is disabled.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
         let may_run = self
@@ -147,6 +145,7 @@ impl ServedProxy {
         session.set_protocol(true);
         session.set_reads_here(request.reads_here);
         let client = Rc::clone(session.client());
+        client.set_measuring(is_measuring);
         client.buffers.set(Buffer::Input, request.commands.len());
 
         let outgoing = in_memory::outgoing(&client);

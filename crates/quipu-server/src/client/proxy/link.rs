@@ -13,13 +13,14 @@ use tokio::io::BufReader;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, initiate_handshake};
+use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest};
 use crate::cluster::proxies::{KeyReaders, Proxies, ProxyLink, ProxyOutcome};
+use crate::net::auth::Service;
 use crate::net::frame_queue::receive_queued;
 use crate::net::resp::Writer;
-use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::net::stream::ReadEnd;
 use crate::registry::Client;
-use crate::replication::handshake;
+use crate::replication::dial;
 use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
 
@@ -190,7 +191,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
         .as_ref()
         .is_some_and(|ranges| ranges.knows_server(&address))
     {
-        match connect(&server, &address).await {
+        match dial::open(&server, &address, Service::Proxy).await {
             Ok((reader, writer)) => {
                 link.is_down.set(false);
                 server
@@ -221,12 +222,6 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
     let mut server = server.borrow_mut();
     server.proxies.links.remove(&address);
     server.global.logger.forget_link_state(&log_name);
-}
-
-async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
-    let (mut reader, mut writer) = handshake::connect(server, address).await?;
-    initiate_handshake(server, &mut reader, &mut writer).await?;
-    Ok((reader, writer))
 }
 
 async fn read_all(

@@ -11,7 +11,6 @@ mod link;
 mod route;
 mod wire;
 
-pub(super) use holder::accept;
+pub(super) use holder::serve;
 pub(super) use link::call;
 pub(crate) use route::{AnyRange, is_unavailable};
-pub(super) use wire::GREETING;

@@ -13,8 +13,8 @@ use tokio::time::sleep;
 
 use super::input::{InputUnit, ParsedCall, split_input};
 use super::link::{self, RangeServer, invalidate_later, server_of};
-use super::wire::ProxyRequest;
-use crate::acl::{CallContext, User};
+use super::wire::{MEASURING_USER, ProxyRequest};
+use crate::acl::{CallContext, Renames, User};
 use crate::client::error::TransactionError;
 use crate::client::in_memory::{self, EncodedReplies};
 use crate::client::session::Session;
@@ -95,7 +95,12 @@ impl AnyRange<'_> {
                 })
             };
             let ranges = server.global.config.range(0).or_else(whole);
-            ranges.and_then(|ranges| split_input(&input, ranges, &server.acl.renames))
+            let renames = if self.session.client().is_measuring() {
+                &Renames::default()
+            } else {
+                &*server.acl.renames
+            };
+            ranges.and_then(|ranges| split_input(&input, ranges, renames))
         };
         if let Some(units) = units {
             return Box::pin(self.execute_units(&units)).await;
@@ -265,7 +270,11 @@ impl AnyRange<'_> {
 
         let request = ProxyRequest {
             number: 0,
-            user: self.session.client().user().clone(),
+            user: if self.session.client().is_measuring() {
+                MEASURING_USER.to_owned()
+            } else {
+                self.session.client().user().clone()
+            },
             database: self.session.database(),
             reads_here: self.session.reads_here(),
             tracked,

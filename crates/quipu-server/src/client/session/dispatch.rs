@@ -82,6 +82,7 @@ impl Session {
     fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let original;
         let args = match server.acl.renames.lookup(args[0]) {
+            _ if self.client.is_measuring() && args[0] == b"MEMORY" => args,
             Renaming::To(name) if !self.client.is_own() => {
                 original = [&[name.as_bytes()], &args[1..]].concat();
                 &original

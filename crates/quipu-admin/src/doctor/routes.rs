@@ -1,0 +1,57 @@
+//! Findings about the routes between servers, which each server has probed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::report::Finding;
+use super::report::Severity::{Note, Warning};
+use super::survey::{Survey, subfield};
+
+/// Reports each failure once, with all servers that have it.
+pub(super) fn check(survey: &Survey) -> Vec<Finding> {
+    let mut sources: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for site in &survey.sites {
+        // The processes of one machine have the same name.
+        let source = if site.is_set("cluster_enabled") {
+            &site.address
+        } else {
+            site.name()
+        };
+        for route in (0..site.info.len()).map_while(|index| site.info.get(&format!("route{index}")))
+        {
+            // A site that is down has its own findings.
+            let to = subfield(route, "to");
+            let is_down = site.links().any(|link| link.to == to && !link.is_up)
+                && survey.unanswered.iter().any(|silent| silent.name == to);
+            if !is_down {
+                sources.entry(route).or_default().insert(source);
+            }
+        }
+    }
+
+    let routes = sources.into_iter();
+    routes
+        .filter_map(|(route, sources)| finding(route, sources))
+        .collect()
+}
+
+fn finding(route: &str, sources: BTreeSet<&str>) -> Option<Finding> {
+    let [to, address, status, problem] =
+        ["to", "address", "status", "problem"].map(|name| subfield(route, name));
+    let (severity, consequence) = match status {
+        "broken" if to == address => (
+            Warning,
+            "Published messages and HTTP requests need this route",
+        ),
+        "broken" => (Warning, "New links need this route"),
+        "one_way" => (Note, "The sites are linked, which needs only one direction"),
+        _ => return None,
+    };
+
+    let sources = Vec::from_iter(sources).join(", ");
+    let summary = format!("the route from {sources} to {to} is broken");
+    let detail = format!(
+        "{address}: {problem}. {consequence}. If that server runs, check its --announce, the firewall, the secret \
+         and the certificates."
+    );
+    Some(Finding::new(severity, "route", summary, &detail))
+}

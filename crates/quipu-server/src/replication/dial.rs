@@ -1,0 +1,103 @@
+//! Outgoing connections to other servers.
+
+use std::io::{self, ErrorKind};
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::config::network::TlsRule;
+use crate::net::auth::{self, Greeting, Service};
+use crate::net::framing::with_timeout;
+use crate::net::pem::explain_certificate_error;
+use crate::net::stream::{ReadEnd, WriteEnd, encrypted, plain};
+use crate::net::tls::{name_of, unverified_connector};
+use crate::server::ServerHandle;
+
+/// The beginning of a TLS alert. No reply to a greeting begins like this, because no such message is that long.
+const ALERT: [u8; 3] = [0x15, 3, 3];
+
+/// Returns a connection for a service, on which both ends have proved the secret.
+pub(crate) async fn open(
+    server: &ServerHandle,
+    address: &str,
+    service: Service,
+) -> io::Result<(ReadEnd, WriteEnd)> {
+    let attempt = async |secret: &str| {
+        let greeting = Greeting::Service(service).encode();
+        let (mut reader, mut writer) = connect(server, address, &greeting).await?;
+        auth::initiate(service, secret, &mut reader, &mut writer).await?;
+        io::Result::Ok((reader, writer))
+    };
+
+    let secrets = auth::secrets(&server.borrow().global.config);
+    let result = attempt(&secrets[0]).await;
+
+    let is_refused = matches!(&result, Err(error) if error.kind() == ErrorKind::PermissionDenied);
+    let legacy = server.borrow().global.config.legacy_proxy_secret();
+    match legacy {
+        Some(secret) if is_refused && service == Service::Proxy => attempt(&secret).await,
+        _ => result,
+    }
+}
+
+/// Connects to a server, and sends the first command.
+///
+/// `tls-cluster` decides whether the connection uses TLS with verified certificates. If it allows a plain connection,
+/// but the port accepts only TLS, the connection is encrypted, and only the secret authenticates its ends.
+pub(super) async fn connect(
+    server: &ServerHandle,
+    address: &str,
+    command: &[u8],
+) -> io::Result<(ReadEnd, WriteEnd)> {
+    let connector = server.borrow().certificates.connector();
+    let rule = server.borrow().global.config.tls.cluster;
+    if let Some(connector) = connector {
+        let result = begin_tls(&connector, connect_tcp(address).await?, address, command).await;
+        if result.is_ok() || rule != TlsRule::Optional {
+            return result;
+        }
+    }
+
+    let mut socket = connect_tcp(address).await?;
+    socket.write_all(command).await?;
+    let mut reply = [0; ALERT.len()];
+    with_timeout(socket.peek(&mut reply)).await?;
+    if reply != ALERT {
+        return Ok(plain(socket));
+    }
+
+    let connector =
+        unverified_connector(&server.borrow().global.config.tls).map_err(io::Error::other)?;
+    begin_tls(&connector, connect_tcp(address).await?, address, command).await
+}
+
+async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
+    let socket = with_timeout(TcpStream::connect(address)).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+async fn begin_tls(
+    connector: &TlsConnector,
+    socket: TcpStream,
+    address: &str,
+    command: &[u8],
+) -> io::Result<(ReadEnd, WriteEnd)> {
+    let stream = with_timeout(connector.connect(name_of(address), socket)).await;
+    let stream = stream.map_err(|error| {
+        let cause = explain_certificate_error(&error)
+            .map(|cause| format!(" ({cause})"))
+            .unwrap_or_default();
+        let kind = match error.kind() {
+            ErrorKind::InvalidData => ErrorKind::PermissionDenied,
+            kind => kind,
+        };
+        io::Error::new(kind, format!("no TLS: {error}{cause}"))
+    })?;
+
+    let (reader, mut writer) = encrypted(stream.into())?;
+    writer.write_all(command).await?;
+    writer.flush().await?;
+    Ok((reader, writer))
+}
