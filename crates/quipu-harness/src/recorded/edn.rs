@@ -22,15 +22,18 @@ pub(super) fn read_all(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>,
 
 /// Parses the first value of a text. Returns it with the remaining text, or `None` at the end.
 pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
+    let too_deep = ValueError {
+        position: None,
+        error: SyntaxError::TooDeep,
+        is_at_end: false,
+    };
+    // The reader takes quadratic time for nested sets.
+    if is_too_deep(text) {
+        return Err(too_deep);
+    }
+
     match edn::read(text) {
-        Ok((value, rest)) => match convert(&value, MAX_DEPTH) {
-            Some(value) => Ok(Some((value, rest))),
-            None => Err(ValueError {
-                position: None,
-                error: SyntaxError::TooDeep,
-                is_at_end: false,
-            }),
-        },
+        Ok((value, rest)) => Ok(Some((convert(&value, MAX_DEPTH).ok_or(too_deep)?, rest))),
         // An error without a position means that there is no further value.
         Err(error) if error.ptr.is_none() => Ok(None),
         Err(error) => {
@@ -44,6 +47,32 @@ pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
             })
         }
     }
+}
+
+/// Returns true if the first collection of a text has more than [`MAX_DEPTH`] levels of brackets.
+fn is_too_deep(text: &str) -> bool {
+    let mut depth = 0;
+    let mut in_string = false;
+    let mut bytes = text.bytes();
+
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => {
+                bytes.next();
+            }
+            b'"' => in_string = !in_string,
+            _ if in_string => {}
+            b';' => {
+                bytes.find(|byte| *byte == b'\n');
+            }
+            b'(' | b'[' | b'{' if depth == MAX_DEPTH => return true,
+            b'(' | b'[' | b'{' => depth += 1,
+            b')' | b']' | b'}' if depth <= 1 => return false,
+            b')' | b']' | b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// The first value of a text.
@@ -269,19 +298,20 @@ mod tests {
         assert_eq!(read("{:a 1}\n  {:b").unwrap(), r#"1:{"a":1} 2 is cut off"#);
     }
 
-    /// Neither the reader nor the destructor may recurse without limit.
     #[test]
-    #[ignore = "slow: large data"]
-    fn deep_nesting_is_an_error() {
-        let deep = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
-        assert_eq!(
-            read(&deep).unwrap_err(),
-            "line 1: the value is nested too deeply"
-        );
-        assert!(
-            read(&"[".repeat(1_000_000))
-                .unwrap_err()
-                .ends_with("the file ends within a value")
-        );
+    fn deep_nesting_is_refused_before_it_is_parsed() {
+        for (open, close) in [("[", "]"), ("#{", "}"), ("{:a ", "}"), ("(", "")] {
+            let deep = open.repeat(100_000) + &close.repeat(100_000);
+            assert_eq!(
+                read(&deep).unwrap_err(),
+                "line 1: the value is nested too deeply"
+            );
+        }
+    }
+
+    #[test]
+    fn brackets_in_strings_and_comments_are_no_nesting() {
+        let brackets = "[".repeat(200);
+        assert!(read(&format!("{{:a \"\\\"{brackets}\" ; {brackets}\n}}")).is_ok());
     }
 }
