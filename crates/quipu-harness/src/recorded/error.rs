@@ -86,6 +86,14 @@ pub(super) enum HistoryError {
     },
     #[error("line {line}: Quipu has no checker for a model with the operation `{}`; {SUPPORTED}", function.escape_debug())]
     UnknownFunction { line: usize, function: String },
+    #[error(
+        "line {line}: the poll has no result, which Maelstrom 0.2.3 writes only to `history.txt`: put that file beside this one"
+    )]
+    PollWithoutResult { line: usize },
+    #[error(
+        "line {line}: the poll has no result, and the `history.txt` beside this file is damaged or from another run"
+    )]
+    OtherPrintedRun { line: usize },
 }
 
 impl HistoryError {

@@ -4,11 +4,13 @@
 //! `[[:send key [offset message]]]` or `[[:poll {key [[offset message]]}]]`. Commits, and the committed offsets that an
 //! `assign` found, are not recorded.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Value;
 
-use super::event::{Event, EventKind};
+use super::error::HistoryError;
+use super::event::{self, Event, EventKind};
+use super::source::Source;
 use crate::check::ReadCheckName;
 
 /// The checks that need data which Maelstrom does not record.
@@ -19,9 +21,40 @@ pub(super) fn remove_crashes(events: &mut Vec<Event>) {
     events.retain(|event| event.process.is_none() || event.function != "crash");
 }
 
-/// Converts all events, and marks the final polls. An `assign` becomes a `poll` from offset 0
-/// if it is final, and a `list_committed_offsets` otherwise. Unrecognized events stay unchanged. `is_complete` is true
-/// if the history reaches the end of the run.
+/// Takes the missing results of polls from `history.txt`. Maelstrom 0.2.3 omits those of the final polls from
+/// `history.edn`. Reading them as empty would report messages as lost.
+pub(super) fn restore_polls(events: &mut [Event], source: &mut Source) -> Result<(), HistoryError> {
+    let is_poll = |event: &Event| event.kind == EventKind::Ok && event.function == "poll";
+    let lacks_result = |event: &Event| {
+        is_poll(event)
+            && matches!(event.value.as_list(), Some([Value::List(step)]) if step.len() == 1)
+    };
+    let Some(line) = events
+        .iter()
+        .find(|event| lacks_result(event))
+        .map(|event| event.line)
+    else {
+        return Ok(());
+    };
+
+    let printed = source.read_sibling_history("history.txt");
+    let printed = printed.ok_or(HistoryError::PollWithoutResult { line })?;
+    let printed = event::read(&printed).map_err(|_| HistoryError::OtherPrintedRun { line })?;
+    let mut printed = printed.list.into_iter().filter(is_poll);
+
+    for poll in events.iter_mut().filter(|event| is_poll(event)) {
+        let is_same = |other: &Event| {
+            other.process == poll.process && (lacks_result(poll) || other.value == poll.value)
+        };
+        let whole = printed.next().filter(is_same);
+        poll.value = whole.ok_or(HistoryError::OtherPrintedRun { line })?.value;
+    }
+    Ok(())
+}
+
+/// Converts all events, and marks the final polls. An `assign` becomes a `list_committed_offsets`. If it is final, its
+/// client's next poll begins at offset 0. Unrecognized events stay unchanged. `is_complete` is true if the history reaches
+/// the end of the run.
 pub(super) fn normalize(events: &mut [Event], is_complete: bool) {
     // Jepsen's text form of a history does not mark final reads. Recognize them as the polls of new clients after the
     // last send.
@@ -41,23 +74,36 @@ pub(super) fn normalize(events: &mut [Event], is_complete: bool) {
 
     // A client's final polls follow an assignment that begins at offset 0.
     let mut final_processes = BTreeSet::new();
+    let mut rewound = BTreeMap::new();
     for event in events {
         if event.is_final {
             final_processes.insert(event.process);
         }
         event.is_final = final_processes.contains(&event.process);
-        if let Some(value) = normalized_value(event) {
+
+        let mut value = normalized_value(event);
+        match (&*event.function, event.kind) {
+            ("assign", EventKind::Invoke) if event.is_final => {
+                rewound.extend(first_offsets(event).map(|offsets| (event.process, offsets)));
+            }
+            ("poll", EventKind::Invoke) => value = rewound.remove(&event.process).or(value),
+            _ => {}
+        }
+
+        if let Some(value) = value {
             event.value = value;
         }
         if event.function == "assign" {
-            event.function = if event.is_final {
-                "poll"
-            } else {
-                "list_committed_offsets"
-            }
-            .into();
+            event.function = "list_committed_offsets".into();
         }
     }
+}
+
+/// Returns the offset 0 for each log of an `assign`.
+fn first_offsets(assign: &Event) -> Option<Value> {
+    let keys = assign.value.as_list()?.iter();
+    let offsets = keys.map(|key| Some((number(key)?.to_string(), Value::from(0_u64))));
+    Some(Value::map(offsets.collect::<Option<Vec<_>>>()?))
 }
 
 /// The argument or the result of an operation. `None` if a part is missing.
@@ -67,12 +113,11 @@ fn normalized_value(event: &Event) -> Option<Value> {
         ("assign", _) if is_answer => Some(Value::map::<&str>([])),
         ("assign", keys) => {
             let keys = keys.iter().map(number).collect::<Option<Vec<_>>>()?;
-            Some(if event.is_final {
-                Value::map(keys.iter().map(|key| (key.to_string(), 0_u64.into())))
-            } else {
-                let keys = Value::List(keys.into_iter().map(Value::from).collect());
-                Value::map([("keys", keys), ("crashed", Value::Bool(false))])
-            })
+            let keys = Value::List(keys.into_iter().map(Value::from).collect());
+            Some(Value::map([
+                ("keys", keys),
+                ("crashed", Value::Bool(false)),
+            ]))
         }
         ("send", [Value::List(step)]) => match &**step {
             [_, _, Value::List(sent)] if is_answer => sent.first().cloned(),

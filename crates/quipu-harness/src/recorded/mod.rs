@@ -387,13 +387,14 @@ fn from_jepsen(
 fn normalize(
     workload: Workload,
     read: &mut Events,
-    source: &Source,
+    source: &mut Source,
 ) -> Result<Import, HistoryError> {
     let events = &mut read.list;
     let mut import = Import::default();
     import.notes.extend(order::contradiction(events));
 
     if workload == Workload::Kafka {
+        kafka::restore_polls(events, source)?;
         kafka::remove_crashes(events);
     }
     unpaired::repair(workload, events, read.has_processes, &mut import)?;

@@ -145,6 +145,17 @@ impl Source {
         })
     }
 
+    /// Reads another form of the history, which may be compressed, as [`Self::read_sibling`] does.
+    pub(super) fn read_sibling_history(&mut self, name: &str) -> Option<String> {
+        let bytes = self
+            .read_sibling(name)
+            .or_else(|| self.read_sibling(&format!("{name}{GZIP_SUFFIX}")))?;
+        match unpack(bytes).ok()? {
+            Content::File(read) => decode_history(read.bytes).ok(),
+            Content::Archive(_) => None,
+        }
+    }
+
     /// The directory of the run.
     pub(super) fn run_directory(&self) -> &Path {
         let own = self.path.parent().unwrap_or(Path::new(""));
