@@ -16,6 +16,7 @@
 //! - `catch_up.rs`: snapshots over links that fail.
 //! - `resources.rs`: the limits of memory and disk space.
 //! - `departures.rs`: sites that leave, and lost stock.
+//! - `absences.rs`: the counts of sites that return late, or never.
 //! - `swarm.rs`: the law of counts, with features and faults that each seed combines anew.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
@@ -29,6 +30,7 @@
     reason = "a long search reports its coverage and its waits"
 )]
 
+mod absences;
 mod ageing;
 mod catch_up;
 mod class;

@@ -18,7 +18,7 @@ use crate::workloads::text;
 
 const SEEDS: u64 = 10;
 
-const SCRIPTED: Profile = Profile {
+pub(crate) const SCRIPTED: Profile = Profile {
     name: "a scripted run",
     durabilities: &[Durability::Written],
     latencies: &[2, 40],
@@ -407,7 +407,7 @@ fn play(profile: &Profile, scenario: Scenario) {
 }
 
 /// Waits until the sites converge, and checks the replies of commands at each.
-fn expect(cluster: &mut Cluster, commands: &[(&str, &str)]) -> Result<(), String> {
+pub(crate) fn expect(cluster: &mut Cluster, commands: &[(&str, &str)]) -> Result<(), String> {
     cluster.converge()?;
     for at in cluster.running() {
         for (line, expected) in commands {
@@ -444,7 +444,7 @@ fn fill(cluster: &mut Cluster, sites: &[usize]) -> Result<(), String> {
 }
 
 /// Writes [`FILLED`] bytes to one key, slowly enough for snapshots to be saved.
-fn overwrite(cluster: &mut Cluster, at: usize) -> Result<(), String> {
+pub(crate) fn overwrite(cluster: &mut Cluster, at: usize) -> Result<(), String> {
     let line = format!("SET overwritten {}", "v".repeat(FILLED / 100));
     (0..100).try_for_each(|_| {
         cluster.call_and_commit(at, &line);
@@ -458,7 +458,7 @@ fn check_sent_once(traffic: usize) -> Result<(), String> {
     })
 }
 
-fn check_members(cluster: &mut Cluster, count: usize) -> Result<(), String> {
+pub(crate) fn check_members(cluster: &mut Cluster, count: usize) -> Result<(), String> {
     cluster.running().into_iter().try_for_each(|at| {
         let members = cluster.site(at).members();
         ensure(members.len() == count, || {

@@ -133,6 +133,15 @@ pub(crate) const TRANSACTION_IDS: u8 = 9;
 /// The first format in which a window records a change of its length.
 pub(crate) const RESIZED_WINDOWS: u8 = 9;
 
+/// The first format whose reserved key records whether a former member may return.
+pub(crate) const STANDINGS: u8 = 9;
+
+/// The first format in which an expiry shows that a plain command has set it.
+pub(crate) const PLAIN_EXPIRIES: u8 = 9;
+
+/// The first format in which a late increment does not bring back the expired ones of its sum.
+pub(crate) const EXPIRED_SUMS: u8 = 9;
+
 /// The first format in which stocks have debts and parked units.
 pub(crate) const STOCK_RECOVERY: u8 = 9;
 

@@ -146,9 +146,9 @@ pub use store::split::SplitKey;
 pub use store::{
     Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced,
     HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
-    ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store,
-    TooManyStarts, Ttl, UnknownPolicy, Watches, fold_edits, mark_string_conflicting, raise_expired,
-    rewrite_string,
+    RETURN_WINDOW_MS, ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale,
+    StaleKey, Standing, Store, TooManyStarts, Ttl, UnknownPolicy, Watches, fold_edits,
+    mark_string_conflicting, raise_expired, rewrite_string,
 };
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;

@@ -61,10 +61,6 @@ impl Cluster {
         let peak = self.machines[at].catch_up_peak;
         let lacks_memory = self.profile.memory.is_some_and(|limit| peak > limit.bytes);
 
-        lacks_memory
-            || has_old_release
-            || has_patches
-            || self.nemesis.has_merged
-            || self.machines[at].is_read_only
+        lacks_memory || has_old_release || has_patches || self.machines[at].is_read_only
     }
 }

@@ -46,7 +46,7 @@ pub(crate) fn restore_home(cluster: &mut Cluster) -> Result<(), String> {
 }
 
 impl Cluster {
-    pub(super) fn empty_disk(&self) -> Disk {
+    pub(crate) fn empty_disk(&self) -> Disk {
         Disk::of(&self.profile)
     }
 

@@ -138,7 +138,7 @@ impl Cluster {
         let name = self.machines[departed].name;
         if let Some(at) = self.rng.choice(self.serving())
             && self.site(at).has_handed_over(name)
-            && self.site(at).forget(name.as_str()) == Ok(true)
+            && self.site(at).forget_departed(name.as_str()) == Ok(true)
         {
             self.trace(|| format!("s{at} forgets {name}"));
             return self.commit(at);

@@ -137,7 +137,7 @@ pub(crate) struct Nemesis {
     is_active: bool,
     backups: BTreeMap<usize, Disk>,
     /// The ids of the directories that can no longer vote.
-    lost: BTreeSet<u64>,
+    pub(crate) lost: BTreeSet<u64>,
     /// The voter configurations that sites had when they went down. A returning site may still use one.
     offline_configurations: BTreeSet<Vec<Voter>>,
     /// The id of each machine's directory when it last went down.

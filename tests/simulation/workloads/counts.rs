@@ -8,13 +8,15 @@
 //!
 //! Only two losses are excused. `random/durability.rs` names the writes that had reached no surviving disk, and
 //! `cluster/memory.rs` allows an eviction while the data itself exceeds the limit.
+//!
+//! An expiry that a client has extended before it passed removes nothing, even if a site has learned that too late.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{Lattice as _, ReplicaId};
 use quipu_site::Outcome;
 use quipu_site::forwarding::ForwardError;
-use quipu_store::{Reply, Version};
+use quipu_store::{Frame, Reply, Version, results_of};
 
 use super::connection::{Connection, Submitted};
 use super::{parts, text};
@@ -33,8 +35,8 @@ const ALL: u64 = (1 << (2 * MAX_INCREMENTS)) / 3;
 /// The time around its expiry in which a counter gets no increment. The times of changes are rounded.
 const EXPIRY_MARGIN: u64 = 1000;
 
-/// The prefix of the counters with an expiry. Its mode is `local`, or a new home could take them for locks, and extend them.
-pub(super) const WINDOWS: &str = "window";
+/// The time that an extension adds to a TTL. It outlasts any run.
+const EXTENSION: u64 = 1 << 40;
 
 /// The size of the other values that clients keep overwriting if memory or disk have a limit, and their number.
 pub(crate) const PADDING: usize = 64_000;
@@ -47,25 +49,58 @@ enum Kind {
     Score,
 }
 
+/// The way in which clients set the expiry of a counter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ttl {
+    /// Each client sets it with its increment, as for the window of a rate limit.
+    Repeated,
+    /// One client sets it shortly before it passes, so other sites may learn of it too late.
+    Late,
+    /// Like `Late`, and the next client extends or removes it.
+    Extended,
+}
+
 #[derive(Clone, Copy)]
 struct Counter {
     number: usize,
     kind: Kind,
     increments: u32,
-    /// The expiry that each client sets with its increment until that time, as for the window of a rate limit.
     expiry: Option<u64>,
-    /// The increments that this expiry has seen.
+    ttl: Ttl,
+    /// The increments that were made before the expiry.
     expiring: u64,
+    /// The command that has set a late expiry, and the one that has extended it.
+    setter: Option<TtlCommand>,
+    extender: Option<TtlCommand>,
+    /// True if a site has counted after the expiry, and knew neither of these commands.
+    has_blind_increment: bool,
+}
+
+#[derive(Clone, Copy)]
+struct TtlCommand {
+    /// The index of its event.
+    event: usize,
+    /// The directory of its site.
+    directory: u64,
+    /// The increments that it has seen.
+    seen: u64,
 }
 
 impl Counter {
     fn key(self) -> String {
-        let prefix = if self.expiry.is_some() {
-            WINDOWS
-        } else {
-            "count"
+        format!("count{}", self.number)
+    }
+
+    /// Returns the command that sets a late expiry, or removes it. Some fields have their own.
+    fn expire(self, until: Option<u64>) -> String {
+        let line = match until {
+            Some(until) => format!("PEXPIREAT {} {until}", self.key()),
+            None => format!("PERSIST {}", self.key()),
         };
-        format!("{prefix}{}", self.number)
+        match self.kind {
+            Kind::Field if self.number.is_multiple_of(2) => format!("H{line} FIELDS 1 f"),
+            _ => line,
+        }
     }
 
     fn read(self) -> String {
@@ -107,6 +142,8 @@ impl Counter {
 enum Effect {
     Add(u64),
     Remove(u64),
+    /// A [`TtlCommand`].
+    SetTtl,
 }
 
 /// The way to tell whether a site has an effect.
@@ -171,6 +208,7 @@ impl Balance {
         match effect {
             Effect::Add(increment) => self.added |= increment,
             Effect::Remove(increments) => self.removed |= increments,
+            Effect::SetTtl => {}
         }
     }
 }
@@ -203,6 +241,9 @@ impl Cluster {
         {
             return;
         }
+        if self.set_late_ttl(at, counter, shown) {
+            return;
+        }
 
         let (line, effect) = if self.rng.u8(..6) == 0 {
             let reset = self.rng.choice(counter.resets()).expect("there are resets");
@@ -210,6 +251,7 @@ impl Cluster {
         } else {
             let by = 4_u64.pow(counter.increments);
             self.counts.counters[counter.number].increments += 1;
+            self.record_if_blind(at, counter);
             (counter.increment(by), Effect::Add(by))
         };
 
@@ -222,10 +264,24 @@ impl Cluster {
         if let (Effect::Add(by), Some(expiry)) = (effect, counter.expiry)
             && now < expiry
         {
-            self.call(at, &format!("PEXPIREAT {} {expiry}", counter.key()));
+            if counter.ttl == Ttl::Repeated {
+                self.call(at, &format!("PEXPIREAT {} {expiry}", counter.key()));
+            }
             self.counts.counters[counter.number].expiring |= by;
         }
         self.acknowledge_operations(at);
+    }
+
+    /// Lets the history track the frame of each request that a fixed home has decided in it.
+    pub(crate) fn record_decisions(&mut self, home: usize, frame: &Frame, before: &Version) {
+        if self.counts.open.is_empty() {
+            return;
+        }
+        for (request, _) in results_of(&frame.bytes) {
+            if let Some(&(index, _)) = self.counts.open.get(&request) {
+                self.record_event(home, index, before.clone());
+            }
+        }
     }
 
     /// Records the outcome of a request. Returns false if it is not one of these clients.
@@ -247,6 +303,7 @@ impl Cluster {
                     *seen = value(parts(reply).remove(0));
                 }
                 event.evidence = Evidence::Decided(version);
+                self.promise_decision(index);
                 self.count_event("counts at the home");
             }
         }
@@ -286,10 +343,115 @@ impl Cluster {
             kind: self.draw(&[Kind::String, Kind::Field, Kind::Score]),
             increments: 0,
             expiry: self.draw(&[None, None, Some(expiry)]),
+            ttl: [Ttl::Late, Ttl::Repeated, Ttl::Extended][self.counts.counters.len() % 3],
             expiring: 0,
+            setter: None,
+            extender: None,
+            has_blind_increment: false,
         };
         self.counts.counters.push(counter);
         counter
+    }
+
+    /// Sets or extends the late expiry of a counter that shows these increments. Returns false if neither is due.
+    fn set_late_ttl(&mut self, at: usize, counter: Counter, shown: u64) -> bool {
+        let now = self.site(at).now();
+        let is_soon = |expiry: &u64| (now..now + 2 * EXPIRY_MARGIN).contains(expiry);
+        let Some(expiry) = counter.expiry.filter(is_soon).filter(|_| shown != 0) else {
+            return false;
+        };
+
+        let command = Some(TtlCommand {
+            event: self.counts.events.len(),
+            directory: self.site(at).inspect().directories.own(),
+            seen: shown,
+        });
+        let known = self.known_counts(at);
+        let stored = &mut self.counts.counters[counter.number];
+        let until = match (counter.ttl, counter.setter, counter.extender) {
+            (Ttl::Late | Ttl::Extended, None, _) => {
+                stored.setter = command;
+                Some(expiry)
+            }
+            (Ttl::Extended, Some(setter), None) => {
+                stored.extender = command;
+                (!known.contains(&setter.event)).then_some(expiry + EXTENSION)
+            }
+            _ => return false,
+        };
+
+        self.count_event("late TTLs");
+        self.count_locally(
+            at,
+            &counter.expire(until),
+            &[(counter.number, Effect::SetTtl)],
+        );
+        self.acknowledge_operations(at);
+        self.sync(at);
+        true
+    }
+
+    fn record_if_blind(&mut self, at: usize, counter: Counter) {
+        if counter.setter.is_none() || counter.expiry > Some(self.site(at).now()) {
+            return;
+        }
+
+        let known = self.known_counts(at);
+        let mut commands = counter.setter.iter().chain(&counter.extender);
+        if !commands.any(|command| known.contains(&command.event)) {
+            self.counts.counters[counter.number].has_blind_increment = true;
+            self.count_event("increments after an unknown expiry");
+        }
+    }
+
+    /// Returns the events whose frames a site has.
+    fn known_counts(&mut self, at: usize) -> BTreeSet<usize> {
+        let store = self.site(at).inspect();
+        let (version, incarnation) = (store.version(), store.id());
+        self.history.known_events(&version, incarnation)
+    }
+
+    /// Returns the increments that a counter's expiry has certainly removed at a site, and those that it may have.
+    fn expired(
+        &mut self,
+        at: usize,
+        counter: Counter,
+        known: &BTreeSet<usize>,
+        has_converged: bool,
+    ) -> (u64, u64) {
+        // The clock of a new home can lag.
+        let Some(expiry) = counter.expiry.filter(|expiry| *expiry <= self.true_time()) else {
+            return (0, 0);
+        };
+        let store = self.site(at).inspect();
+        let (now, directory) = (store.now(), store.directories.own());
+        let [setter, extender] =
+            [counter.setter, counter.extender].map(|it| it.filter(|it| known.contains(&it.event)));
+
+        // A site that has never hidden the increments keeps them until it hears from one that has.
+        let has_heard = |setter: TtlCommand| {
+            (has_converged || setter.directory == directory)
+                && !self.nemesis.lost.contains(&setter.directory)
+        };
+        let (certain, possible) = match (counter.ttl, setter, extender) {
+            (Ttl::Repeated, ..) => (counter.expiring, counter.expiring),
+            (_, None, _) => (0, 0),
+            (_, _, Some(extender)) if self.is_extension_safe(counter) => {
+                (0, counter.expiring & !extender.seen)
+            }
+            (_, Some(setter), None) if has_heard(setter) => (setter.seen, counter.expiring),
+            _ => (0, counter.expiring),
+        };
+        (if expiry <= now { certain } else { 0 }, possible)
+    }
+
+    /// Returns false if a site may have made an expiry final before the extension arrived: because it did not wait for a
+    /// forgotten site, or because of a reset or a blind increment.
+    fn is_extension_safe(&self, counter: Counter) -> bool {
+        let mut events = self.counts.events.iter();
+        let is_reset =
+            events.any(|it| it.counter == counter.number && matches!(it.effect, Effect::Remove(_)));
+        !is_reset && !counter.has_blind_increment && !self.profile.forgets_sites()
     }
 
     fn flush_counters(&mut self, at: usize) {
@@ -333,7 +495,7 @@ impl Cluster {
         // Only the reply tells what the home has seen.
         let effect = match effect {
             Effect::Remove(_) => Effect::Remove(ALL),
-            Effect::Add(_) => effect,
+            Effect::Add(_) | Effect::SetTtl => effect,
         };
         let index = self
             .counts
@@ -368,22 +530,18 @@ impl Cluster {
 
     /// Returns the effects on a counter that a site certainly has, and those that it may have.
     fn balances(&mut self, at: usize, counter: Counter, has_converged: bool) -> (Balance, Balance) {
-        let store = self.site(at).inspect();
-        let (version, incarnation, now) = (store.version(), store.id(), store.now());
-        let local = self.history.known_events(&version, incarnation);
-        // A fixed home can lose its latest decisions with its disk.
+        let version = self.site(at).inspect().version();
+        let local = self.known_counts(at);
+        // The decisions of a fixed home are in the history instead, which requires them like any other write.
         let has_all_decisions = has_converged && self.profile.elects;
 
-        let mut certain = Balance::default();
-        if counter.expiry.is_some_and(|expiry| expiry <= now) {
-            certain.removed = counter.expiring;
-        }
-        let mut possible = certain;
+        let (mut certain, mut possible) = (Balance::default(), Balance::default());
+        (certain.removed, possible.removed) = self.expired(at, counter, &local, has_converged);
 
         let events = self.counts.events.iter().enumerate();
         for (index, event) in events.filter(|(_, event)| event.counter == counter.number) {
             let is_certain = match &event.evidence {
-                Evidence::Local if local.contains(&index) => true,
+                Evidence::Local | Evidence::Decided(_) if local.contains(&index) => true,
                 Evidence::Local | Evidence::Refused => continue,
                 Evidence::Decided(after) => has_all_decisions || version.includes(after),
                 Evidence::Unknown => false,

@@ -78,7 +78,6 @@ impl Cluster {
         self.converge()?;
         match self.profile.workload {
             Workload::Counts => {
-                self.configure(&format!("QUIPU.CONSISTENCY {} LOCAL", counts::WINDOWS))?;
                 self.run_until_goal(|cluster| {
                     let has_home = !cluster.profile.elects || cluster.leader().is_some();
                     ensure(has_home, || "no leader is elected".to_owned())

@@ -23,7 +23,7 @@ mod successors;
 use std::collections::BTreeSet;
 
 use quipu_crdt::{Lattice, NodeName};
-use quipu_store::{Version, give_stock, park_stock, scan_stocks, settle_stock, stock_of};
+use quipu_store::{Standing, Version, give_stock, park_stock, scan_stocks, settle_stock, stock_of};
 use tracing::debug;
 
 use crate::host::{Barrier, Disk, Durability, Host, HostContext};
@@ -417,6 +417,8 @@ impl Departure {
             if successors::is_home(&host.site) {
                 return self.wait(STEP_TIMEOUT, cx.now.monotonic, Obstacle::HomesKept, next);
             }
+            let me = host.site.name();
+            host.site.store.set_standing(me, Some(Standing::Leaving));
             Barrier::Synced {
                 here: false,
                 sites: usize::MAX,

@@ -3,6 +3,7 @@
 //! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
 //! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
 //! `lost_stock.rs` counts the units of stocks that nobody can sell, and `reclaim.rs` takes them over.
+//! `standings.rs` expels the sites that were forgotten long ago.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
@@ -13,6 +14,7 @@ mod lost_stock;
 mod membership;
 mod reclaim;
 mod retention;
+mod standings;
 mod values;
 
 use quipu_crdt::NodeName;
@@ -27,6 +29,7 @@ pub(crate) use membership::Membership;
 pub(crate) use reclaim::Reclaim;
 pub use reclaim::{ReclaimError, ReclaimOptions};
 pub use retention::WalRetention;
+pub(crate) use standings::Standings;
 pub(crate) use values::ValueRequests;
 
 /// Drops the store's metadata that is causally stable, such as tombstones. Also determines whether a `FLUSHALL` can be
@@ -104,6 +107,7 @@ pub(crate) fn collect_read_only(
 ) {
     drop(cx.store.keys.take_recent_reads());
     cx.store.clear_tombstones();
+    cx.store.forget_continued_sums();
     cx.store.update_stable(members);
     if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &Version::default());

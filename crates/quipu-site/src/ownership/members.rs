@@ -25,7 +25,7 @@ impl ProcessView {
             // The shared log has the member's hand-over, without which this site would take its homes by force.
             let is_informed = shard.follows_log || site.has_handed_over(name.as_str().into());
             // It fails while the member is still linked, and is tried again.
-            is_changed |= is_informed && site.forget(&name) == Ok(true);
+            is_changed |= is_informed && site.forget_departed(&name) == Ok(true);
         }
         is_changed
     }

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{AwaitedElection, ELECTED, HOMES, MODES, Mode, Store, stream_ids_collide};
+use quipu_store::{
+    AwaitedElection, ELECTED, HOMES, MODES, Mode, Standing, Store, stream_ids_collide,
+};
 
 use super::configured_modes;
 use crate::protocol::Hello;
@@ -20,8 +22,8 @@ pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     store
         .reserved_pairs()
+        .filter(|(name, _)| name.first().is_some_and(|first| *first != 0))
         .map(|(name, address)| (text(name), text(&address)))
-        .filter(|(name, _)| !name.is_empty() && !name.starts_with('\0'))
         .collect()
 }
 
@@ -145,16 +147,19 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
     }
     for name in others(store) {
         remove(store, name.as_str());
+        store.set_standing(name, Some(Standing::Left));
     }
+    store.set_standing(store.id().node, None);
     store.write_reserved(b"", number.to_string().as_bytes());
     store.homes.mark_restored();
 }
 
-/// Removes a member, and moves its homes here.
+/// Removes a member, and moves its homes here. It may return for a while.
 pub(crate) fn remove(store: &mut Store, name: &str) {
     take_homes_of(store, name);
     store.remove_reserved(name.as_bytes());
     configured_modes::forget(store, name);
+    store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.

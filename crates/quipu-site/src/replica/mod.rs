@@ -3,11 +3,12 @@
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
-//! - `crash_loop.rs`: a site that starts too often.
+//! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
 //! no longer keeps in memory.
 
+pub(crate) mod admission;
 mod causal_buffer;
 pub(crate) mod configured_modes;
 mod confirmed;
@@ -27,6 +28,7 @@ use crate::clock::Clock;
 use crate::protocol::{Effect, Message, MonotonicTime, Now, Role, WalOffset};
 use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
+use admission::Admission;
 pub use causal_buffer::CausalBuffer;
 pub(crate) use causal_buffer::is_early;
 use confirmed::Confirmed;
@@ -56,6 +58,7 @@ pub enum Rejection {
 /// are served.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Replica {
+    pub(crate) admission: Admission,
     settings: Settings,
     rng: fastrand::Rng,
     clock: Clock,
@@ -85,15 +88,18 @@ impl Replica {
         settings: Settings,
         seed: u64,
     ) -> Self {
+        let uses_shared_log = settings.address.starts_with(ON_SHARED_LOG);
+        let is_read_only = settings.address == ON_SHARED_LOG;
         let mut replica = Self {
+            admission: Admission::new(store, uses_shared_log && !is_read_only),
             rng: fastrand::Rng::with_seed(seed),
             clock: Clock::default(),
             confirmed: Confirmed::new(store.version()),
             holdback: Holdback::default(),
             crash_loop: CrashLoop::detect(store),
             buffer,
-            uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
-            is_read_only: settings.address == ON_SHARED_LOG,
+            uses_shared_log,
+            is_read_only,
             rejection: None,
             is_disk_full: false,
             lacks_memory: false,
@@ -197,8 +203,7 @@ impl Replica {
     /// Writes this site's address and its filter of keyspace events into the reserved key, unless they are there or the
     /// site may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
-        let may_write = !(self.is_loading() || self.is_read_only || self.clock.is_unverified());
-        if !may_write {
+        if !self.may_write() {
             return;
         }
 
@@ -206,6 +211,11 @@ impl Replica {
             members::set_address(store, &self.settings.address);
         }
         store.declare_event_filter();
+    }
+
+    /// Returns true if the site may make changes of its own accord.
+    pub(crate) fn may_write(&self) -> bool {
+        !(self.is_loading() || self.is_read_only || self.clock.is_unverified())
     }
 
     /// Returns the reason for which a command is refused. `grows` is true if it can need more memory.
@@ -362,6 +372,16 @@ impl Cx<'_> {
     pub(crate) fn evict_buffered(&mut self, available: &Version) -> Option<Frame> {
         let is_full = self.replica.buffer.is_full(self.replica.settings());
         is_full.then(|| self.replica.buffer.evict(available))?
+    }
+
+    /// Removes the expired increments that frames or a snapshot have brought back.
+    #[inline]
+    pub(crate) fn remove_continued_sums(&mut self) {
+        if self.store.has_continued_sums() && self.replica.may_write() {
+            self.store.set_time(self.now.wall.0);
+            self.store.remove_continued_sums();
+            self.commit();
+        }
     }
 
     /// Applies the buffered frames that a merge has unblocked.

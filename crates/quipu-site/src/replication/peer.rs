@@ -168,6 +168,11 @@ impl Peer {
         self.progress.version()
     }
 
+    /// Returns the version of the latest heartbeat whose changes have all arrived here.
+    pub(crate) const fn version(&self) -> &Version {
+        &self.version
+    }
+
     /// Returns the peer's clock at the latest heartbeat whose changes have all arrived here. The peer has hidden all
     /// keys that expired by then.
     pub(crate) const fn time(&self) -> u64 {

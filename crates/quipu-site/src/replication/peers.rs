@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
-use quipu_store::{ELECTED, RaftGroupReport, Store, Version};
+use quipu_store::{ELECTED, RaftGroupReport, Standing, Store, Version};
 use serde_bytes::Bytes;
 
 use super::audience::Audience;
@@ -17,7 +17,7 @@ use crate::protocol::{
     CatchUp, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello, INQUIRIES, Intent, Message,
     MonotonicTime, Reason, TransferId, TransferStatus, WalOffset,
 };
-use crate::replica::{Cx, Replica, members};
+use crate::replica::{Cx, Replica, admission, members};
 use crate::settings::ON_SHARED_LOG;
 
 /// Time without a heartbeat after which a site counts as unreachable, in milliseconds.
@@ -97,7 +97,7 @@ impl Peers {
     /// Begins a link, unless there is one. Returns true if it is new.
     ///
     /// Fails if the other site's name is in use or collides with another, if it belongs to another cluster or cannot
-    /// read this cluster's format, or if both sites are waiting for a snapshot.
+    /// read this cluster's format, if it was forgotten too long ago, or if both sites are waiting for a snapshot.
     pub(crate) fn link(
         &mut self,
         theirs: &Hello,
@@ -153,6 +153,12 @@ impl Peers {
                 "{name} and {other} would generate the same stream IDs: give {name} another name with --site"
             ));
         }
+
+        if theirs.cluster == 0 && store.is_refused(name) && replica.may_write() {
+            // A new site takes the name. It has data before it is a member, and may need another link by then.
+            store.set_standing(name, Some(Standing::Forgotten(store.now())));
+        }
+        admission::check_peer(store, name)?;
 
         self.forgotten.remove(&name);
         self.earlier_absences.remove(&name);
@@ -376,16 +382,16 @@ impl Peers {
 
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
     /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
-    /// A forgotten site delays the fold too, because it could remove only some of the increments.
+    /// A forgotten site must have them too, because it could otherwise remove only some of the increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
         if !self.has_folded
             && !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
             && RaftGroupReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
-            && !store.former_members_may_return(others)
         {
-            self.has_folded = true;
-            store.fold_previous_incarnations(&self.at_start);
+            let foldable = store.seen_by_former_members(others, &self.at_start);
+            self.has_folded = foldable.includes(&self.at_start);
+            store.fold_previous_incarnations(&foldable);
         }
     }
 

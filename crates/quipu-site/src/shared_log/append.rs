@@ -58,7 +58,8 @@ impl SharedLog {
     /// snapshot if the WAL no longer has those frames. Repeats a refused fence instead, if there is one.
     pub(super) fn append_frames(&mut self, cx: &mut Cx<'_>) {
         let is_idle = self.appender.is_idle() && self.space.may_append(cx.now.monotonic);
-        let knows_log = self.has_caught_up() || matches!(self.stage, Stage::Closing(_));
+        let knows_log = self.has_caught_up()
+            || matches!(self.stage, Stage::Closing(_)) && cx.replica.admission.is_certain(cx.store);
         if !is_idle || !knows_log || cx.replica.is_read_replica() {
             return;
         }

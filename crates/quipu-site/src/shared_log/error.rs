@@ -28,6 +28,7 @@ impl fmt::Display for LoadError {
             Self::Corrupt => f.write_str("a damaged snapshot"),
             Self::Content(error) => error.fmt(f),
             Self::OtherCluster(reason) => f.write_str(&reason.text),
+            Self::Install(InstallError::Expelled(site)) => f.write_str(&Reason::expelled(*site).text),
             Self::Install(InstallError::Incomplete) => f.write_str(
                 "the shared log has lost messages that its snapshot needs: start all other sites, which append \
                 them again",

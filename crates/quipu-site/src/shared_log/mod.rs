@@ -179,6 +179,11 @@ impl SharedLog {
             self.drop_download(cx);
         }
 
+        if let Err(reason) = cx.replica.admission.check(cx.store) {
+            show(reason.text, cx);
+            return self.end_session(cx.now.monotonic);
+        }
+
         let is_due = matches!(self.stage, Stage::Closed(until) if cx.now.monotonic >= until);
         if is_due && !snapshots.is_installing() {
             self.stage = Stage::Beginning;

@@ -75,6 +75,9 @@ impl SharedLog {
             self.update_offsets(cx);
         }
         self.open_if_caught_up(cx);
+        if self.is_open() {
+            cx.replica.admission.record_contact(cx.store.now());
+        }
         if !self.is_incomplete() {
             snapshots.open_if_complete(cx.store, cx.replica);
         }
@@ -178,6 +181,6 @@ impl SharedLog {
 
         self.content.record_seen(&last, cx.now);
         self.limit_buffer(cx);
-        Ok(())
+        cx.replica.admission.check(cx.store)
     }
 }

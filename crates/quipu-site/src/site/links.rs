@@ -16,7 +16,7 @@ use crate::protocol::{
     Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, TransferStatus,
     Trust, WallTime,
 };
-use crate::replica::Cx;
+use crate::replica::{Cx, admission};
 use crate::replication::{Heartbeat, Peer};
 
 impl Site {
@@ -328,10 +328,12 @@ impl Site {
                     arrived,
                     status: LinkStatus::default(),
                 };
+                self.check_authors(name, &heartbeat.version)?;
                 self.receive_heartbeat(name, heartbeat, io);
             }
             Message::DeltaHeartbeat(delta) => {
                 if let Some(heartbeat) = peers.decode_heartbeat(name, &delta, cx.store) {
+                    self.check_authors(name, &heartbeat.version)?;
                     self.receive_heartbeat(name, heartbeat, io);
                 }
             }
@@ -438,6 +440,16 @@ impl Site {
                 .send(name, peer, &mut io.cx(&mut self.store, &mut self.replica));
         }
         Ok(())
+    }
+
+    /// Fails if a peer that is not a member would pass on changes of a site that was forgotten too long ago. It may have
+    /// joined that site, or be a renamed copy of it.
+    fn check_authors(&self, name: NodeName, version: &Version) -> Result<(), Reason> {
+        if self.membership.others().contains(&name) {
+            return Ok(());
+        }
+        let mut unknown = version.newer_than(&self.store.version());
+        unknown.try_for_each(|(author, _)| admission::check_peer(&self.store, author.node))
     }
 
     fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, io: &mut Io<'_>) {

@@ -24,7 +24,7 @@ mod transactions;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Frame, FrameError, RaftGroupReport, Store, Version};
+use quipu_store::{Frame, FrameError, RaftGroupReport, Standing, Store, Version};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
@@ -32,7 +32,7 @@ use crate::consensus::RaftLog;
 use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
-use crate::maintenance::{self, Membership, ValueRequests, WalRetention, expiry};
+use crate::maintenance::{self, Membership, Standings, ValueRequests, WalRetention, expiry};
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, members};
 use crate::replication::{Peers, Syncs};
@@ -69,6 +69,7 @@ pub struct Site {
     pub(crate) election: Election,
     bootstrap: Bootstrap,
     membership: Membership,
+    standings: Standings,
     missing_values: ValueRequests,
     retention: WalRetention,
     stocks: stocks::StockJobs,
@@ -182,6 +183,7 @@ impl Site {
             election: Election::new(log),
             bootstrap,
             membership: Membership::default(),
+            standings: Standings::default(),
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
             retention: WalRetention::default(),
@@ -245,6 +247,8 @@ impl Site {
             }
         }
 
+        io.cx(&mut self.store, &mut self.replica)
+            .remove_continued_sums();
         self.election.checkpoint(
             self.snapshots.begun(),
             &mut io.cx(&mut self.store, &mut self.replica),
@@ -312,6 +316,21 @@ impl Site {
             self.snapshots.forget(name);
         }
         Ok(is_member)
+    }
+
+    /// Like [`Site::forget`], for a member that is known to have given up its directory. If it has handed everything
+    /// over before, the cluster keeps no metadata for its return.
+    ///
+    /// # Errors
+    /// [`ForgetError`] if this site cannot remove that member now.
+    pub fn forget_departed(&mut self, name: &str) -> Result<bool, ForgetError> {
+        let site = NodeName::new(name);
+        let is_orderly = self.store.standing(site) == Some(Standing::Leaving);
+        let was_member = self.forget(name)?;
+        if was_member && is_orderly {
+            self.store.set_standing(site, Some(Standing::Left));
+        }
+        Ok(was_member)
     }
 
     /// Returns all sites of the cluster with their addresses.
@@ -621,6 +640,12 @@ impl Site {
         self.retention
             .trim(covered, log, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
+        if snapshots.is_installing() {
+            // The new store has changes without their frames, so it could not apply a flush that has not seen them.
+            cx.store.recent.allow_flush(false);
+        }
+        let follows_log = shared_log.is_none() || is_shared_log_open;
+        self.standings.tick(others, follows_log, peers, cx);
 
         let sources = Sources {
             replica: cx.replica,
@@ -638,6 +663,8 @@ impl Site {
 
     /// Advances the elected home, accepts homes that were handed over, and runs the requests that are ready.
     fn serve_requests(&mut self, io: &mut Io<'_>) {
+        io.cx(&mut self.store, &mut self.replica)
+            .remove_continued_sums();
         self.election.poll(
             &mut self.homes,
             &mut self.peers,

@@ -7,12 +7,15 @@
 //! 2. Clients write to the old store meanwhile. A start would apply their frames to whichever snapshot it finds.
 //! 3. When the snapshot is durable, the site applies those frames too, and swaps the stores within one step.
 //!
+//! A site that has diverged first merges its old store into the new one, and then takes the same steps.
+//!
 //! Otherwise the site swaps first, and refuses clients until the new store is consistent and saved.
 
 use quipu_crdt::{Lattice, NodeName};
 use quipu_store::{FrameError, Rope, Store, Version, merges_edits};
 
 use super::Snapshots;
+use super::rejoin::TOO_MANY_INCARNATIONS;
 use super::stall::Stall;
 use super::unload::is_on_disk;
 use crate::protocol::{MonotonicTime, Reason, TransferStatus, WalOffset};
@@ -45,6 +48,8 @@ pub(crate) enum InstallError {
     Diverged,
     /// The frames that make it consistent are missing, so the site would have to stop serving until they arrive.
     Incomplete,
+    /// The cluster has forgotten this site too long ago.
+    Expelled(NodeName),
 }
 
 impl Staged {
@@ -96,7 +101,12 @@ impl Snapshots {
         cx: &mut Cx<'_>,
     ) -> Result<(), InstallError> {
         let mut staged = Staged::new(snapshot);
-        if !self.prepare(&mut staged, cx) {
+        let is_usable = self.prepare(&mut staged, cx);
+        if !cx.replica.admission.admit_snapshot(&staged.store) {
+            self.stall.expire();
+            return Err(InstallError::Expelled(cx.name()));
+        }
+        if !is_usable {
             return Err(InstallError::Diverged);
         }
         if is_on_disk(cx) && !cx.replica.is_read_replica() && !staged.store.knows(&target) {
@@ -155,9 +165,8 @@ impl Snapshots {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
             return Ok(());
         }
-        if is_wanted && self.rejoin.begin_merge(name, peers, cx) {
-            self.accept(Some(name), peers, cx);
-            self.replace_now(staged, target, peers, cx);
+        if is_wanted && !self.is_installing() && self.rejoin.begin_merge(name, peers, cx) {
+            self.merge(staged, target, name, peers, cx);
             return Ok(());
         }
 
@@ -230,6 +239,34 @@ impl Snapshots {
         is_usable
     }
 
+    /// Replaces the store by its merge with a peer's snapshot, to which the WAL has been applied.
+    fn merge(
+        &mut self,
+        mut staged: Staged,
+        target: Version,
+        name: NodeName,
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        if !staged.store.knows(&target) {
+            // An older release sends the frames that complete its snapshot only once that is installed.
+            self.rejoin.set_aside(cx.store);
+            self.accept(Some(name), peers, cx);
+            return self.replace_now(staged, target, peers, cx);
+        }
+
+        // The old store has all frames of the WAL, also those that the snapshot could not apply.
+        staged.buffer = CausalBuffer::default();
+        if staged.store.merge_replaced(cx.store).is_ok() {
+            return self.replace(staged, target, Some(name), peers, cx);
+        }
+
+        cx.show_link_state(cx.name(), TOO_MANY_INCARNATIONS);
+        cx.store.free_later(*staged.store);
+        self.rejoin.abort_merge();
+        self.end_transfer(name, TransferStatus::Dropped, peers, cx);
+    }
+
     /// Replaces the store, if possible without interrupting its clients.
     fn replace(
         &mut self,
@@ -245,6 +282,11 @@ impl Snapshots {
         if !can_wait || has_patches || !staged.store.knows(&target) {
             self.accept(source, peers, cx);
             return self.replace_now(staged, target, peers, cx);
+        }
+
+        cx.store.recent.allow_flush(false);
+        if cx.replica.may_write() {
+            cx.store.remove_sums_continued_in(&staged.store);
         }
 
         // These frames are part of the snapshot that is saved next.
@@ -280,6 +322,10 @@ impl Snapshots {
             self.rejoin.accept(name);
             peers.update(name, Peer::forget_snapshot);
         }
+        if self.rejoin.is_merging() {
+            // Every site needs the merged snapshot, whatever it has received before.
+            peers.hasten_snapshots();
+        }
     }
 
     fn drop_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
@@ -287,6 +333,7 @@ impl Snapshots {
             return;
         };
         cx.store.free_later(*staged.store);
+        self.rejoin.abort_merge();
         if let Some(name) = source {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
         }

@@ -186,9 +186,11 @@ impl Snapshots {
     fn assert_invariants(&self, cx: &Cx<'_>) {
         let resumable = self.incoming.values().filter(|it| it.transfer.is_some());
         debug_assert!(resumable.count() <= 1, "two snapshots take memory");
+        // A merge ends with one change that is in no frame.
+        let first_write = 1 + u64::from(self.rejoin.is_merging());
         debug_assert!(
             self.incoming_stores()
-                .all(|store| !store.knows_change((store.id(), 1))),
+                .all(|store| !store.knows_change((store.id(), first_write))),
             "a store without a WAL has written"
         );
         debug_assert!(

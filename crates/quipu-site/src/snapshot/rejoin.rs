@@ -6,14 +6,14 @@
 //! may have the missing frames. A site *needs a merge* only if all members are linked, and it has refused a snapshot
 //! from every site that has any of its missing changes.
 //!
-//! Among the sites that need a merge, the site whose name sorts last asks for another snapshot. It sets its own data
-//! aside, loads the snapshot as usual, and merges the two before it saves them. The other sites then get the merged
-//! snapshot. A crash before the merge is saved leaves the old data in the data directory.
+//! Among the sites that need a merge, the site whose name sorts last asks for another snapshot. It merges its own data
+//! into that snapshot, and installs the result as usual. The other sites then get the merged snapshot. A crash before the
+//! merge is saved leaves the old data in the data directory.
 
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName};
-use quipu_store::{LoadedSnapshot, Version};
+use quipu_store::{LoadedSnapshot, Store, Version};
 
 use crate::protocol::{Divergence, MERGING, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
@@ -28,15 +28,17 @@ const MERGE_DELAY: u64 = 1000;
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
 const DIVERGENCE_TTL: u64 = 1000;
 
+pub(super) const TOO_MANY_INCARNATIONS: &str = "the snapshots have too many incarnations to be merged: restart this site without the other one";
+
 /// The snapshots that this site has refused, and the state of a merge.
 #[derive(Default)]
 pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
     /// The time since which only a merge can supply what this site lacks.
     needs_merge: Option<MonotonicTime>,
-    /// This site's own data, set aside while it loads the snapshot with which the data will be merged.
+    /// This site's own data, set aside while the snapshot of an older release waits for its frames.
     unmerged: Option<LoadedSnapshot>,
-    /// True from the beginning of a merge until the site serves clients again.
+    /// True from the beginning of a merge until the site serves its result.
     is_merging: bool,
 }
 
@@ -85,14 +87,18 @@ impl Rejoin {
         was_empty && !cx.replica.is_loading() && can_merge(name, peers, cx)
     }
 
-    /// Sets the local data aside if the snapshot from `name` is to be merged with it. Returns false otherwise.
+    /// Begins a merge if the snapshot from `name` is the one to be merged. Returns false otherwise.
     pub(super) fn begin_merge(&mut self, name: NodeName, peers: &Peers, cx: &mut Cx<'_>) -> bool {
         let is_partner = self.merge_partner(peers, cx) == Some(name);
-        if is_partner && self.unmerged.replace(cx.store.snapshot()).is_none() {
-            self.is_merging = true;
+        if is_partner && !std::mem::replace(&mut self.is_merging, true) {
             cx.show_link_state(name, MERGING);
         }
         is_partner
+    }
+
+    /// Keeps a copy of the local data for [`Self::merge`].
+    pub(super) fn set_aside(&mut self, store: &Store) {
+        self.unmerged = Some(store.snapshot());
     }
 
     /// Merges the data that was set aside, if any, into the store. Returns false if that fails. Nothing may be saved
@@ -103,8 +109,7 @@ impl Rejoin {
         };
         cx.commit();
         if cx.store.merge(own).is_err() {
-            let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
-            cx.show_link_state(cx.name(), problem);
+            cx.show_link_state(cx.name(), TOO_MANY_INCARNATIONS);
             return false;
         }
         cx.retry_buffered();
@@ -121,7 +126,7 @@ impl Rejoin {
         self.is_merging = false;
     }
 
-    /// Drops the data that was set aside, because the site reloads it from its data directory.
+    /// Gives up a merge. The site still has its own data, or reloads it from its data directory.
     pub(super) fn abort_merge(&mut self) {
         self.unmerged = None;
         self.is_merging = false;

@@ -35,9 +35,6 @@ const MAX_LOST_CHANGES: u64 = 1 << 24;
 /// Minimum time between two computations of [`Stable`].
 const STABLE_INTERVAL_MS: u64 = 1000;
 
-/// How long after its latest change a forgotten site can still return and remove what it had seen.
-pub(crate) const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
-
 /// The time without a change after which an incarnation counts as finished, even if its site has not started again.
 const FINISHED_AFTER_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -533,34 +530,35 @@ impl History {
         by != other && self.seen_of(by, other) >= self.known(other)
     }
 
-    /// Recomputes [`Stable`] from what all other sites had seen in their latest frames. Does nothing within
-    /// [`STABLE_INTERVAL_MS`] of the previous computation, unless the number of members has changed.
+    /// Returns true if [`Stable`] was computed within [`STABLE_INTERVAL_MS`], for this number of other members.
+    pub(crate) fn is_stable_current(&self, members: usize, now: u64) -> bool {
+        now.abs_diff(self.stable.time) < STABLE_INTERVAL_MS && self.stable.members == Some(members)
+    }
+
+    /// Recomputes [`Stable`] from what all other sites had seen in their latest frames.
     ///
-    /// The other sites are the members `others`, and the forgotten sites with a change in the last 30 days,
-    /// which may return. The site `ended` never returns. A change is not stable until every site's
-    /// clock has reached its time, because a site could still set an expiry that hides part of it.
+    /// The other sites are the members `others`, and the `former` ones that may return. A change is not stable until
+    /// every site's clock has reached its time, because a site could still set an expiry that hides part of it.
     pub(crate) fn update_stable(
         &mut self,
         me: Incarnation,
         others: &[NodeName],
-        ended: Option<NodeName>,
+        former: &[NodeName],
         now: u64,
     ) {
-        let is_recent = now.abs_diff(self.stable.time) < STABLE_INTERVAL_MS;
-        if is_recent && self.stable.members == Some(others.len()) {
-            return;
-        }
-
         // Group the incarnations of the other sites by site.
         let clock = |by: Incarnation| self.clock(by);
-        let mut sites: BTreeMap<NodeName, Vec<Incarnation>> =
-            others.iter().map(|name| (*name, Vec::new())).collect();
+        let mut sites: BTreeMap<NodeName, Vec<Incarnation>> = others
+            .iter()
+            .chain(former)
+            .map(|name| (*name, Vec::new()))
+            .collect();
+        sites.remove(&self.id(me).node);
         for (incarnation, id) in (0..).zip(&self.ids) {
-            if sites.contains_key(&id.node) || clock(incarnation) + RETURN_WINDOW_MS > now {
-                sites.entry(id.node).or_default().push(incarnation);
-            }
+            sites
+                .entry(id.node)
+                .and_modify(|site| site.push(incarnation));
         }
-        sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
         for site in sites.values_mut() {
             // A successor has seen at least as much as a finished incarnation.
             let latest = site.iter().copied().max_by_key(|by| clock(*by));
@@ -607,20 +605,6 @@ impl History {
     /// since, and none is expected.
     pub(crate) const fn is_alone(&self) -> bool {
         self.stable.is_alone && self.stable.row.len() == self.ids.len() && !self.expects_others
-    }
-
-    /// Returns true if the latest change of some former member is less than [`RETURN_WINDOW_MS`] old.
-    pub(crate) fn others_may_return(
-        &self,
-        me: Incarnation,
-        members: &[NodeName],
-        now: u64,
-    ) -> bool {
-        let incarnations = (0..)
-            .zip(&self.ids)
-            .filter(|(_, id)| id.node != self.id(me).node);
-        let mut former_members = incarnations.filter(|(_, id)| !members.contains(&id.node));
-        former_members.any(|(incarnation, _)| self.clock(incarnation) + RETURN_WINDOW_MS > now)
     }
 
     /// Returns the time of an incarnation's latest known change, rounded down.

@@ -10,8 +10,6 @@ mod matrix;
 mod times;
 mod version;
 
-pub(crate) use incarnations::{
-    Author, Dot, History, Incarnation, Known, RETURN_WINDOW_MS, Sides, Stable,
-};
+pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Sides, Stable};
 pub(crate) use times::{HELD, INTERVAL, NEVER, Times, interval, real_expiry};
 pub use version::Version;

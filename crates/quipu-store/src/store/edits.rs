@@ -49,14 +49,7 @@ pub fn fold_edits(
     let history = &store.history;
     let now = store.now;
     let group = store.homes.awaited_raft_group(now);
-    let ended = store.homes.ended_raft_group(now);
-    let members: Vec<_> = others
-        .iter()
-        .copied()
-        .chain(group.map(|group| group.node))
-        .chain(ended)
-        .collect();
-    let others_may_return = history.others_may_return(store.me, &members, now);
+    let others_may_return = store.former_members_may_return(others);
     let has_many = store.keys.has_many_edits();
 
     let is_seen_by_group = |dot| group.is_none_or(|group| history.has_seen(group, dot));

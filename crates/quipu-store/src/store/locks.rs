@@ -2,13 +2,17 @@
 //!
 //! A new home continues the clock of the previous one, and so can *lag* behind its host's clock. It ends the lag
 //! either gradually (*slewing*), or by a jump after it has added the lag to the TTL of each lock.
+//!
+//! Other keys keep their TTLs. Sites without the lag may already hide such a key, and an extension would bring it back.
 
 use std::collections::BTreeSet;
 
 use super::Store;
 use crate::causal::real_expiry;
+use crate::format::PLAIN_EXPIRIES;
 use crate::keyspace::{Content, NEVER, TimeIndex};
 use crate::mode::Mode;
+use crate::types::expiries::plain_since;
 use crate::types::raft_group::ELECTED;
 
 /// Maximum number of locks that are prolonged at once. No decision runs meanwhile.
@@ -17,11 +21,26 @@ const MAX_PROLONGED: usize = 100_000;
 /// The time in which a slewed clock gains one millisecond, in milliseconds. That is a rate of 500 ppm.
 pub const SLEW_INTERVAL: u64 = 2000;
 
+impl Store {
+    /// Returns the start of a new expiry, with a flag if no home may take its key for a lock.
+    pub(super) fn flag_if_plain(&self, since: u64, until: u64) -> u64 {
+        let has_homes = !self.homes.all().is_empty();
+        if self.format >= PLAIN_EXPIRIES && has_homes && !self.homes.is_deciding() {
+            plain_since(since, until)
+        } else {
+            since
+        }
+    }
+}
+
 /// Adds the lag of a store's clock to the TTL of a key, unless it has none, or it is held during a migration.
 pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
     let expiry = store.get(name).map_or(NEVER, Content::expiry);
     if expiry != NEVER && real_expiry(expiry) == expiry {
+        // The next home must extend the lock too.
+        let before = store.homes.set_deciding(true);
         store.expire_at(name, expiry.saturating_add(store.lag));
+        store.homes.set_deciding(before);
     }
 }
 
@@ -75,7 +94,7 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
 enum LockLikelihood {
     /// A string that a decision has written.
     Likely,
-    /// Any other value whose TTL a home may have set.
+    /// Any other value whose TTL a home may have set, in a script or for a strong key.
     Possible,
 }
 
@@ -102,10 +121,44 @@ fn likelihood(
             || author.as_str() == site
             || store.history.time(dot) <= home.time
     };
+    let is_strong = store.homes.mode_of(name) == Mode::Strong;
     let is_possible = !content.is_written_string()
         && content
             .expiries()
             .iter()
-            .any(|expiry| is_decided(expiry.dot));
+            .any(|expiry| (is_strong || expiry.may_be_decided()) && is_decided(expiry.dot));
     is_possible.then_some(LockLikelihood::Possible)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Ttl;
+    use crate::testing::{frames_of, say_all, store_at};
+
+    #[test]
+    fn each_new_home_extends_locks_but_no_plain_counters() {
+        for (is_decision, lines, is_lock) in [
+            (false, "INCR k", false),
+            (false, "SET k 0; INCR k", false),
+            (false, "HINCRBY k f 1", false),
+            (false, "ZINCRBY k 1 m", false),
+            (false, "QUIPU.CONSISTENCY k STRONG; INCR k", true),
+            (true, "HINCRBY k owner 1", true),
+            (true, "SET k owner", true),
+        ] {
+            let mut home = store_at("paris", 1, 1000);
+            home.set_home(b"", "paris", false);
+            home.homes.set_deciding(is_decision);
+            say_all(&mut home, &format!("{lines}; PEXPIREAT k 5000"));
+            home.homes.set_deciding(false);
+
+            for _ in 0..2 {
+                frames_of(&mut home);
+                home.set_lag(100);
+                assert!(home.end_lag());
+            }
+            let expiry = if is_lock { 5200 } else { 5000 };
+            assert_eq!(home.ttl(b"k"), Ttl::Until(expiry), "{lines}");
+        }
+    }
 }

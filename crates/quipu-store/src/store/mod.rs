@@ -12,13 +12,14 @@
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
-//! - `split.rs`: the keys as a split divides them among ranges.
+//! - `split.rs`: the keys as a split divides them among ranges. `former_members.rs`: the sites that may return.
 //!
 //! The components:
 //!
 //! - `pending_frames.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `tombstones.rs`: removed increments that a merge of snapshots must not bring back.
+//! - `expired_sums.rs`: expired increments that a late one must not bring back.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
 //! - `hll_folds.rs`: the search for HLLs whose additions can be folded.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
@@ -41,10 +42,12 @@ pub(crate) mod elected_share;
 pub(crate) mod elections;
 mod events;
 mod eviction;
+mod expired_sums;
 mod expiry;
 mod fences;
 pub(crate) mod fields;
 mod flush;
+mod former_members;
 mod hll_folds;
 mod homes;
 pub(crate) mod locks;
@@ -93,8 +96,10 @@ pub use edits::{CommonProgress, fold_edits, mark_string_conflicting, rewrite_str
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
 pub use eviction::{EvictionOrder, EvictionPool, Policy, UnknownPolicy};
+use expired_sums::ExpiredSum;
 use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::RecentFrames;
+pub use former_members::{RETURN_WINDOW_MS, Standing};
 pub use homes::{Forced, HomeMap};
 pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
@@ -196,6 +201,8 @@ pub struct Store {
     hll_sweep: hll_folds::HllSweep,
     updates: Updates,
     tombstones: Tombstones,
+    /// The expired sums that received changes may have continued.
+    expired_sums: Vec<ExpiredSum>,
     save: Option<Box<Save>>,
     /// The state that the latest complete save has left out.
     omissions: Vec<quipu_rdb::Omission>,
@@ -282,6 +289,7 @@ impl Store {
             missing: MissingValues::default(),
             updates: Updates::default(),
             tombstones: Tombstones::default(),
+            expired_sums: Vec::new(),
             save: None,
             omissions: Vec::new(),
             lookups: Lookups::default(),
@@ -335,6 +343,9 @@ impl Store {
         self.recent.take_over_from(&old.recent);
         let (policy, samples) = old.eviction.policy();
         self.set_policy(policy, samples);
+
+        old.record_expired_sums();
+        self.expired_sums.append(&mut old.expired_sums);
 
         old.end_save();
         self.keys.take_over_from(&mut old.keys);
@@ -605,14 +616,16 @@ impl Store {
     /// members. An elected home counts as a member, too.
     pub fn update_stable(&mut self, others: &[NodeName]) {
         let group = self.homes.awaited_raft_group(self.now);
-        let ended = self.homes.ended_raft_group(self.now);
         let others: Vec<NodeName> = others
             .iter()
             .copied()
             .chain(group.map(|group| group.node))
             .collect();
-        self.history
-            .update_stable(self.me, &others, ended, self.now);
+        if !self.history.is_stable_current(others.len(), self.now) {
+            let former: Vec<_> = self.returning_sites(&others).into_keys().collect();
+            self.history
+                .update_stable(self.me, &others, &former, self.now);
+        }
     }
 
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
@@ -652,18 +665,6 @@ impl Store {
             is_known_by_members: &is_known,
             is_stable: &|dot| !others_may_return && is_known(dot) || history.stable().has(dot),
         });
-    }
-
-    /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
-    pub fn former_members_may_return(&self, others: &[NodeName]) -> bool {
-        let group = self.homes.awaited_raft_group(self.now);
-        let members: Vec<_> = others
-            .iter()
-            .copied()
-            .chain(group.map(|group| group.node))
-            .chain(self.homes.ended_raft_group(self.now))
-            .collect();
-        self.history.others_may_return(self.me, &members, self.now)
     }
 
     /// Returns the number of starts of all sites that this store knows.

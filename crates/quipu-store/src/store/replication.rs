@@ -29,6 +29,7 @@ use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
 use crate::number::Number;
+use crate::types::removed_sum::Place;
 use crate::types::{Change, EditLog, Scalar, Target};
 
 /// The result of receiving a frame.
@@ -530,6 +531,7 @@ impl Store {
             self.tracking.requests_of(&changes, self.id())
         };
         let mut requests = requests.iter();
+        let has_expired_sums = self.may_have_expired_sums(header.time);
 
         // The keys of a batch are looked up together, so that their cache misses overlap.
         for batch in changes[skipped..].chunks(PREFETCHED) {
@@ -543,6 +545,9 @@ impl Store {
                     seen,
                 };
                 self.tracking.set_request(requests.next());
+                if has_expired_sums && let Some(place) = Place::incremented_by(change) {
+                    self.record_expired_sum(change.key(), place, incarnation, header.time);
+                }
                 self.apply_change(change, &author, header.version, is_reapplied);
             }
         }
@@ -554,6 +559,9 @@ impl Store {
             let names: Vec<_> = batch.iter().map(|increment| [increment.key, &[]]).collect();
             self.keys.prefetch_keys(&names);
             for (index, increment) in batch.iter().enumerate() {
+                if has_expired_sums {
+                    self.record_expired_sum(increment.key, Place::String, incarnation, header.time);
+                }
                 self.before_change(increment.key);
                 self.replay
                     .track_increment(increment.key, || increment.by());
@@ -656,7 +664,7 @@ impl Store {
         for (key, since, until) in passed {
             self.change(&Change::Expiry {
                 key: Bytes::new(&key),
-                since,
+                since: self.flag_if_plain(since, until),
                 until,
                 keeps: Vec::new(),
             });

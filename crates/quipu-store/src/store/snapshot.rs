@@ -256,6 +256,7 @@ impl Store {
     ///
     /// The reserved key stays, and so do patched strings, whose values may exist nowhere else.
     pub fn unload(&mut self) {
+        self.record_expired_sums();
         self.end_save();
         let Some(old) = self.keys.take_all() else {
             return;
@@ -381,20 +382,36 @@ impl Store {
     ///
     /// Fails if the snapshot is corrupt, or if there are too many incarnations. The content is then unchanged.
     pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
-        let seed = self.keys.seed();
-        let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
-        let mut history = self.history.clone();
-        let sides = history
-            .merge(&other.history)
-            .ok_or(FrameError::Malformed { at: 0 })?;
-
-        // The dots of both stores then have the same indexes.
-        other.history = history;
+        let mut other = Self::restore(self.id(), self.keys.seed(), &snapshot.head)?;
         for chunk in snapshot.chunks {
             other.add_chunk(&chunk)?;
         }
-        self.tombstones.merge(other.tombstones, &self.history);
-        self.history = other.history;
+        self.merge_store(&other)
+    }
+
+    /// Like [`Self::merge`], for a store that this one is going to [replace](Self::take_over_from). That store keeps its
+    /// content, and counts the races of the merge. Drop this one after an error.
+    pub fn merge_replaced(&mut self, old: &mut Self) -> Result<(), FrameError> {
+        self.set_time(old.now);
+        std::mem::swap(&mut self.races.found, &mut old.races.found);
+        let result = self.merge_store(old);
+        std::mem::swap(&mut self.races.found, &mut old.races.found);
+        result
+    }
+
+    /// Merges another store into this one. Its keys pass through a third store, one chunk at a time, which gives their
+    /// dots the indexes of this one.
+    fn merge_store(&mut self, other: &Self) -> Result<(), FrameError> {
+        let seed = self.keys.seed();
+        let mut renamed = Self::restore(self.id(), seed, &other.snapshot_head())?;
+        let mut history = self.history.clone();
+        let sides = history
+            .merge(&renamed.history)
+            .ok_or(FrameError::Malformed { at: 0 })?;
+
+        self.tombstones.merge(&other.tombstones, &self.history);
+        renamed.history = history.clone();
+        self.history = history;
 
         // Race reports name another site whose changes differ between the two stores.
         let differs = |(at, _): &(_, _)| sides.ours.of(*at) != sides.theirs.of(*at);
@@ -406,37 +423,52 @@ impl Store {
         let partner = writers.find(|site| *site != me).unwrap_or(me);
 
         self.upgrade_format(other.format);
-        self.homes.merge(other.homes, self.history.id(self.me));
-        self.answers.merge(other.answers);
+        self.homes
+            .merge(std::mem::take(&mut renamed.homes), self.history.id(self.me));
+        self.answers.merge(std::mem::take(&mut renamed.answers));
 
-        let new = other
-            .keys
-            .iter()
-            .filter(|(name, _)| self.keys.content(name).is_none());
-        let names: Vec<Vec<u8>> = self
-            .keys
-            .iter()
-            .chain(new)
-            .map(|(name, _)| name.to_vec())
-            .collect();
         let tombstones = self.tombstones.by_key();
-        for name in names {
-            let mut theirs = Object::default();
-            other
-                .keys
-                .restore(&name, |object| theirs = std::mem::take(object));
-            let env = Env {
-                history: &self.history,
-                seed,
-            };
+        let env = Env {
+            history: &self.history,
+            seed,
+        };
+        let mut merge_key = |keys: &mut Keyspace, name: &[u8], theirs: Object| {
             let mut has_tombstones = false;
-            self.keys.restore(&name, |ours| {
+            keys.restore(name, |ours| {
                 ours.merge(theirs, &sides, env);
-                has_tombstones = tombstones.apply(&name, ours, env.history, seed);
+                has_tombstones = tombstones.apply(name, ours, env.history, seed);
             });
-            self.missing.record(&self.keys, &name);
+            self.missing.record(keys, name);
             if sides.has_revived.take() && !has_tombstones {
-                record_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
+                record_inexact(&mut self.races, RaceKind::Merge, name, partner, self.now);
+            }
+        };
+
+        for cell in 0..self.keys.end() {
+            let name = self.keys.at(cell).map(|(name, _)| name);
+            let only_here = name.filter(|name| other.keys.content(name).is_none());
+            if let Some(name) = only_here.map(<[u8]>::to_vec) {
+                merge_key(&mut self.keys, &name, Object::default());
+            }
+        }
+
+        let mut next = Some(Cursor::default());
+        while let Some(from) = next {
+            let chunk;
+            (chunk, next) = other.snapshot_chunk(from, CHUNK_BYTES);
+            renamed.add_chunk(&chunk)?;
+            renamed.clear_tombstones();
+
+            // The next chunk can have more of the last key.
+            let unfinished = next.and_then(|next| Some(other.keys.at(next.cell)?.0));
+            let names = renamed.keys.iter().map(|(name, _)| name);
+            let finished = names.filter(|name| Some(*name) != unfinished);
+            for name in finished.map(<[u8]>::to_vec).collect::<Vec<_>>() {
+                let mut theirs = Object::default();
+                renamed
+                    .keys
+                    .restore(&name, |object| theirs = std::mem::take(object));
+                merge_key(&mut self.keys, &name, theirs);
             }
         }
 

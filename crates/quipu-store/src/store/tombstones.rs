@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Store;
-use crate::causal::{Author, History, RETURN_WINDOW_MS, Version};
+use super::{RETURN_WINDOW_MS, Store};
+use crate::causal::{Author, History, Version};
 use crate::keyspace::Object;
 use crate::types::Change;
 use crate::types::raft_group::ELECTED;
@@ -103,9 +103,13 @@ impl Tombstones {
     }
 
     /// Adds the tombstones of another store, except those of the removals that this store has applied itself.
-    pub(super) fn merge(&mut self, other: Self, history: &History) {
-        let batches = other.batches.into_values();
-        self.extend(batches.filter(|batch| !history.knows(batch.removal)));
+    pub(super) fn merge(&mut self, other: &Self, history: &History) {
+        let batches = other.batches.values();
+        self.extend(
+            batches
+                .filter(|batch| !history.knows(batch.removal))
+                .cloned(),
+        );
     }
 
     /// Returns the serial number of the next batch.
@@ -223,10 +227,11 @@ impl Store {
     ) {
         let me = self.id();
         let is_member = |site| site == me.node || site == ELECTED.into() || others.contains(&site);
-        let may_return = self.former_members_may_return(others);
+        let known_by_all = &self.seen_by_former_members(others, known_by_all);
 
         let history = &self.history;
-        self.tombstones.batches.retain(|_, batch| {
+        let mut batches = std::mem::take(&mut self.tombstones.batches);
+        batches.retain(|_, batch| {
             let (remover, number) = batch.removal;
             let has_removal = |version: &Version| version.of(remover) >= number;
 
@@ -239,11 +244,13 @@ impl Store {
             });
 
             // An author that has ended reports nothing, and any site may be the only one with its last increments.
-            let awaits_former_member = (may_return || !is_member(batch.of.node))
+            let awaits_author = !is_member(batch.of.node)
+                && self.standing(batch.of.node).is_none()
                 && self.now < batch.time.saturating_add(RETURN_WINDOW_MS);
-            let is_seen_by_all = has_removal(known_by_all) && !awaits_former_member;
+            let is_seen_by_all = has_removal(known_by_all) && !awaits_author;
             !is_seen_by_author && !is_seen_by_all
         });
+        self.tombstones.batches = batches;
     }
 
     /// Frees all tombstones, at a site whose data is never merged.

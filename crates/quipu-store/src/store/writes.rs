@@ -251,7 +251,7 @@ impl Store {
         };
         self.change(&Change::Expiry {
             key: Bytes::new(key),
-            since,
+            since: self.flag_if_plain(since, until),
             until,
             keeps,
         });

@@ -27,7 +27,7 @@ use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, HELD, History, Incarnation, NEVER, interval, real_expiry};
 use crate::collections::{cache, memory};
-use crate::types::string::value::clock;
+use crate::types::string::value::{CLOCK_BITS, clock};
 
 /// The bit of [`Expiry::since`] that is set in a retained expiry. A flag would enlarge every key with a TTL.
 const RETAINED: u64 = 1 << 63;
@@ -36,13 +36,26 @@ const RETAINED: u64 = 1 << 63;
 /// of a write has this bit if its own expiry is ranked. Since format 7.
 pub(crate) const RANKED: u64 = 1 << 62;
 
+/// The bit of [`Expiry::since`] that is set if a plain command, and not a decision, has set an expiry without a rank. A
+/// ranked one has its epoch there. Since format 9.
+const PLAIN: u64 = 1 << CLOCK_BITS;
+
+/// Adds the bit [`PLAIN`] to the start of a new expiry, unless that is ranked or a mark.
+pub(crate) const fn plain_since(since: u64, until: u64) -> u64 {
+    if since == clock(since) && since < until {
+        since | PLAIN
+    } else {
+        since
+    }
+}
+
 /// One expiry of a key. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Expiry {
     /// The change that set it.
     pub(crate) dot: Dot,
     /// The time since which this expiry, or one that it replaced, has kept the key alive. It includes
-    /// the bits [`RETAINED`] and [`RANKED`], as in snapshots. [`Expiry::start`] returns the time alone.
+    /// the bits [`RETAINED`], [`RANKED`] and [`PLAIN`], as in snapshots. [`Expiry::start`] returns the time alone.
     pub(crate) since: u64,
     /// The time from which the earlier values are hidden, or [`NEVER`].
     pub(crate) until: u64,
@@ -126,13 +139,26 @@ impl Expiry {
         !self.is_retained() && self.start() >= self.until
     }
 
+    /// Returns false if a plain command has set this expiry or written its value, or if it only repeats another one.
+    pub(crate) const fn may_be_decided(&self) -> bool {
+        if self.is_ranked() {
+            self.rank() != self.start()
+        } else {
+            self.since & (PLAIN | RETAINED) == 0 && !self.is_mark()
+        }
+    }
+
     const fn is_ranked(&self) -> bool {
         self.since & RANKED != 0
     }
 
     /// Returns [`Self::since`] with its epoch but without flags. It orders expiries like the writes they belong to.
     const fn rank(&self) -> u64 {
-        self.since & !(RETAINED | RANKED)
+        if self.is_ranked() {
+            self.since & !(RETAINED | RANKED)
+        } else {
+            self.start()
+        }
     }
 
     /// Returns true if this expiry is ranked and cancels `other`, a longer expiry that was set for an
@@ -249,6 +275,7 @@ impl Expiries {
             }
             _ => self
                 .effective()
+                .map(|expiry| expiry.until)
                 .filter(|until| *until > time)
                 .min()
                 .unwrap_or(NEVER),
@@ -267,6 +294,7 @@ impl Expiries {
             return one.until;
         }
         self.effective()
+            .map(|expiry| expiry.until)
             .filter(|until| *until <= time)
             .max()
             .unwrap_or(0)
@@ -283,22 +311,18 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the ends of the effective expiries: the finite ones that are neither overruled, nor extended
-    /// before they passed.
-    fn effective(&self) -> impl Iterator<Item = u64> {
-        let is_extended = |one: &Expiry| {
-            self.0
-                .iter()
-                .any(|other| other.extends(one) && !self.is_overruled(other))
-        };
-
+    /// Returns the effective expiries: the finite ones that are neither overruled, nor extended before they passed.
+    pub(crate) fn effective(&self) -> impl Iterator<Item = &Expiry> {
         // A mark only repeats an expiry, which another site may have replaced.
-        let finite = self
-            .in_force()
-            .filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        finite
-            .filter(move |expiry| !is_extended(expiry))
-            .map(|expiry| expiry.until)
+        self.in_force()
+            .filter(|expiry| !expiry.is_mark() && expiry.until != NEVER && !self.extends(expiry))
+    }
+
+    /// Returns true if one of these expiries has extended another before that passed.
+    pub(crate) fn extends(&self, expiry: &Expiry) -> bool {
+        self.0
+            .iter()
+            .any(|other| other.extends(expiry) && !self.is_overruled(other))
     }
 
     /// Returns all expiries and marks except the overruled ones. Changes never keep an overruled expiry, because

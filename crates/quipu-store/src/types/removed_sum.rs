@@ -24,6 +24,20 @@ impl<'a> Place<'a> {
     pub(crate) fn of(field: Option<&'a Bytes>) -> Self {
         field.map_or(Self::String, Self::Field)
     }
+
+    /// Returns the place of the counter that a change may increment.
+    pub(crate) fn incremented_by(change: &Change<'a>) -> Option<Self> {
+        match change {
+            Change::Increment { at, .. } => Some(Self::of(at.field)),
+            Change::Part {
+                change: AnyChange::SortedSet(ScoreChange::Increment { member, .. }),
+                ..
+            } => Some(Self::Score(member)),
+            // An increment with an ID is a change of the part with the IDs.
+            Change::Part { .. } if change.part().is_none() => Some(Self::String),
+            _ => None,
+        }
+    }
 }
 
 /// The removed prefix of one incarnation's sum.

@@ -70,6 +70,15 @@ impl Cluster {
         self.record(at, EVENTS.to_owned(), Change::Value(number), seen);
     }
 
+    /// Records that a client has the result of an event that a fixed home has decided. That promises as much as a reply
+    /// of the home itself. If the home has crashed since, its disk may never have had the event.
+    pub(crate) fn promise_decision(&mut self, number: usize) {
+        for at in self.running() {
+            let is_event = |op: &Operation| op.key == EVENTS && op.value() == Some(number);
+            self.promise(self.machines[at].incarnation(), is_event);
+        }
+    }
+
     /// Ends a batch of commands at a site, and replies to its client. Some clients then wait for a barrier.
     pub(crate) fn acknowledge_operations(&mut self, at: usize) {
         let incarnation = self.machines[at].incarnation();

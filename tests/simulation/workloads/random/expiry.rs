@@ -249,15 +249,7 @@ impl Cluster {
                 .operations
                 .iter()
                 .filter(|op| op.key == name && op.value().is_some());
-            // A counter has one sum for each incarnation: an increment in flight can extend the earlier ones.
-            let is_continued = |op: &Operation| {
-                let later =
-                    |by: &Operation| by.incarnation == op.incarnation && by.value() > op.value();
-                key >= 2 && all_values.clone().any(|by| later(by) && !is_everywhere(by))
-            };
-            let known = all_values
-                .clone()
-                .filter(|op| is_everywhere(op) && !is_continued(op));
+            let known = all_values.filter(|op| is_everywhere(op));
             let known: BTreeSet<usize> = known.filter_map(Operation::value).collect();
 
             let shown: BTreeSet<usize> = all

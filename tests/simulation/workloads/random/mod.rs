@@ -535,6 +535,7 @@ impl Cluster {
                 } else {
                     self.record_orphaned_expiries(site, &version);
                 }
+                self.record_decisions(site, frame, &version);
                 let is_later =
                     |other: &Frame| other.incarnation == incarnation && other.last > frame.last;
                 self.history

@@ -1,7 +1,6 @@
 //! Merging two snapshots must give what the frames give.
 
 use super::*;
-use crate::causal::RETURN_WINDOW_MS;
 
 #[test]
 #[ignore = "slow: many seeds"]
@@ -195,4 +194,40 @@ fn a_tombstone_stays_while_its_forgotten_author_may_return() {
         paris.free_tombstones(&[], &version, |_| None);
         assert_eq!(paris.tombstone_bytes() > 0, is_kept);
     }
+}
+
+#[test]
+fn a_tombstone_stays_until_all_members_refuse_its_author() {
+    let [mut paris, tokyo] = with_deleted_counters(1);
+    let (tokyo, others) = (tokyo.id().node, ["oslo".into()]);
+
+    // The window begins with the removal of the site, however long that has been idle.
+    paris.set_time(paris.now() + 2 * RETURN_WINDOW_MS);
+    paris.set_standing(tokyo, Some(Standing::Forgotten(paris.now())));
+    let (before, end) = (paris.version(), paris.now() + RETURN_WINDOW_MS);
+    paris.set_time(end);
+
+    for (time, is_refused) in [(end - 1, false), (end, true), (end, true)] {
+        paris.expel_former_members(&others, &before, time);
+        paris.free_tombstones(&others, &before, |_| None);
+        assert_eq!(paris.is_refused(tokyo), is_refused);
+        assert!(paris.tombstone_bytes() > 0);
+    }
+
+    paris.expel_former_members(&others, &paris.version(), end);
+    paris.free_tombstones(&others, &before, |_| None);
+    assert_eq!(paris.tombstone_bytes(), 0);
+}
+
+#[test]
+fn a_merge_keeps_a_key_that_spans_several_chunks_whole() {
+    let [mut paris, mut tokyo] = pair();
+    let value = "v".repeat(snapshot::CHUNK_BYTES / 4);
+    for field in 0..10 {
+        say(&mut tokyo, &format!("HSET h {field} {value}"));
+    }
+    pass(&mut tokyo, &mut paris);
+
+    paris.merge_replaced(&mut tokyo).unwrap();
+    assert_eq!(say(&mut paris, "HLEN h"), Reply::Integer(10));
 }

@@ -296,7 +296,7 @@ fn the_share_of_a_forgotten_site_is_not_folded_while_it_may_return() {
     cluster.upgrade();
 
     let store = &mut cluster.sites[0];
-    for (age, is_unfolded) in [(0, true), (crate::causal::RETURN_WINDOW_MS, false)] {
+    for (age, is_unfolded) in [(0, true), (crate::RETURN_WINDOW_MS, false)] {
         store.set_time(START + age);
         (0..2).for_each(|_| store.fold_hlls(&[], &store.version()));
         assert_eq!(store.keys.has_unfolded_hlls(), is_unfolded);

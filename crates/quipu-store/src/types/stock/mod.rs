@@ -337,10 +337,12 @@ fn generation_start(marker: &str) -> Option<u64> {
 
 /// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
-    let is_share = |field: &[u8]| {
-        std::str::from_utf8(field).is_ok_and(|field| parse_share(field, 0).is_some())
-    };
     fields.counters().any(|(field, _)| is_share(&field))
+}
+
+/// Returns true if a field has the name of a stock's share.
+pub(crate) fn is_share(field: &[u8]) -> bool {
+    std::str::from_utf8(field).is_ok_and(|field| parse_share(field, 0).is_some())
 }
 
 /// Returns true if another site than `site` has a share from before format 6, with a sum whose last increment

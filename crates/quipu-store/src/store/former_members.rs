@@ -1,0 +1,167 @@
+//! The sites that are no longer members, and whether they may return.
+//!
+//! A forgotten site can hold changes that are concurrent with all later ones. Tombstones, the IDs of increments and
+//! unfolded sums must stay for as long as those changes can arrive. The reserved key therefore has a [`Standing`] for each
+//! former member:
+//!
+//! ```text
+//! member ──▶ Leaving ──▶ Left                     a move or a drain
+//! member ──▶ Forgotten ──▶ Refused ──▶ Expelled   `quipu forget`, and 30 days
+//! ```
+//!
+//! A site that was forgotten before format 9 has no standing, and neither has a Raft group that was ended by force.
+//! Their 30 days begin with their latest change.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use serde::{Deserialize, Serialize};
+
+use super::Store;
+use crate::causal::{Dot, Incarnation, Version};
+use crate::database::RESERVED;
+use crate::format::STANDINGS;
+use crate::types::Fields;
+use crate::types::raft_group::ELECTED;
+
+/// The time for which a forgotten site can return with its data, in milliseconds.
+pub const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// The beginning of the reserved field with a standing. The site's name follows.
+const FIELD: &[u8] = b"\0standing:";
+
+/// The state of a site on its way out of the cluster. A variant is stored by its index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// The site is still a member, but has handed everything over.
+    Leaving,
+    /// The site has no changes that the cluster lacks, and makes no more.
+    Left,
+    /// The site was removed at this time, and may return.
+    Forgotten(u64),
+    /// The site may not return, but some member may not know that yet.
+    Refused,
+    /// All members refuse the site.
+    Expelled,
+}
+
+impl Store {
+    /// Returns the standing of a site. An ordinary member has none.
+    pub fn standing(&self, site: NodeName) -> Option<Standing> {
+        postcard::from_bytes(&self.reserved_field(&field_of(site))?).ok()
+    }
+
+    /// Sets or removes the standing of a site. Does nothing before format 9.
+    pub fn set_standing(&mut self, site: NodeName, standing: Option<Standing>) {
+        if self.format < STANDINGS || self.standing(site) == standing {
+            return;
+        }
+
+        let Some(standing) = standing else {
+            return self.remove_reserved(&field_of(site));
+        };
+        let value = postcard::to_extend(&standing, Vec::new()).expect("a vector has room");
+        self.write_reserved(&field_of(site), &value);
+    }
+
+    /// Returns true if the time in which a site could return with its data is over.
+    pub fn is_refused(&self, site: NodeName) -> bool {
+        matches!(
+            self.standing(site),
+            Some(Standing::Refused | Standing::Expelled)
+        )
+    }
+
+    /// Takes the next step in the expulsion of each site whose time is over. `others` are the other members. Their clocks
+    /// have reached `time`, they have reported `known_by_all`, and this store has every change that they had then.
+    pub fn expel_former_members(&mut self, others: &[NodeName], known_by_all: &Version, time: u64) {
+        for (site, latest) in self.former_members(others) {
+            if site.as_str() == ELECTED || self.history.known(latest) == 0 {
+                continue;
+            }
+
+            let since = match self.standing(site) {
+                Some(Standing::Refused) if self.is_standing_in(site, known_by_all) => {
+                    self.set_standing(site, Some(Standing::Expelled));
+                    continue;
+                }
+                Some(Standing::Left | Standing::Refused | Standing::Expelled) => continue,
+                Some(Standing::Forgotten(since)) => since.max(self.history.clock(latest)),
+                Some(Standing::Leaving) | None => self.history.clock(latest),
+            };
+            if time.saturating_sub(since) >= RETURN_WINDOW_MS {
+                self.set_standing(site, Some(Standing::Refused));
+            }
+        }
+    }
+
+    /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
+    pub fn former_members_may_return(&self, others: &[NodeName]) -> bool {
+        !self.returning_sites(others).is_empty()
+    }
+
+    /// Returns the part of a version that every forgotten site which may return is known to have.
+    pub fn seen_by_former_members(&self, others: &[NodeName], version: &Version) -> Version {
+        let sites = self.returning_sites(others).into_values();
+        sites.fold(version.clone(), |common, latest| {
+            common.intersection(&self.history.version_seen_by(latest))
+        })
+    }
+
+    /// Returns the time of the latest change of another site, or 0.
+    pub fn latest_remote_write(&self) -> u64 {
+        let others = (0..)
+            .zip(self.history.ids())
+            .filter(|(_, id)| id.node != self.id().node);
+        others
+            .map(|(at, _)| self.history.clock(at))
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// Returns the former members that may return, each with its latest incarnation.
+    pub(super) fn returning_sites(&self, others: &[NodeName]) -> BTreeMap<NodeName, Incarnation> {
+        let mut sites = self.former_members(others);
+        sites.retain(|site, latest| match self.standing(*site) {
+            Some(Standing::Left | Standing::Expelled) => false,
+            Some(Standing::Forgotten(_) | Standing::Refused) => true,
+            Some(Standing::Leaving) | None => {
+                self.now.saturating_sub(self.history.clock(*latest)) < RETURN_WINDOW_MS
+            }
+        });
+        sites
+    }
+
+    /// Returns the authors that are not members, each with its latest incarnation.
+    fn former_members(&self, others: &[NodeName]) -> BTreeMap<NodeName, Incarnation> {
+        let awaited = self
+            .homes
+            .awaited_raft_group(self.now)
+            .map(|group| group.node);
+        let group = awaited.or(self.homes.ended_raft_group(self.now));
+        let me = self.id().node;
+        let recency = |at| (self.history.known(at) > 0, self.history.clock(at));
+
+        let mut sites = BTreeMap::new();
+        for (at, id) in (0..).zip(self.history.ids()) {
+            if id.node != me && Some(id.node) != group && !others.contains(&id.node) {
+                let latest = sites.entry(id.node).or_insert(at);
+                *latest = std::cmp::max_by_key(*latest, at, |at| recency(*at));
+            }
+        }
+        sites
+    }
+
+    /// Returns true if a version has the changes that wrote the standing of a site.
+    fn is_standing_in(&self, site: NodeName, version: &Version) -> bool {
+        let is_missing = |dot: Dot| dot.number() > version.of(self.history.id(dot.incarnation()));
+        let fields = self.part::<Fields>(RESERVED).ok().flatten();
+        fields
+            .and_then(|fields| fields.scalar(&field_of(site)))
+            .is_some_and(|field| !field.has(&is_missing))
+    }
+}
+
+fn field_of(site: NodeName) -> Vec<u8> {
+    [FIELD, site.as_str().as_bytes()].concat()
+}

@@ -1,0 +1,288 @@
+//! The counts of a site that returns after a long absence, too late, or never. The absent site is always the last one.
+
+use quipu_site::Role::Voter;
+use quipu_site::{Rejection, Site};
+use quipu_store::{RETURN_WINDOW_MS, Standing, TOMBSTONES};
+
+use crate::cluster::Cluster;
+use crate::faults::Fault;
+use crate::profile::{NEVER, Profile};
+use crate::run::ensure;
+use crate::scenarios::{SCRIPTED, check_members, expect, overwrite};
+use crate::search::search;
+use crate::workloads::{Workload, text};
+
+const ABSENT: usize = 2;
+const NAME: &str = "s2";
+
+const HOUR: u64 = 3_600_000;
+
+const LINKS: Profile = Profile {
+    tick: 200,
+    faults: &[Fault::Schism],
+    ..SCRIPTED
+};
+
+const SHARED_LOG: Profile = Profile {
+    uses_shared_log: true,
+    ..LINKS
+};
+
+const SMALL_DISK: Option<usize> = Some(1600 << 10);
+
+/// Clusters in which the absent site would catch up from frames, and from a snapshot.
+const CLUSTERS: [Profile; 6] = [
+    LINKS,
+    SHARED_LOG,
+    Profile {
+        snapshots: &[NEVER],
+        ..LINKS
+    },
+    Profile {
+        snapshots: &[NEVER],
+        ..SHARED_LOG
+    },
+    Profile {
+        disk: SMALL_DISK,
+        ..SHARED_LOG
+    },
+    Profile {
+        elects: true,
+        workload: Workload::Counts,
+        ..LINKS
+    },
+];
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_site_that_was_forgotten_too_long_ago_is_refused_and_keeps_its_data() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        forget(cluster)?;
+        cluster.skipped += RETURN_WINDOW_MS;
+        await_standing(cluster, Standing::Expelled)?;
+        overwrite(cluster, 0)?;
+
+        cluster.heal();
+        for _ in 0..2 {
+            cluster.run(10_000)?;
+            assert_eq!(read(cluster, 0, "GET n"), None);
+            assert_eq!(read(cluster, ABSENT, "GET own").as_deref(), Some("1"));
+            assert_eq!(cluster.site(0).members().len(), 2);
+
+            let hello = cluster.site(ABSENT).hello(0, Vec::new());
+            let reason = cluster.site(1).link(&hello).unwrap_err();
+            assert!(reason.is_for_both && reason.text.contains("30 days"));
+            cluster.crash(ABSENT, false, Some(1));
+        }
+
+        cluster.machines[ABSENT].disk = cluster.empty_disk();
+        cluster.await_links()?;
+        cluster.call_and_commit(ABSENT, "INCRBY n 5");
+        expect(cluster, &[("GET n", "5")])?;
+        check_members(cluster, 3)
+    };
+    search(
+        12,
+        &CLUSTERS.map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_renamed_copy_of_a_refused_site_is_refused_too() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        forget(cluster)?;
+        let new = cluster.add_machine(Voter);
+        cluster.machines[new].disk = cluster.machines[ABSENT].disk.copy();
+        cluster.skipped += RETURN_WINDOW_MS;
+        await_standing(cluster, Standing::Expelled)?;
+
+        cluster.start(new);
+        cluster.heal();
+        cluster.run(10_000)?;
+        assert_eq!(read(cluster, 0, "GET own"), None);
+
+        for at in [ABSENT, new] {
+            cluster.crash(at, false, None);
+            cluster.machines[at].disk = cluster.empty_disk();
+        }
+        Ok(())
+    };
+    search(4, &[Profile { scenario, ..LINKS }]);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn the_thirty_days_begin_when_a_site_is_forgotten() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        cluster.skipped += 2 * RETURN_WINDOW_MS;
+        cluster.run(5000)?;
+        forget(cluster)?;
+        cluster.skipped += RETURN_WINDOW_MS - HOUR;
+        cluster.run(15_000)?;
+
+        if !cluster.profile.uses_shared_log && !cluster.profile.elects {
+            // Both sides then drop their frames, so only the tombstones are left.
+            for other in ["s0", "s1"] {
+                assert_eq!(cluster.site(ABSENT).forget(other), Ok(true));
+            }
+            overwrite(cluster, ABSENT)?;
+        }
+        overwrite(cluster, 0)?;
+        cluster.heal();
+        expect(cluster, &[("GET n", "1")])
+    };
+    search(
+        12,
+        &CLUSTERS.map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+fn no_metadata_waits_for_a_site_that_has_left_in_order() {
+    let scenario = |cluster: &mut Cluster| {
+        count(cluster)?;
+        cluster.inject(Fault::Depart, ABSENT);
+        await_standing(cluster, Standing::Left)?;
+
+        cluster.call_and_commit(0, "DEL n");
+        assert!(cluster.site(0).inspect().tombstone_bytes() > 0);
+        await_standing(cluster, Standing::Left)
+    };
+    search(
+        2,
+        &[LINKS, SHARED_LOG].map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_minority_that_cannot_merge_exactly_refuses_writes_and_loses_none() {
+    let profile = Profile {
+        disk: SMALL_DISK,
+        min_wal_limit: 0,
+        scenario: |cluster| {
+            diverge(cluster)?;
+            let acknowledged = read(cluster, ABSENT, "GET filled").expect("the disk is full");
+            overwrite(cluster, 0)?;
+            cluster.run(40_000)?;
+            assert_eq!(
+                cluster.site(ABSENT).rejection(true),
+                Some(Rejection::DiskFull)
+            );
+            assert_eq!(cluster.site(ABSENT).rejection(false), None);
+            if cluster.rng.bool() {
+                cluster.crash(ABSENT, false, Some(1));
+            }
+
+            cluster.heal();
+            expect(cluster, &[("GET n", "1"), ("GET filled", &acknowledged)])?;
+            assert!(!cluster.nemesis.has_merged);
+            cluster.run_until_goal(|cluster| {
+                let rejection = cluster.site(ABSENT).rejection(true);
+                ensure(rejection.is_none(), || format!("{rejection:?} lasts"))
+            })
+        },
+        ..SHARED_LOG
+    };
+    let old_format = Profile {
+        uses_shared_log: false,
+        format: TOMBSTONES - 1,
+        ..profile
+    };
+    search(8, &[profile, old_format]);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_late_increment_brings_no_expired_ones_back() {
+    let scenario = |cluster: &mut Cluster| {
+        let (counting, expiring) = cluster.draw(&[(0, ABSENT), (ABSENT, 0)]);
+        cluster.await_links()?;
+        cluster.call_and_commit(counting, "INCRBY n 1000");
+        cluster.converge()?;
+
+        cluster.disconnect(&[ABSENT]);
+        cluster.call_and_commit(expiring, "PEXPIRE n 100");
+        cluster.run(1000)?;
+        cluster.call_and_commit(counting, "INCR n");
+        overwrite(cluster, 0)?;
+        cluster.heal();
+        expect(cluster, &[("GET n", "1")])
+    };
+    search(
+        18,
+        &CLUSTERS.map(|profile| Profile {
+            scenario,
+            min_wal_limit: 0,
+            ..profile
+        }),
+    );
+}
+
+fn count(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.await_links()?;
+    cluster.call_and_commit(ABSENT, "INCRBY n 1000");
+    cluster.converge()
+}
+
+/// Cuts a site off, and takes its 1,000 counts elsewhere while it adds one more. It then fills its disk, if that is small.
+fn diverge(cluster: &mut Cluster) -> Result<(), String> {
+    count(cluster)?;
+    cluster.disconnect(&[ABSENT]);
+    cluster.call_and_commit(0, "DEL n");
+    cluster.call_and_commit(ABSENT, "INCR n");
+    cluster.call_and_commit(ABSENT, "INCR own");
+
+    if cluster.profile.disk.is_some() {
+        let padding = format!("SET padding {}", "v".repeat(10_000));
+        cluster.run_until_goal(|cluster| {
+            if cluster.site(ABSENT).rejection(true).is_some() {
+                return Ok(());
+            }
+            cluster.call_and_commit(ABSENT, &padding);
+            cluster.call_and_commit(ABSENT, "INCR filled");
+            Err("the site drops the only copy of its writes".to_owned())
+        })?;
+    }
+    cluster.run(3000)
+}
+
+fn forget(cluster: &mut Cluster) -> Result<(), String> {
+    assert_eq!(cluster.site(0).forget(NAME), Ok(true));
+    cluster.run(1000)
+}
+
+/// Waits until the other sites know the standing of the absent one, and keep nothing for its return.
+fn await_standing(cluster: &mut Cluster, standing: Standing) -> Result<(), String> {
+    let state = |site: &Site| {
+        let store = site.inspect();
+        let waits = store.former_members_may_return(&["s0".into(), "s1".into()]);
+        (store.standing(NAME.into()), waits, store.tombstone_bytes())
+    };
+    cluster.run_until_goal(|cluster| {
+        (0..ABSENT).try_for_each(|at| {
+            let state = state(cluster.site(at));
+            ensure(state == (Some(standing), false, 0), || {
+                format!("s{at} stays at {state:?}")
+            })
+        })
+    })
+}
+
+fn read(cluster: &mut Cluster, at: usize, line: &str) -> Option<String> {
+    assert!(cluster.is_serving(at), "s{at} does not serve");
+    text(cluster.call(at, line))
+}
