@@ -71,7 +71,7 @@ Tasks:
   test quick      The part of `cargo test` for the packages that changed since the last commit, and their dependents
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
-  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (about 50 minutes); `bench server --help`
+  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (over an hour); `bench server --help`
                   lists its parts and options
   bench pauses [PART]
                   Measure how long a client waits beside long commands of others, and the same with Redis (about 5 minutes);

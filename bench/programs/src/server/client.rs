@@ -60,6 +60,11 @@ impl Client {
     }
 }
 
+/// Splits a command at its spaces.
+pub(super) fn words(line: &str) -> Vec<String> {
+    line.split(' ').map(str::to_owned).collect()
+}
+
 /// Encodes a command in RESP.
 pub(super) fn encode(args: &[&str]) -> String {
     let mut command = format!("*{}\r\n", args.len());

@@ -4,13 +4,14 @@
 //! servers in turn, and results are compared within a round, so that a temporary slowdown of the machine affects both.
 //! Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the
-//!   parts, each with a table of `bench/README.md`.
+//! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`,
+//!   `counting.rs`, `views.rs`: the parts, each with a table of `bench/README.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
 mod client;
 mod closed_loop;
+mod counting;
 mod election;
 mod home;
 mod large;
@@ -22,6 +23,7 @@ mod scale;
 mod servers;
 mod shapes;
 mod valkey;
+mod views;
 
 use std::path::{Path, PathBuf};
 
@@ -38,10 +40,12 @@ Measure `quipu serve` beside Redis and Valkey, and print the tables of bench/REA
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, about 50 minutes):
+Parts (default: all, over an hour):
   redis      INCR beside Redis without persistence; the bytes between sites
   valkey     21 workloads beside Valkey, both with a replica and a sync each second
   memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
+  counting   Memory of leaderboards, HyperLogLogs and windows with three writers; CPU time of PFCOUNT, BITCOUNT and relatives
+  views      CPU time, memory and link bytes of the recipe for views, beside Valkey; needs 6 GB of memory
   scale      Filling, restart and join with one and ten million keys, beside Valkey; needs 4 GB of memory
   latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during snapshots of a million keys
   lua        CPU time of Lua programs that call no command, beside Redis
@@ -53,10 +57,11 @@ Parts (default: all, about 50 minutes):
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey, scale and decisions, 9 for home and plain, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey, counting, scale and decisions, 9 for home and plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --rate N         Requests per second for latency (default: 20000)
+  --views N        Number of views (default: one million, and then ten million)
   --megabytes N    Size of the large value (default: 512)
   --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
 
@@ -72,10 +77,12 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 10] = [
+const PARTS: [(&str, Part); 12] = [
     ("redis", redis::measure),
     ("valkey", valkey::measure),
     ("memory", memory::measure),
+    ("counting", counting::measure),
+    ("views", views::measure),
     ("scale", scale::measure),
     ("latency", latency::measure),
     ("lua", lua::measure),
@@ -95,6 +102,7 @@ pub(crate) struct Options {
     rounds: Option<usize>,
     only: Vec<String>,
     rate: Option<usize>,
+    views: Option<u32>,
     megabytes: Option<usize>,
     is_quick: bool,
 }
@@ -116,6 +124,7 @@ impl Options {
             match arg {
                 "--rounds" => options.rounds = Some(count(1000)?),
                 "--rate" => options.rate = Some(count(1_000_000)?),
+                "--views" => options.views = Some(count(100_000_000)?.try_into()?),
                 "--megabytes" => options.megabytes = Some(count(512)?),
                 "--program" => options.program = Some(canonical_path(value()?)?),
                 "--valkey" => options.valkey = Some(canonical_path(value()?)?),
@@ -141,9 +150,11 @@ impl Options {
             needs.push("release-build");
         }
         if self.valkey.is_none()
-            && ["valkey", "memory", "scale", "latency", "large"]
-                .iter()
-                .any(|part| self.has_part(part))
+            && [
+                "valkey", "memory", "counting", "views", "scale", "latency", "large",
+            ]
+            .iter()
+            .any(|part| self.has_part(part))
         {
             needs.push("valkey");
         }

@@ -207,11 +207,17 @@ impl Server {
 
     /// Writes the key `replicated`, and waits until a replica has that write and all previous ones.
     pub(super) fn wait_for_replica(&self) -> Result<()> {
+        self.wait_for_replicas(1)
+    }
+
+    /// Like [`Self::wait_for_replica`], for a server with this many replicas.
+    pub(super) fn wait_for_replicas(&self, count: usize) -> Result<()> {
+        let count = count.to_string();
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
         client.call(&["SET", "replicated", "1"])?;
         self.wait_until("reaches its replica", || {
-            Ok(client.call(&["WAIT", "1", "10000"])? == [b"1"])
+            Ok(client.call(&["WAIT", &count, "10000"])? == [count.as_bytes()])
         })
     }
 
@@ -247,6 +253,22 @@ pub(super) fn start_quipu_pair(
         &["--fsync", fsync, "--peer", &peer],
     )?;
     Ok([one, other])
+}
+
+/// Starts three linked sites that share two cores, and sync their logs every second.
+pub(super) fn start_quipu_trio(options: &Options, directory: &Path) -> Result<[Server; 3]> {
+    let start = |site, peer: &[&str]| {
+        let args = [&["--fsync", "everysec"], peer].concat();
+        start_quipu(&options.program(), directory, site, "0,1", &args)
+    };
+    let paris = start("paris", &[])?;
+    let peer = ["--peer", &format!("127.0.0.1:{}", paris.port)];
+
+    let sites = [paris, start("tokyo", &peer)?, start("oslo", &peer)?];
+    sites
+        .iter()
+        .try_for_each(|site| site.wait_for_replicas(2))?;
+    Ok(sites)
 }
 
 /// Starts `quipu serve`, pinned to `cores`, with its data in `directory/SITE`.
@@ -341,6 +363,21 @@ pub(super) fn start_valkey_pair(
             .contains("master_link_status:up"))
     })?;
     Ok([valkey, replica])
+}
+
+/// Starts Valkey and two replicas that share two cores, and sync their logs every second.
+pub(super) fn start_valkey_trio(options: &Options, directory: &Path) -> Result<[Server; 3]> {
+    let start = |name, role: &[&str]| start_valkey(options, directory, name, "0,1", role);
+    let primary = start("valkey", &["--repl-diskless-sync-delay", "0"])?;
+    let role = ["--replicaof", &format!("127.0.0.1 {}", primary.port)];
+
+    let servers = [
+        primary,
+        start("replica-1", &role)?,
+        start("replica-2", &role)?,
+    ];
+    servers[0].wait_for_replicas(2)?;
+    Ok(servers)
 }
 
 /// Creates a server's data directory, and returns its path as an argument.
