@@ -2,9 +2,12 @@
 //! and constant expiry, without an operator. The costs at the end are compared with those of a new cluster: first almost
 //! without data, which shows what each start leaves behind, and then with the same keys in both.
 //!
-//! A second cluster does the same with a shared log and a memory limit, and must evict nothing.
+//! A second cluster does the same with a shared log and a memory limit, and must evict nothing. In a third, all sites
+//! write to a key of [every type](types), and the memory of each key is limited.
 //!
-//! `QUIPU_RESTARTS` sets the number of restarts. `cargo xtask test ageing` runs 10,000.
+//! `QUIPU_RESTARTS` sets the number of restarts of the first two. `cargo xtask test ageing` runs 10,000.
+
+mod types;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,7 +15,7 @@ use std::rc::Rc;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{file_name, open};
 use quipu_site::{Disk as _, Durability};
-use quipu_store::{EvictionOrder, Policy};
+use quipu_store::{EvictionOrder, Policy, Reply};
 
 use crate::cluster::Cluster;
 use crate::cluster::disk::Disk;
@@ -81,6 +84,9 @@ struct Increment {
     is_acknowledged: Rc<Cell<bool>>,
 }
 
+/// The writes of the clients of all sites before a fault.
+type Writes = fn(&mut Cluster, &mut Vec<Increment>);
+
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_cluster_lives_without_an_operator() {
@@ -98,6 +104,24 @@ fn a_cluster_lives_with_a_shared_log_and_a_memory_limit() {
         }),
         ..AGEING
     });
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn no_type_grows_with_age() {
+    let seed = setting("QUIPU_SEED").unwrap_or(1);
+    let profile = Profile {
+        disk: Some(2_500_000),
+        ..AGEING
+    };
+    let result = Cluster::new(&profile, seed, false).play(|cluster| {
+        let mut increments = Vec::new();
+        (0..RESTARTS / PERIOD).try_for_each(|_| {
+            live_period(cluster, &mut increments, work_on_all_types)?;
+            check_types(cluster, &mut increments)
+        })
+    });
+    assert_eq!(result, Ok(()), "seed {seed}");
 }
 
 fn age(profile: &Profile) {
@@ -123,7 +147,7 @@ fn age(profile: &Profile) {
         let mut increments = Vec::new();
         let first = measure(cluster, &mut increments)?;
         for period in 1..=restarts / PERIOD {
-            live_period(cluster, &mut increments)?;
+            live_period(cluster, &mut increments, work)?;
             println!("{} of {restarts} restarts", period * PERIOD);
         }
 
@@ -142,9 +166,13 @@ fn age(profile: &Profile) {
     assert_eq!(result, Ok(()), "QUIPU_SEED={seed} shows the events");
 }
 
-fn live_period(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+fn live_period(
+    cluster: &mut Cluster,
+    increments: &mut Vec<Increment>,
+    work: Writes,
+) -> Result<(), String> {
     for _ in OUTAGE..PERIOD {
-        restart(cluster, increments)?;
+        restart(cluster, increments, work)?;
     }
 
     // The absent site has a write that no other site knows. The others write more than their disks can hold.
@@ -158,7 +186,7 @@ fn live_period(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result
     let page = format!("SET page {} EX 60", "p".repeat(size / 50));
     for _ in 0..OUTAGE {
         cluster.skipped += DAY;
-        restart(cluster, increments)?;
+        restart(cluster, increments, work)?;
         for _ in 0..3 {
             cluster.await_links()?;
             cluster.call_and_commit((absent + 1) % 3, &page);
@@ -174,7 +202,11 @@ fn live_period(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result
 }
 
 /// Kills a site or cuts its power while clients write, and waits until all running sites accept writes again.
-fn restart(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+fn restart(
+    cluster: &mut Cluster,
+    increments: &mut Vec<Increment>,
+    work: Writes,
+) -> Result<(), String> {
     work(cluster, increments);
     let delay = cluster.rng.u64(..20);
     cluster.run(delay)?;
@@ -211,6 +243,44 @@ fn work(cluster: &mut Cluster, increments: &mut Vec<Increment>) {
             is_acknowledged,
         });
     }
+}
+
+/// Like [`work`], and each site also writes to the keys of all types.
+fn work_on_all_types(cluster: &mut Cluster, increments: &mut Vec<Increment>) {
+    for (number, at) in (increments.len()..).zip(cluster.serving()) {
+        cluster.set_time(at);
+        for line in types::writes(number) {
+            match line.as_str() {
+                "MULTI" => cluster.site(at).begin_count(),
+                "EXEC" => cluster.site(at).end_count(),
+                // The commands bypass the home, so a site can refuse one. `check_types` finds a key that is never written.
+                line => _ = cluster.call(at, line),
+            }
+        }
+    }
+    work(cluster, increments);
+}
+
+/// Checks that there is a key of every type, and that none has grown.
+fn check_types(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+    // A site folds its sums when it next writes to them.
+    cluster.run(2000)?;
+    work_on_all_types(cluster, increments);
+    cluster.converge()?;
+
+    let store = cluster.site(0).inspect();
+    let (unused, starts) = (store.keys.unused_types(), store.starts());
+    ensure(unused.is_empty(), || {
+        format!("add a key of each of the types {unused:?} to ageing/types.rs")
+    })?;
+    cluster.run_until_goal(|cluster| {
+        let sizes = types::check_memory(starts, |line| match cluster.call(0, line) {
+            Reply::Integer(bytes) => bytes.try_into().ok(),
+            _ => None,
+        })?;
+        println!("{sizes}");
+        Ok(())
+    })
 }
 
 /// Starts all sites, and checks that they elect a leader, decide, free all expired keys and count exactly.

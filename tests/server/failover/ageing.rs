@@ -1,9 +1,12 @@
 //! Real processes live through many kills, replaced disks and constant expiry. `QUIPU_RESTARTS` sets the number of
 //! restarts. The simulator has the long version of this test.
 
+#[path = "../../simulation/ageing/types.rs"]
+mod types;
+
 use std::time::Duration;
 
-use quipu_testkit::{Proxy, Site};
+use quipu_testkit::{Proxy, Site, wait_for};
 
 use super::{NAMES, Voters, retry_while_loading};
 
@@ -58,6 +61,36 @@ fn an_old_cluster_costs_what_a_new_one_does() {
         // On a busy machine, more heartbeats fall into a measurement. The simulator checks the exact bound.
         assert!(last < 2 * first, "{name} has grown from {first} to {last}");
     }
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn no_type_grows_with_restarts() {
+    let mut voters = Voters::start();
+    let restarts = 3 * NAMES.len();
+    for round in 0..restarts {
+        let index = round % NAMES.len();
+        voters.sites[index].kill();
+        voters.restart(index);
+        voters.until_healthy();
+
+        let viewers: Vec<_> = (0..1500).map(|user| format!("{round}-{user}")).collect();
+        let mut client = voters.sites[index].client();
+        retry_while_loading(
+            &mut client,
+            &format!("PFADD aged:viewers {}", viewers.join(" ")),
+        );
+        client.pipeline(&types::writes(round).collect::<Vec<_>>());
+        client.until("WAIT 2 1000", |reply| reply == ":2");
+    }
+
+    let mut client = voters.sites[0].client();
+    let mut number = |line: &str| client.call(line).strip_prefix(':')?.parse::<usize>().ok();
+    wait_for("compact keys", || {
+        let sizes = types::check_memory(restarts, &mut number);
+        println!("{sizes:?}");
+        sizes.ok()
+    });
 }
 
 fn replace_disk(voters: &mut Voters, index: usize) {

@@ -37,7 +37,7 @@ use crate::collections::{Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, Time
 use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
-use crate::types::{AnyChange, Change, Fields, Generations};
+use crate::types::{AnyChange, Change, Fields, Generations, Kind};
 pub(crate) use content::{Content, View};
 pub(crate) use contested::ContestedId;
 pub(crate) use edited::EditConflict;
@@ -775,6 +775,18 @@ impl Keyspace {
     /// Returns the number of keys in memory. It includes expired keys, and keys of which only metadata is left.
     pub fn stored_len(&self) -> usize {
         self.table.len()
+    }
+
+    /// Returns the data types of which no key has any content, for tests that must cover every type. Reads all keys.
+    pub fn unused_types(&self) -> Vec<String> {
+        let mut unused = Kind::ALL.to_vec();
+        for (_, content) in self.iter().filter(|(name, _)| *name != RESERVED) {
+            let object = content.to_object();
+            unused.retain(|kind| {
+                object.kind() != Some(*kind) && object.all_parts().all(|part| part.kind() != *kind)
+            });
+        }
+        unused.iter().map(|kind| format!("{kind:?}")).collect()
     }
 
     /// Returns the number of keys in memory whose cells pass a test.

@@ -177,6 +177,8 @@ macro_rules! types {
         }
 
         impl Kind {
+            pub(crate) const ALL: &[Self] = &[Self::String, $($(#[$only])* Self::$kind,)*];
+
             /// Returns the name that `TYPE` replies with.
             pub(crate) const fn name(self) -> &'static str {
                 ["string", $($(#[$only])* $name,)*][self as usize]
