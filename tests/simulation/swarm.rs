@@ -39,6 +39,15 @@ fn every_increment_counts_once() {
     search_with(SEEDS, profile, play);
 }
 
+#[test]
+#[ignore = "slow: many seeds"]
+fn every_retried_transaction_counts_once() {
+    search_with(SEEDS / 4, profile, |cluster, seed| {
+        cluster.retries.is_on = true;
+        play(cluster, seed)
+    });
+}
+
 /// In these runs, steady writes hide a peer's gap, or a received snapshot does not fit on the disk.
 #[test]
 #[ignore = "slow: long simulation"]

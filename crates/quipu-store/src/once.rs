@@ -123,3 +123,6 @@ fn fingerprint(calls: &[Vec<impl AsRef<[u8]>>]) -> IdHash {
     }
     id_hash(&hasher)
 }
+
+#[cfg(test)]
+mod tests;

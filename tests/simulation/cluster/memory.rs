@@ -117,6 +117,7 @@ impl Cluster {
         self.trace(|| format!("s{at} evicts {}", key.escape_ascii()));
         self.count_event("evicted keys");
         self.counts.record_eviction(key);
+        self.excuse_events(at, Some(key));
 
         // As in Redis, an evicted lock is free. Any other holder must keep it.
         if key == b"lock"

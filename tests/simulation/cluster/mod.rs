@@ -34,6 +34,7 @@ use crate::workloads::failover::Clients;
 use crate::workloads::homes::HomeClients;
 use crate::workloads::pipelines::Pipelines;
 use crate::workloads::random::History;
+use crate::workloads::retries::Retries;
 use crate::workloads::stock::Escrow;
 use crate::workloads::strong::Logs;
 use consensus::Consensus;
@@ -85,6 +86,7 @@ pub(crate) struct Cluster {
     pub(crate) clients: Clients,
     pub(crate) history: History,
     pub(crate) counts: Counts,
+    pub(crate) retries: Retries,
     pub(crate) home_clients: HomeClients,
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
@@ -159,6 +161,7 @@ impl Cluster {
             clients: Clients::default(),
             history: History::default(),
             counts: Counts::default(),
+            retries: Retries::default(),
             home_clients: HomeClients::default(),
             escrow: Escrow::default(),
             logs: Logs::default(),

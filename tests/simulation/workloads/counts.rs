@@ -460,6 +460,7 @@ impl Cluster {
             let shown = self.read_counter(at, counter, false);
             effects.push((counter.number, Effect::Remove(shown)));
         }
+        self.excuse_events(at, None);
         self.count_locally(at, "FLUSHALL", &effects);
         self.acknowledge_operations(at);
     }

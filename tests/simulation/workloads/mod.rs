@@ -2,6 +2,7 @@
 //! its reply.
 //!
 //! - `counts.rs`: increments and resets, against the law that nothing is lost or counts twice.
+//! - `retries.rs`: further clients of that workload, which resend transactions with an id.
 //! - `random/`: commands of all types, against a model of their merge rules.
 //! - `homes.rs`, `batches.rs`: pops, locks and transactions at a fixed home. `stock.rs`: bounded counters.
 //! - `strong.rs`, `pipelines.rs`: keys in strong mode. `order.rs` checks their histories.
@@ -16,6 +17,7 @@ pub(crate) mod homes;
 mod order;
 pub(crate) mod pipelines;
 pub(crate) mod random;
+pub(crate) mod retries;
 pub(crate) mod stock;
 pub(crate) mod strong;
 
@@ -135,7 +137,10 @@ impl Cluster {
         self.set_time(at);
         self.enforce_memory_limit(at);
         match self.profile.workload {
-            Workload::Counts => self.use_counter(at),
+            Workload::Counts => {
+                self.retry_event(at);
+                self.use_counter(at);
+            }
             Workload::Homes => self.use_home(at),
             Workload::Stocks | Workload::StrongStocks => self.use_stock(at),
             Workload::Strong => self.use_strong(at),
@@ -156,7 +161,7 @@ impl Cluster {
 
         self.converge()?;
         match self.profile.workload {
-            Workload::Counts => self.check_counts(),
+            Workload::Counts => self.check_counts().and_then(|()| self.check_retries()),
             Workload::Homes => self.check_homes(),
             Workload::Stocks | Workload::StrongStocks => self.check_stocks(),
             Workload::Strong => self.check_logs(),

@@ -15,7 +15,7 @@ use crate::collections::Cells;
 use crate::frame::Increment;
 use crate::number::parse_integer;
 use crate::types::counter::ids::{Digest, IdChange};
-use crate::types::counter::retention::{Budget, IdRetention};
+use crate::types::counter::retention::{IdBudget, IdRetention};
 use crate::types::{
     AnyChange, Change, CounterWithIds, Fields, Ids, Scalar, TransactionIds, Typed, Visible,
 };
@@ -89,7 +89,7 @@ impl Keyspace {
 
     /// Settles transactions, and forgets old ids. The work is proportional to the number of ids since the last call.
     pub(crate) fn forget_ids(&mut self, retention: &IdRetention<'_>) {
-        let mut budget = Budget::after(std::mem::take(&mut self.with_ids.new_ids));
+        let mut budget = IdBudget::after(std::mem::take(&mut self.with_ids.new_ids));
         self.settle_transactions(retention, budget);
 
         let index = &mut self.with_ids;
@@ -98,7 +98,7 @@ impl Keyspace {
             index.pass_began = self.now;
         }
         while let Some(cursor) = self.with_ids.pass
-            && budget.spend(Budget::READ)
+            && budget.spend(IdBudget::READ)
         {
             self.with_ids.pass = self.forget_in_next_key(cursor, retention, &mut budget);
         }
@@ -130,8 +130,8 @@ impl Keyspace {
         Some(())
     }
 
-    fn settle_transactions(&mut self, retention: &IdRetention<'_>, mut budget: Budget) {
-        while budget.spend(Budget::CHANGE) {
+    fn settle_transactions(&mut self, retention: &IdRetention<'_>, mut budget: IdBudget) {
+        while budget.spend(IdBudget::CHANGE) {
             let index = &mut self.with_ids;
             let next = index.unsettled.from(index.next_unsettled).next();
             index.next_unsettled = next.map_or(0, |cell| cell + 1);
@@ -151,7 +151,7 @@ impl Keyspace {
         &mut self,
         mut cursor: PassCursor,
         retention: &IdRetention<'_>,
-        budget: &mut Budget,
+        budget: &mut IdBudget,
     ) -> Option<PassCursor> {
         let cell = self.with_ids.cells.from(cursor.key).next()?;
         cursor.key = cell;
@@ -160,14 +160,14 @@ impl Keyspace {
             .content_at(cell)
             .is_some_and(|content| match content.view {
                 View::CounterWithIds(counter) => {
-                    budget.spend(Budget::READ * counter.dots().len());
+                    budget.spend(IdBudget::READ * counter.dots().len());
                     counter.dots().any(|dot| retention.is_over(dot))
                 }
                 _ => content.has_ids(),
             });
         let mut is_done = true;
         if may_have_old {
-            budget.spend(Budget::CHANGE);
+            budget.spend(IdBudget::CHANGE);
             self.change_object(cell, &mut |object| {
                 is_done = object.forget_ids(&mut cursor, retention, budget);
             });
@@ -297,7 +297,7 @@ impl Object {
         &mut self,
         cursor: &mut PassCursor,
         retention: &IdRetention<'_>,
-        budget: &mut Budget,
+        budget: &mut IdBudget,
     ) -> bool {
         // The ids of a stock belong to the increments of its shares.
         let shares = self

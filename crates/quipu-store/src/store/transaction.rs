@@ -21,9 +21,9 @@ pub(crate) enum OnceStage {
     /// The next command is `QUIPU.ONCE`. Only a decision needs the fingerprint of its commands.
     Announced { fingerprint: IdHash },
     /// A count with a new id runs, and has made these increments.
-    Count(NewId, Amounts),
+    Count(RunningId, Amounts),
     /// A decision with a new id runs. Its outcome has no reply yet.
-    Decision(NewId, Box<StoredOutcome>),
+    Decision(RunningId, Box<StoredOutcome>),
     /// A count with a known id runs, whose writes are skipped.
     RepeatedCount,
     /// The id belongs to a decision with this reply. No further command may run.
@@ -31,7 +31,7 @@ pub(crate) enum OnceStage {
 }
 
 /// The id of the running transaction.
-pub(crate) struct NewId {
+pub(crate) struct RunningId {
     key: SmallVec<[u8; 64]>,
     id: IdHash,
     /// The number of this site's latest change before the transaction.
@@ -72,7 +72,7 @@ impl Store {
     pub(crate) fn end_transaction(&mut self, reply: Vec<u8>) -> Vec<u8> {
         match self.take_stage() {
             OnceStage::Count(new, amounts) => self.record_run(&new, amounts, false),
-            OnceStage::Decision(NewId { key, id, before }, mut outcome)
+            OnceStage::Decision(RunningId { key, id, before }, mut outcome)
                 if self.last_number() > before || !has_transient_error(&reply) =>
             {
                 outcome.reply = as_repetition(&reply);
@@ -99,9 +99,9 @@ impl Store {
         });
     }
 
-    fn new_id(&mut self, key: &[u8], id: IdHash) -> NewId {
+    fn new_id(&mut self, key: &[u8], id: IdHash) -> RunningId {
         self.number_pending();
-        NewId {
+        RunningId {
             key: SmallVec::from_slice(key),
             id,
             before: self.last_number(),
@@ -115,7 +115,7 @@ impl Store {
         std::mem::take(&mut self.once)
     }
 
-    fn record_run(&mut self, new: &NewId, amounts: Amounts, is_correction: bool) {
+    fn record_run(&mut self, new: &RunningId, amounts: Amounts, is_correction: bool) {
         let span = self.last_number() - new.before;
         debug_assert!(
             span <= self.pending_frames.count(),

@@ -14,9 +14,10 @@ use crate::{COMMANDS, CommandSpec, ELECTED, Reply, Store, digest, draft};
 const STEPS: usize = 400;
 
 /// The commands that are not in `commands.txt`. Flushes are rarer, and the others have tests of their own.
-const OTHERS: [&str; 5] = [
+const OTHERS: [&str; 6] = [
     "flushall",
     "flushdb",
+    "quipu.once",
     "randomkey",
     "quipu.stock",
     "quipu.fence",

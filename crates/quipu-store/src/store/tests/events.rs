@@ -8,11 +8,12 @@ use crate::testing::{call, frames_of, say, say_all, store_at};
 use crate::{COMMANDS, CommandSpec, EventFilter, FORMAT, Mode, Reply, Store, flag};
 
 /// The write commands that have no event of their own, in Redis too.
-const SILENT: [&str; 6] = [
+const SILENT: [&str; 7] = [
     "flushall",
     "flushdb",
     "swapdb",
     "xack",
+    "quipu.once",
     "quipu.home",
     "quipu.consistency",
 ];

@@ -20,7 +20,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::retention::Budget;
+use super::retention::IdBudget;
 use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::memory;
 use crate::collections::{Container, OVERHEAD, Table};
@@ -149,17 +149,17 @@ impl Ids {
         from: u32,
         is_over: &dyn Fn(Dot) -> bool,
         sum_of: SumOf<'_>,
-        budget: &mut Budget,
+        budget: &mut IdBudget,
     ) -> Option<u32> {
         let end = self.table.end();
         for cell in from..u32::try_from(end).unwrap_or(u32::MAX) {
-            if !budget.spend(Budget::READ) && end > MAX_FEW_IDS {
+            if !budget.spend(IdBudget::READ) && end > MAX_FEW_IDS {
                 return Some(cell);
             }
             if let Some((_, increments)) = self.table.at(cell)
                 && increments.iter().all(|one| is_over(one.dot))
             {
-                budget.spend(Budget::CHANGE);
+                budget.spend(IdBudget::CHANGE);
                 self.table.remove(cell);
                 self.duplicates.remove(&cell);
             }

@@ -26,9 +26,9 @@ impl IdRetention<'_> {
 
 /// The work that one tick may spend on old ids, in units of the time to examine one.
 #[derive(Clone, Copy)]
-pub(crate) struct Budget(usize);
+pub(crate) struct IdBudget(usize);
 
-impl Budget {
+impl IdBudget {
     /// The cost of examining an id.
     pub(crate) const READ: usize = 1;
 

@@ -28,7 +28,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
-use super::counter::retention::{Budget, IdRetention};
+use super::counter::retention::{IdBudget, IdRetention};
 use super::{AnyChange, ApplyContext, Change, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD, memory};
@@ -107,9 +107,9 @@ impl TransactionIds {
     }
 
     /// Settles the open counts that are stable, and forgets the decisions whose own retention time is over.
-    pub(crate) fn settle(&mut self, retention: &IdRetention<'_>, budget: &mut Budget) {
+    pub(crate) fn settle(&mut self, retention: &IdRetention<'_>, budget: &mut IdBudget) {
         while let Some(&cell) = self.open.front()
-            && budget.spend(Budget::CHANGE)
+            && budget.spend(IdBudget::CHANGE)
         {
             if let Some((_, record)) = self.table.at(cell)
                 && !record.is_contested()
@@ -128,7 +128,7 @@ impl TransactionIds {
 
         while let Some(&(until, cell)) = self.deadlines.first()
             && until <= retention.now
-            && budget.spend(Budget::CHANGE)
+            && budget.spend(IdBudget::CHANGE)
         {
             self.deadlines.pop_first();
             let is_due = |it: &IdRecord| it.deadline() == Some(until) && it.runs.is_empty();
@@ -144,17 +144,17 @@ impl TransactionIds {
         &mut self,
         from: u32,
         retention: &IdRetention<'_>,
-        budget: &mut Budget,
+        budget: &mut IdBudget,
     ) -> Option<u32> {
         let is_over = |it: &IdRecord| {
             retention.is_over(it.first) && it.runs.is_empty() && it.deadline().is_none()
         };
         for cell in from..self.table.end() {
-            if !budget.spend(Budget::READ) {
+            if !budget.spend(IdBudget::READ) {
                 return Some(cell);
             }
             if self.table.at(cell).is_some_and(|(_, it)| is_over(&it)) {
-                budget.spend(Budget::CHANGE);
+                budget.spend(IdBudget::CHANGE);
                 self.table.remove(cell);
             }
         }

@@ -91,7 +91,7 @@ impl Sites {
         let mut frames = Vec::new();
 
         measured(&mut || {
-            execute(here, self.database, &args, &mut replies);
+            run_command(here, self.database, &args, &mut replies);
             frames.extend(here.take_frames());
         });
         measured(&mut || receive(there, &frames));
@@ -113,7 +113,7 @@ impl Sites {
                 .iter()
                 .map(|arg| numbered(arg, counted.map(|_| number), site))
                 .collect();
-            execute(
+            run_command(
                 &mut self.stores[site],
                 if site == 0 {
                     self.database
@@ -211,4 +211,11 @@ fn receive(store: &mut Store, frames: &[Frame]) {
     for frame in frames {
         assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
     }
+}
+
+/// Executes a command. `QUIPU.ONCE` gets a transaction of its own.
+fn run_command(store: &mut Store, database: Database, call: &[&[u8]], replies: &mut Replies) {
+    quipu_store::once::begin_count(store);
+    execute(store, database, call, replies);
+    quipu_store::once::end(store, Vec::new());
 }

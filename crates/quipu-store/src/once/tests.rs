@@ -1,0 +1,512 @@
+//! The law of transaction ids, in random executions of three sites, and the rules that it does not reach.
+//!
+//! *An event counts once in each counter, unless a reset had seen one of its runs. A flusher at the home gets it once.*
+
+use quipu_crdt::{Lattice as _, NodeName};
+
+use super::*;
+use crate::testing::{
+    bulk, frames_of, id, pair, pass, receive_all, restored, say, store, store_at,
+};
+use crate::{Cursor, Database, Frame, Output, Recording, Replies, Reply, Version, execute, play};
+
+const SITES: [&str; 3] = ["oslo", "paris", "tokyo"];
+const START: u64 = 1_800_000_000_000;
+const HOUR: u64 = 3_600_000;
+
+/// Event *n* adds 8ⁿ, so the octal digits of a value show how often each event has counted.
+const EVENTS: u32 = 10;
+
+/// The increment, the read and the resets of each counter. Fractional counters get thousandths.
+const COUNTERS: [(&str, &str, &[&str]); 6] = [
+    ("INCRBY n ?", "GET n", &["DEL n", "SET n 0"]),
+    ("INCRBYFLOAT x ?e-3", "GET x", &["GETDEL x", "SET x 0"]),
+    (
+        "HINCRBY h f ?",
+        "HGET h f",
+        &["DEL h", "HDEL h f", "HSET h f 0"],
+    ),
+    ("HINCRBYFLOAT y f ?e-3", "HGET y f", &["DEL y", "HDEL y f"]),
+    (
+        "ZINCRBY z ? m",
+        "ZSCORE z m",
+        &["DEL z", "ZREM z m", "ZADD z 0 m"],
+    ),
+    ("QUIPU.WINDOW ADD w ?", "QUIPU.WINDOW COUNT w", &["DEL w"]),
+];
+
+fn calls(lines: &str) -> Vec<Vec<&[u8]>> {
+    lines
+        .split("; ")
+        .map(|line| line.split(' ').map(str::as_bytes).collect())
+        .collect()
+}
+
+/// Runs a transaction as a host does, and returns its replies, or its error.
+fn transact(store: &mut Store, lines: &str) -> Vec<Reply> {
+    let calls = calls(lines);
+    let mut reply = Recording::default();
+    reply.array(calls.len());
+    let header = reply.0.len();
+
+    assert!(begin(store, &calls));
+    for call in &calls {
+        execute(store, Database::STORED, call, &mut reply);
+        if !may_continue(store) {
+            reply.0.drain(..header);
+            break;
+        }
+    }
+
+    let mut replies = Replies::default();
+    play(&end(store, reply.0), &mut replies);
+    match replies.take().remove(0) {
+        Reply::Array(replies) => replies,
+        error => vec![error],
+    }
+}
+
+fn is_new(store: &mut Store, lines: &str) -> bool {
+    transact(store, lines)[0] == Reply::Integer(1)
+}
+
+fn value(store: &mut Store, counter: usize) -> i64 {
+    let (increment, read, _) = COUNTERS[counter];
+    match say(store, read) {
+        Reply::Integer(number) => number,
+        Reply::Bulk(mut text) => {
+            if increment.ends_with("e-3") {
+                text.extend(b"e3");
+            }
+            crate::number::Number::parse(&text)
+                .unwrap()
+                .as_integer()
+                .unwrap()
+        }
+        _ => 0,
+    }
+}
+
+struct Execution {
+    seed: u64,
+    rng: fastrand::Rng,
+    sites: [Store; 3],
+    frames: Vec<Frame>,
+    now: u64,
+    /// The home of all keys, which also flushes them. Without one, all sites reset them.
+    flusher: Option<usize>,
+    /// Each run with its amount.
+    runs: Vec<(Version, i64)>,
+    /// The events that were flushed from each counter, or that a reset has seen.
+    removed: [i64; COUNTERS.len()],
+    /// A site's snapshot in progress.
+    copy: Option<(usize, Store, Cursor)>,
+}
+
+impl Execution {
+    fn new(seed: u64) -> Self {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut sites = SITES.map(|name| store_at(name, 1, START));
+        let home = rng.usize(..=SITES.len());
+        sites[0].set_home(b"", SITES.get(home).unwrap_or(&""), false);
+
+        let mut execution = Self {
+            flusher: (home < SITES.len() && rng.bool()).then_some(home),
+            seed,
+            rng,
+            sites,
+            frames: Vec::new(),
+            now: START,
+            runs: Vec::new(),
+            removed: Default::default(),
+            copy: None,
+        };
+        execution.heal();
+        execution
+    }
+
+    fn step(&mut self, event: u32) {
+        let at = self.rng.usize(..SITES.len());
+        match self.rng.u8(..20) {
+            0..6 => self.send(at, event),
+            6..9 => self.remove(at),
+            9..13 => {
+                let from = self.rng.usize(..SITES.len());
+                self.deliver(from, at);
+            }
+            13..16 => self.tick(at),
+            16..19 => self.continue_restart(at),
+            _ => self.heal(),
+        }
+    }
+
+    fn send(&mut self, at: usize, event: u32) {
+        let by = 8_i64.pow(event);
+        let increments = COUNTERS
+            .map(|(line, ..)| line.replace('?', &by.to_string()))
+            .join("; ");
+        let is_known = self.known_events(at) & by != 0;
+
+        // Other clients' increments share the frame.
+        let site = &mut self.sites[at];
+        say(site, "INCRBY n 5");
+        let has_run = is_new(site, &format!("QUIPU.ONCE ids {event}; {increments}"));
+        say(site, "DECRBY n 5");
+
+        assert_eq!(has_run, !is_known, "seed {}", self.seed);
+        if has_run {
+            self.runs.push((site.version(), by));
+        }
+    }
+
+    fn remove(&mut self, at: usize) {
+        let counter = self.rng.usize(..COUNTERS.len());
+        let at = self.flusher.unwrap_or(at);
+        let known = self.known_events(at);
+        if self.flusher.is_some() {
+            let flushed = value(&mut self.sites[at], counter);
+            assert_eq!(
+                flushed,
+                known & !self.removed[counter],
+                "seed {}",
+                self.seed
+            );
+        }
+
+        self.removed[counter] |= known;
+        say(
+            &mut self.sites[at],
+            self.rng.choice(COUNTERS[counter].2).unwrap(),
+        );
+    }
+
+    fn known_events(&self, at: usize) -> i64 {
+        let version = self.sites[at].version();
+        let known = self.runs.iter().filter(|(run, _)| version.includes(run));
+        known.fold(0, |all, (_, by)| all | by)
+    }
+
+    fn commit(&mut self, at: usize) {
+        self.frames.extend(frames_of(&mut self.sites[at]));
+    }
+
+    fn deliver(&mut self, from: usize, to: usize) {
+        self.commit(from);
+        for index in 0..self.frames.len() {
+            let frame = &self.frames[index];
+            let change = (frame.incarnation, frame.last);
+            if self.sites[from].knows_change(change) && !self.sites[to].knows_change(change) {
+                self.sites[to].receive(&frame.bytes).unwrap();
+                correct_duplicates(&mut self.sites[to], false);
+                self.commit(to);
+            }
+        }
+    }
+
+    fn heal(&mut self) {
+        for (from, to) in [(0, 1), (1, 2), (2, 0), (0, 1)] {
+            self.deliver(from, to);
+        }
+    }
+
+    fn tick(&mut self, at: usize) {
+        self.now += self.rng.u64(..20_000);
+        for index in 0..SITES.len() {
+            self.sites[index].set_time(self.now);
+            self.commit(index);
+        }
+
+        let [a, b, c] = self.sites.each_ref().map(Store::version);
+        let site = &mut self.sites[at];
+        let mut stable = Version::default();
+        if [&a, &b, &c].iter().all(|version| site.knows(version)) {
+            stable = a.intersection(&b).intersection(&c);
+        }
+
+        let others = [1, 2].map(|step| NodeName::new(SITES[(at + step) % SITES.len()]));
+        site.fold_previous_incarnations(&stable);
+        site.forget_ids(&others, &stable);
+        review_duplicates(site, false, &others, &stable);
+    }
+
+    /// Copies the next chunk of a snapshot. After the last one, its site restarts from the snapshot and the frames.
+    fn continue_restart(&mut self, at: usize) {
+        self.commit(at);
+        let (at, mut copy, cursor) = self.copy.take().unwrap_or_else(|| {
+            let me = id(SITES[at], self.rng.u64(2..));
+            let copy = Store::restore(me, 7, &self.sites[at].snapshot_head()).unwrap();
+            (at, copy, Cursor::default())
+        });
+
+        self.commit(at);
+        let (chunk, next) = self.sites[at].snapshot_chunk(cursor, self.rng.usize(1..3000));
+        copy.add_chunk(&chunk).unwrap();
+        if let Some(next) = next {
+            self.copy = Some((at, copy, next));
+            return;
+        }
+
+        let mut wal = self.frames.clone();
+        wal.retain(|frame| {
+            let change = (frame.incarnation, frame.last);
+            self.sites[at].knows_change(change) && !copy.knows_change(change)
+        });
+        receive_all(&mut copy, &wal);
+        copy.set_time(self.now);
+        self.sites[at] = copy;
+    }
+
+    fn check(&mut self) {
+        for round in 0.. {
+            self.heal();
+            if self.sites.iter().all(|site| !site.keys.has_contested_ids()) {
+                break;
+            }
+            assert!(round < 200, "seed {} does not settle", self.seed);
+            self.tick(round % SITES.len());
+        }
+
+        let all = self.known_events(0);
+        for site in &mut self.sites {
+            for (counter, removed) in self.removed.iter().enumerate() {
+                assert_eq!(
+                    value(site, counter),
+                    all & !removed,
+                    "seed {}, counter {counter}",
+                    self.seed
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn an_event_counts_once_despite_retries_resets_flushes_and_restarts() {
+    let seeds = option_env!("XX").map_or(
+        std::env::var("SEEDS").map_or(100, |it| it.parse().unwrap()),
+        |_| 0,
+    );
+    for seed in 0..seeds {
+        let mut execution = Execution::new(seed);
+        for event in 0..EVENTS {
+            for _ in 0..12 {
+                let age = execution.rng.u32(..3);
+                execution.step(event.saturating_sub(age));
+            }
+        }
+        execution.check();
+    }
+}
+
+#[test]
+fn a_merge_of_snapshots_counts_a_run_once_unless_both_sides_have_settled_it() {
+    for (settled, count) in [
+        ([false, false], "1"),
+        ([true, false], "1"),
+        ([false, true], "1"),
+        ([true, true], "2"),
+    ] {
+        let mut sites = pair();
+        sites[0].set_home(b"", "paris", false);
+        for (site, is_settled) in sites.iter_mut().zip(settled) {
+            transact(site, "QUIPU.ONCE ids x; INCR n");
+            frames_of(site);
+            if is_settled {
+                site.forget_ids(&[], &site.version());
+            }
+        }
+
+        let [paris, tokyo] = &mut sites;
+        paris.merge(tokyo.snapshot()).unwrap();
+        correct_duplicates(paris, false);
+
+        assert_eq!(say(paris, "GET n"), bulk(count), "{settled:?}");
+        assert!(!is_new(paris, "QUIPU.ONCE ids x; INCR n"));
+    }
+}
+
+#[test]
+fn an_expired_run_is_not_subtracted_from_later_increments() {
+    for (increment, expire, read) in [
+        ("INCR k", "EXPIRE k 5", "GET k"),
+        ("HINCRBY k f 1", "HEXPIRE k 5 FIELDS 1 f", "HGET k f"),
+        ("ZINCRBY k 1 m", "EXPIRE k 5", "ZSCORE k m"),
+    ] {
+        let mut sites = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+        for site in &mut sites {
+            transact(site, &format!("QUIPU.ONCE k x; {increment}"));
+            say(site, expire);
+            site.set_time(START + 10_000);
+        }
+
+        let [paris, tokyo] = &mut sites;
+        paris.set_home(b"", "paris", false);
+        say(paris, increment);
+        pass(tokyo, paris);
+        correct_duplicates(paris, false);
+
+        assert!(!is_new(paris, &format!("QUIPU.ONCE k x; {increment}")));
+        assert_eq!(say(paris, read), bulk("1"), "{increment}");
+    }
+}
+
+#[test]
+fn a_repeated_count_writes_nothing_and_replies_with_the_current_values() {
+    let mut paris = store_at("paris", 1, START);
+    let increments = COUNTERS.map(|(line, ..)| line.replace('?', "7")).join("; ");
+    let lines = format!("QUIPU.ONCE ids x; {increments}; SET s v EX 9; GET s");
+    let mut expected = transact(&mut paris, &lines);
+    frames_of(&mut paris);
+
+    expected[0] = Reply::Integer(0);
+    assert_eq!(transact(&mut paris, &lines), expected);
+    assert!(frames_of(&mut paris).is_empty());
+    assert_eq!(say(&mut paris, "EXISTS ids"), Reply::Integer(0));
+}
+
+#[test]
+fn a_repeated_decision_gets_the_first_reply_until_its_own_time_is_over() {
+    const FLUSH: &str = "QUIPU.ONCE ids x DECIDE EX 60; GETDEL n";
+    let mut paris = store_at("paris", 1, START);
+    say(&mut paris, "INCRBY n 5");
+    assert_eq!(transact(&mut paris, FLUSH), [Reply::Integer(1), bulk("5")]);
+    say(&mut paris, "INCR n");
+    frames_of(&mut paris);
+
+    let mut paris = restored(&paris, "paris", 2);
+    for other in [
+        "QUIPU.ONCE ids x DECIDE; GETDEL m",
+        "QUIPU.ONCE ids x; INCR n",
+    ] {
+        assert!(matches!(transact(&mut paris, other)[..], [Reply::Error(_)]));
+    }
+    paris.set_id_retention(1000);
+    for (millis, has_run, value) in [(59_000, 0, "5"), (60_000, 1, "1")] {
+        paris.set_time(START + millis);
+        paris.forget_ids(&[], &paris.version());
+        assert_eq!(
+            transact(&mut paris, FLUSH),
+            [Reply::Integer(has_run), bulk(value)]
+        );
+    }
+}
+
+#[test]
+fn a_missing_script_does_not_use_up_the_id() {
+    let mut paris = store("paris", 1);
+    transact(
+        &mut paris,
+        &format!("QUIPU.ONCE ids x DECIDE; EVALSHA {:040} 0", 0),
+    );
+    assert!(is_new(
+        &mut paris,
+        "QUIPU.ONCE ids x DECIDE; EVAL return(1) 0"
+    ));
+}
+
+#[test]
+fn only_increments_reads_and_idempotent_writes_make_a_count() {
+    for (lines, last_write) in [
+        ("GET a; INCR a; PFADD p u; EXPIRE a 9; DBSIZE", Some(4)),
+        ("SET a b PX 9", Some(1)),
+        ("GET a", Some(0)),
+        ("SET a b KEEPTTL NX", None),
+        ("SET a b EX 9 GET", None),
+        ("GET a; DEL a", None),
+        ("INCR a; RPUSH l e", None),
+        ("ZADD z INCR 1 m", None),
+        ("DBSIZE; INCR a", None),
+    ] {
+        let lines = format!("QUIPU.ONCE ids x; {lines}");
+        let queued = |call: Vec<&[u8]>| {
+            (
+                CommandSpec::find(&call).unwrap(),
+                call.into_iter().map(Vec::from).collect(),
+            )
+        };
+        let queue: Vec<_> = calls(&lines).into_iter().map(queued).collect();
+
+        let kind = last_write.map_or(OnceKind::Decision, |last_write| OnceKind::Count {
+            last_write,
+        });
+        assert_eq!(classify(&queue), Some(kind), "{lines}");
+    }
+}
+
+#[test]
+fn a_settled_id_takes_less_than_40_bytes_of_memory_and_of_frames() {
+    const IDS: usize = 5000;
+    let mut paris = store_at("paris", 1, START);
+    for id in 0..IDS {
+        transact(
+            &mut paris,
+            &format!("QUIPU.ONCE views:ids {id:036}; INCR n"),
+        );
+    }
+    let sent: usize = frames_of(&mut paris)
+        .iter()
+        .map(|frame| frame.bytes.len())
+        .sum();
+    paris.forget_ids(&[], &paris.version());
+
+    let memory = paris.keys.memory_of_cells(0..paris.keys.end());
+    assert!(
+        sent.max(memory) < 40 * IDS,
+        "{sent} sent, {memory} in memory"
+    );
+}
+
+/// A store keeps the times of changes for only ten minutes.
+#[test]
+fn ids_age_while_their_site_keeps_writing_and_another_restarts() {
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+    transact(&mut paris, "QUIPU.ONCE ids x; INCR n");
+    say(&mut paris, "QUIPU.INCRBY n 1 ID x");
+
+    for quarter in 1..=4 * 27 {
+        let now = START + quarter * HOUR / 4;
+        paris.set_time(now);
+        say(&mut paris, "INCR other");
+        pass(&mut paris, &mut tokyo);
+
+        tokyo = restored(&tokyo, "tokyo", 1 + quarter);
+        tokyo.set_time(now);
+        tokyo.forget_ids(&["paris".into()], &paris.version());
+        tokyo.remove_expired(0, now, &paris.version(), 1);
+        assert!(tokyo.keys.has_ids() || now >= START + 24 * HOUR);
+    }
+    assert!(!tokyo.keys.has_ids());
+}
+
+#[test]
+fn ids_are_freed_as_fast_as_they_arrive() {
+    const PER_TICK: usize = 4000;
+    let mut paris = store_at("paris", 1, START);
+    paris.set_id_retention(1000);
+
+    for tick in 0..4 {
+        paris.set_time(START + 1000 * tick);
+        for key in 0..PER_TICK {
+            say(&mut paris, &format!("QUIPU.INCRBY {tick}:{key} 1 ID x"));
+        }
+        paris.forget_ids(&[], &paris.version());
+
+        let with_ids = paris.keys.iter().filter(|(_, content)| content.has_ids());
+        assert_eq!(with_ids.count(), PER_TICK);
+    }
+}
+
+#[test]
+fn a_counter_of_an_older_format_keeps_its_id_and_becomes_compact() {
+    for format in crate::format::IDS..=crate::FORMAT {
+        let mut old = crate::testing::old_store("paris");
+        old.upgrade_format(format);
+        say(&mut old, "QUIPU.INCRBY n 5 ID x");
+        frames_of(&mut old);
+        old.keys.expand_to_objects();
+
+        let mut new = restored(&old, "paris", 2);
+        assert_eq!(say(&mut new, "QUIPU.INCRBY n 5 ID x"), Reply::Integer(5));
+        assert!(say(&mut new, "MEMORY USAGE n") <= Reply::Integer(150));
+    }
+}
