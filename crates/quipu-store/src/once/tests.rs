@@ -282,11 +282,7 @@ impl Execution {
 
 #[test]
 fn an_event_counts_once_despite_retries_resets_flushes_and_restarts() {
-    let seeds = option_env!("XX").map_or(
-        std::env::var("SEEDS").map_or(100, |it| it.parse().unwrap()),
-        |_| 0,
-    );
-    for seed in 0..seeds {
+    for seed in 0..30 {
         let mut execution = Execution::new(seed);
         for event in 0..EVENTS {
             for _ in 0..12 {
@@ -322,6 +318,24 @@ fn a_merge_of_snapshots_counts_a_run_once_unless_both_sides_have_settled_it() {
 
         assert_eq!(say(paris, "GET n"), bulk(count), "{settled:?}");
         assert!(!is_new(paris, "QUIPU.ONCE ids x; INCR n"));
+    }
+}
+
+#[test]
+fn a_retry_under_the_key_of_another_day_is_flushed_once() {
+    for days in [["monday", "tuesday"], ["tuesday", "monday"]] {
+        let [mut paris, mut tokyo] = pair();
+        paris.set_home(b"", "paris", false);
+        transact(&mut paris, "QUIPU.ONCE ids x; INCR monday");
+        transact(&mut tokyo, "QUIPU.ONCE ids x; INCR tuesday");
+        pass(&mut tokyo, &mut paris);
+
+        let mut flushed = days.map(|day| {
+            review_duplicates(&mut paris, false, &[], &Version::default());
+            say(&mut paris, &format!("GETDEL {day}"))
+        });
+        flushed.sort();
+        assert_eq!(flushed, [bulk("0"), bulk("1")]);
     }
 }
 

@@ -130,8 +130,8 @@ fn increments_with_ids_are_folded_after_their_retention_time() {
     store.update_stable(&[]);
     assert_eq!(say(&mut store, "QUIPU.INCRBY n 1 ID 3"), Reply::Integer(3));
 
-    let counter = store.keys.content(b"n").and_then(Content::object);
-    assert_eq!(counter.unwrap().scalar.parts().count(), 2);
+    let counter = store.keys.content(b"n");
+    assert_eq!(counter.unwrap().scalar().parts().count(), 2);
 }
 
 #[test]

@@ -88,57 +88,123 @@ pub fn review_duplicates(
 /// A sum for each counter.
 type CounterSums<'a> = BTreeMap<CounterName<'a>, Number>;
 
-/// The part of a run that the counters still contain.
+/// The increments of a run, divided into those that the counters still contain, and the others.
 struct Remainder<'a> {
     run: &'a CountRun,
-    sums: CounterSums<'a>,
-    /// The counters from which all increments of the run were removed.
-    removed: BTreeSet<CounterName<'a>>,
+    present: CounterSums<'a>,
+    removed: CounterSums<'a>,
 }
 
 impl<'a> Remainder<'a> {
     fn of(run: &'a CountRun, store: &Store) -> Self {
-        let mut sums = CounterSums::new();
-        let mut removed = BTreeSet::new();
+        let (mut present, mut removed) = Default::default();
         for amount in run.amounts.iter() {
             let dot = Dot::decoded(run.dot.incarnation(), amount.number);
-            if contains(store, amount.counter, dot) {
-                add(&mut sums, amount.counter, &amount.by);
+            let sums = if contains(store, amount.counter, dot) {
+                &mut present
             } else {
-                removed.insert(amount.counter);
-            }
+                &mut removed
+            };
+            add(sums, amount.counter, &amount.by);
         }
-
-        removed.retain(|counter| !sums.contains_key(counter));
-        Self { run, sums, removed }
+        Self {
+            run,
+            present,
+            removed,
+        }
     }
+
+    fn counters(&self) -> impl Iterator<Item = &CounterName<'a>> {
+        self.present.keys().chain(self.removed.keys())
+    }
+
+    fn adds_to(&self, counter: &CounterName<'a>) -> bool {
+        self.present.contains_key(counter) || self.removed.contains_key(counter)
+    }
+
+    fn is_removed_from(&self, counter: &CounterName<'a>) -> bool {
+        self.removed.contains_key(counter) && !self.present.contains_key(counter)
+    }
+}
+
+/// Counters of which only one run may count. Runs at different times can add to different counters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Alternatives<'a> {
+    /// A counter to which all runs add.
+    Counter(CounterName<'a>),
+    /// The other counters under a key that all runs use, such as two buckets of a window.
+    Key(&'a [u8]),
+    /// The counters under the remaining keys, such as those of two days.
+    OtherKeys,
 }
 
 /// Returns the amounts by which the runs of an id make counters too high. None of them is zero.
 fn surplus<'a>(store: &Store, record: &'a IdRecord) -> CounterSums<'a> {
-    let remainders: Vec<_> = record
+    let mut remainders: Vec<_> = record
         .runs
         .iter()
         .map(|run| Remainder::of(run, store))
         .collect();
-    let originals = || remainders.iter().filter(|it| !it.run.is_correction);
+    remainders.sort_by_key(|it| store.history.wire_id(it.run.dot));
 
-    // Runs can add to different counters, such as two buckets of a window. A removed run may be billed, so it wins.
-    let winner = originals()
-        .min_by_key(|it| (it.removed.is_empty(), store.history.wire_id(it.run.dot)))
-        .filter(|_| !record.has_settled_run())
-        .map(|it| it.run.dot);
-
-    let mut surplus = CounterSums::new();
-    for Remainder { run, sums, .. } in &remainders {
-        for (counter, sum) in sums {
-            if winner != Some(run.dot) || originals().any(|it| it.removed.contains(counter)) {
-                add(&mut surplus, *counter, sum);
-            }
+    let mut surplus = total(remainders.iter().map(|it| &it.present));
+    if !record.has_settled_run() {
+        for (counter, sum) in rightful_sums(&remainders) {
+            add(&mut surplus, counter, &Number::ZERO.minus(&sum));
         }
     }
     surplus.retain(|_, sum| *sum != Number::ZERO);
     surplus
+}
+
+/// Returns the amounts that the counters should contain: those of the first run, unless another one was removed while
+/// it counted, and so may be billed.
+fn rightful_sums<'a>(remainders: &[Remainder<'a>]) -> CounterSums<'a> {
+    let originals: Vec<_> = remainders
+        .iter()
+        .filter(|it| !it.run.is_correction)
+        .collect();
+    let keys: Vec<BTreeSet<_>> = originals
+        .iter()
+        .map(|it| it.counters().map(|counter| counter.key).collect())
+        .collect();
+    let alternatives = |counter: &CounterName<'a>| {
+        if originals.iter().all(|it| it.adds_to(counter)) {
+            Alternatives::Counter(*counter)
+        } else if keys.iter().all(|keys| keys.contains(counter.key)) {
+            Alternatives::Key(counter.key)
+        } else {
+            Alternatives::OtherKeys
+        }
+    };
+
+    let mut winners = BTreeMap::new();
+    for (counter, sum) in &total(remainders.iter().map(|it| &it.removed)) {
+        if *sum != Number::ZERO
+            && let Some(index) = originals.iter().position(|it| it.is_removed_from(counter))
+        {
+            winners.insert(alternatives(counter), index);
+        }
+    }
+
+    let mut sums = CounterSums::new();
+    for (index, original) in originals.iter().enumerate() {
+        for (counter, sum) in &original.present {
+            let winner = winners.get(&alternatives(counter)).copied().unwrap_or(0);
+            if index == winner && !originals.iter().any(|it| it.is_removed_from(counter)) {
+                add(&mut sums, *counter, sum);
+            }
+        }
+    }
+    sums
+}
+
+fn total<'a: 'b, 'b>(parts: impl Iterator<Item = &'b CounterSums<'a>>) -> CounterSums<'a> {
+    let mut total = CounterSums::new();
+    for (counter, sum) in parts.flatten() {
+        add(&mut total, *counter, sum);
+    }
+    total
 }
 
 fn add<'a>(sums: &mut CounterSums<'a>, counter: CounterName<'a>, by: &Number) {
