@@ -8,8 +8,8 @@
 //! track: tag | first row | number of rows up to the last | bitmap of the gaps | slope | 3 × (minimum | width) | bits
 //! ```
 //!
-//! Everything before the bits is a varint. A record is read in constant time, and is overwritten in place if it fits
-//! the widths. Any other change encodes its track again.
+//! Everything before the bits is a varint. A record is read in constant time, and is overwritten or appended as it is if
+//! it fits the widths. Any other change encodes its track again.
 
 use std::ops::Range;
 
@@ -70,6 +70,14 @@ impl PackedGrid {
             return coding.write(&mut self.0[begin..], index, record);
         }
 
+        if let (Some(track), Some(record)) = (&track, record)
+            && track.rows >> row == 0
+            && track.coding.fits(track.len(), record)
+        {
+            let (span, bytes) = (track.span.clone(), track.with_appended(row, record));
+            return self.replace(span, &bytes);
+        }
+
         let mut records: Records = track
             .map(|track| track.records().collect())
             .unwrap_or_default();
@@ -91,7 +99,11 @@ impl PackedGrid {
 
         let mut track = Vec::new();
         write_track(&mut track, tag, records);
-        self.0 = [&self.0[..span.start], &track, &self.0[span.end..]]
+        self.replace(span, &track);
+    }
+
+    fn replace(&mut self, span: Range<usize>, track: &[u8]) {
+        self.0 = [&self.0[..span.start], track, &self.0[span.end..]]
             .concat()
             .into();
     }
@@ -184,6 +196,16 @@ impl<'a> Track<'a> {
         })
     }
 
+    /// Returns the encoded track with a record for a later row. The record must [fit](Coding::fits).
+    fn with_appended(&self, row: usize, record: Record) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let bits = begin_track(&mut bytes, self.tag, self.rows | 1 << row, &self.coding);
+        let size = self.coding.size(self.len());
+        bits[..size].copy_from_slice(&self.bits[..size]);
+        self.coding.write(bits, self.len(), record);
+        bytes
+    }
+
     fn index_of(&self, row: usize) -> Option<usize> {
         (self.rows >> row & 1 == 1).then(|| (self.rows & mask(row)).count_ones() as usize)
     }
@@ -270,19 +292,28 @@ impl Coding {
 /// Appends a track, unless it has no records.
 fn write_track(bytes: &mut Vec<u8>, tag: u64, records: &[(usize, Record)]) {
     debug_assert!(records.is_sorted_by(|one, next| one.0 < next.0));
-    let Some((first_row, _)) = records.first() else {
+    if records.is_empty() {
         return;
-    };
-    let rows = records
-        .iter()
-        .fold(0_u64, |rows, (row, _)| rows | 1 << (row - first_row));
+    }
+
+    let rows = records.iter().fold(0, |rows, (row, _)| rows | 1 << row);
+    let coding = Coding::of(records);
+    let bits = begin_track(bytes, tag, rows, &coding);
+    for (index, (_, record)) in records.iter().enumerate() {
+        coding.write(bits, index, *record);
+    }
+}
+
+/// Appends the header of a track with a bitmap of rows, and returns the room for its bits.
+fn begin_track<'a>(bytes: &'a mut Vec<u8>, tag: u64, rows: u64, coding: &Coding) -> &'a mut [u8] {
+    let first_row = u64::from(rows.trailing_zeros());
+    let rows = rows >> first_row;
     let gaps = !rows & u64::MAX >> rows.leading_zeros();
     let extent = u64::from(rows.ilog2()) + 1;
 
-    let coding = Coding::of(records);
-    let size = coding.size(records.len());
+    let size = coding.size(rows.count_ones() as usize);
     bytes.reserve(HEADER_CAPACITY + size);
-    for number in [tag, *first_row as u64, extent, gaps, zigzag(coding.slope)] {
+    for number in [tag, first_row, extent, gaps, zigzag(coding.slope)] {
         write(bytes, number);
     }
     for column in 0..COLUMNS {
@@ -292,9 +323,7 @@ fn write_track(bytes: &mut Vec<u8>, tag: u64, records: &[(usize, Record)]) {
 
     let begin = bytes.len();
     bytes.resize(begin + size, 0);
-    for (index, (_, record)) in records.iter().enumerate() {
-        coding.write(&mut bytes[begin..], index, *record);
-    }
+    &mut bytes[begin..]
 }
 
 #[inline]

@@ -121,7 +121,7 @@ impl Series {
 
 /// Changes.
 impl Series {
-    /// Applies an increment that continues a sum of a bucket. Otherwise returns `None` and changes nothing.
+    /// Applies an increment that begins or continues a sum of a known bucket. Otherwise returns `None` and changes nothing.
     pub(super) fn increment(
         &mut self,
         name: &[u8],
@@ -130,10 +130,20 @@ impl Series {
         dot: Dot,
     ) -> Option<()> {
         let row = self.bucket_row(name)?;
-        let mut sum = self.increments_at(row, dot.incarnation())?;
-        sum.extend(dot, total, by)?;
+        let sum = match self.increments_at(row, dot.incarnation()) {
+            Some(mut sum) => {
+                sum.extend(dot, total, by)?;
+                sum.partial()?
+            }
+            None if total == by => PartialSum {
+                first: dot.number(),
+                last: dot,
+                total: total.as_integer()?,
+            },
+            None => return None,
+        };
 
-        let sum = PackedSum::new(sum.partial()?)?;
+        let sum = PackedSum::new(sum)?;
         self.grid.set(tag_of(&sum), row, Some(record_of(&sum)));
         Some(())
     }
@@ -208,6 +218,16 @@ impl Series {
     fn set_time(&mut self, row: usize, time: Option<i64>) {
         if self.time_at(row) == time {
             return;
+        }
+
+        let first = self
+            .grid
+            .track(TIMES)
+            .and_then(|times| times.records().next());
+        if let (Some(time), Some((_, [_, step, _]))) = (time, first)
+            && time % step == 0
+        {
+            return self.grid.set(TIMES, row, Some([time / step, step, 0]));
         }
 
         let mut times = Vec::with_capacity(MAX_ROWS);
