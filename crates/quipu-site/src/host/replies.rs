@@ -121,6 +121,11 @@ impl<D: Disk, C> Host<D, C> {
         });
     }
 
+    /// Returns all held clients. The site must have passed its changes on, and will commit no more.
+    pub fn take_held(&mut self) -> impl Iterator<Item = C> {
+        self.held.drain(..).map(|held| held.client)
+    }
+
     /// Returns true if any client waits for its replies.
     pub const fn has_held_replies(&self) -> bool {
         !self.held.is_empty()

@@ -135,6 +135,12 @@ pub(super) async fn close(
         // The tasks must be dropped before their shard. The expected result is their cancellation.
         let _ = tasks.await;
     }
+
+    // Commands without keys have used the shard until now, and their replies can wait for its next commit.
+    for replies in shard.get()?.host.take_held() {
+        replies.release();
+    }
+
     let mut server = shard.server().borrow_mut();
     server.remove_shard(range);
     remove_directory(&server, &directory, &server.shards.ranges());
