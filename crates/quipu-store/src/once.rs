@@ -3,8 +3,10 @@
 //! The client's site [classifies](classify) the transaction, and adds the option [`DECIDE`] to a decision. The site
 //! that runs it calls [`begin`], runs the commands while it [may continue](may_continue), and calls [`end`].
 
-use crate::command::CommandSpec;
+use std::collections::BTreeSet;
+
 use crate::command::key_spec::KeyRange;
+use crate::command::{CommandSpec, PoppedKeys};
 use crate::protocol::is;
 use crate::store::Store;
 use crate::store::transaction::OnceStage;
@@ -22,6 +24,12 @@ const COMMAND: &str = "quipu.once";
 
 /// The commands without keys that may precede a write of a count. Others can seal its frame.
 const SESSION_READS: [&str; 5] = ["ping", "echo", "time", "quipu.token", "quipu.read-after"];
+
+/// The idempotent writes that replace a value.
+const OVERWRITES: [&str; 5] = ["set", "setex", "psetex", "hset", "hmset"];
+
+/// A time that has passed at every site, in milliseconds. The real time could give a retry another kind.
+const PAST: u64 = 1_700_000_000_000;
 
 /// Maximum size of the arguments of a count, in bytes. Its frame cannot spill to disk, so a larger transaction runs as
 /// a decision, whose memory the home limits.
@@ -57,11 +65,29 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
     });
     let bytes: usize = queue.iter().flat_map(|(_, call)| call).map(Vec::len).sum();
 
-    if can_repeat && first.len() == PLAIN_CALL && bytes <= MAX_COUNT_BYTES {
+    let is_count = can_repeat && !reads_and_resets(&queue[1..=last_write]);
+    if is_count && first.len() == PLAIN_CALL && bytes <= MAX_COUNT_BYTES {
         Some(OnceKind::Count { last_write })
     } else {
         Some(OnceKind::Decision)
     }
+}
+
+/// Returns true if commands read a key, and then overwrite it or let it expire at once. Only their reply has the old
+/// value, so a retry needs that reply.
+fn reads_and_resets(commands: &[(&CommandSpec, Vec<Vec<u8>>)]) -> bool {
+    let mut read: BTreeSet<&[u8]> = BTreeSet::new();
+    let mut popped = PoppedKeys::default();
+    for (command, call) in commands.iter().skip_while(|(command, _)| command.writes) {
+        let call: Vec<&[u8]> = call.iter().map(Vec::as_slice).collect();
+        if !command.writes {
+            read.extend(command.keys_of(&call));
+        } else if OVERWRITES.contains(&command.name) && read.contains(&call[1]) {
+            return true;
+        }
+        popped.add(command, &call[1..], PAST);
+    }
+    popped.into_keys().next().is_some()
 }
 
 /// Prepares a transaction with these calls. Returns false, and does nothing, if it has no id.

@@ -427,6 +427,8 @@ fn only_increments_reads_and_idempotent_writes_make_a_count() {
         ("SET a b KEEPTTL NX", None),
         ("SET a b EX 9 GET", None),
         ("GET a; DEL a", None),
+        ("GET a; SET a 0", None),
+        ("HGETALL a; EXPIRE a 0", None),
         ("INCR a; RPUSH l e", None),
         ("ZADD z INCR 1 m", None),
         ("DBSIZE; INCR a", None),
