@@ -7,11 +7,11 @@ mod split;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quipu_testkit::{Client, Signal, wait_for};
+use quipu_testkit::{Signal, wait_for};
 
 use crate::nats::NatsCluster;
 use crate::production::{self, ADMIN_FLAGS, DOCTOR_FLAGS};
-use crate::ranges::{Connect, Machine, cluster_call_with};
+use crate::ranges::{Call, Machine, call_once, cluster_call_with};
 use crate::routes::check_delivery;
 use crate::{check_concurrently, run_quipu, run_then_stop};
 
@@ -24,31 +24,28 @@ const UNITS: u64 = 100_000;
 /// The expected state of counters and stocks. Each round adds one to every counter, and sells one unit of every stock.
 struct Ledger {
     rounds: u64,
-    connect: Connect,
+    call: Call,
 }
 
 impl Ledger {
     fn open(port: u16) -> Self {
-        Self::open_with(Client::try_connect, port)
+        Self::open_with(call_once, port)
     }
 
-    fn open_with(connect: Connect, port: u16) -> Self {
+    fn open_with(call: Call, port: u16) -> Self {
         for item in 0..ITEMS {
-            let added = cluster_call_with(
-                connect,
-                port,
-                &format!("QUIPU.STOCK ADD stock:{item} {UNITS}"),
-            );
+            let added =
+                cluster_call_with(call, port, &format!("QUIPU.STOCK ADD stock:{item} {UNITS}"));
             assert_eq!(added, format!(":{UNITS}"));
         }
 
-        let mut ledger = Self { rounds: 0, connect };
+        let mut ledger = Self { rounds: 0, call };
         ledger.add_round(port);
         ledger
     }
 
     fn add_round(&mut self, port: u16) {
-        send_round(self.connect, port, self.rounds);
+        send_round(self.call, port, self.rounds);
         self.rounds += 1;
     }
 
@@ -71,7 +68,7 @@ impl Ledger {
     fn check(&mut self, port: u16) {
         // A retry would repair a loss.
         self.check_values(port);
-        (0..self.rounds).for_each(|round| send_round(self.connect, port, round));
+        (0..self.rounds).for_each(|round| send_round(self.call, port, round));
         self.add_round(port);
         self.check_values(port);
     }
@@ -81,11 +78,11 @@ impl Ledger {
         let count = format!("\"{}\"", self.rounds);
         let left = format!("\"left\" :{} ", UNITS - self.rounds);
         for item in 0..ITEMS {
-            until_reply_with(self.connect, port, &format!("GET count:{item}"), |reply| {
+            until_reply_with(self.call, port, &format!("GET count:{item}"), |reply| {
                 reply == count
             });
             until_reply_with(
-                self.connect,
+                self.call,
                 port,
                 &format!("QUIPU.STOCK SHOW stock:{item}"),
                 |reply| reply.contains(&left) && reply.ends_with("\"lost\" :0]"),
@@ -94,11 +91,11 @@ impl Ledger {
     }
 }
 
-fn send_round(connect: Connect, port: u16, round: u64) {
+fn send_round(call: Call, port: u16, round: u64) {
     for item in 0..ITEMS {
         for command in ["QUIPU.INCRBY count", "QUIPU.STOCK TAKE stock"] {
             until_reply_with(
-                connect,
+                call,
                 port,
                 &format!("{command}:{item} 1 ID round-{round}"),
                 |reply| reply.starts_with(':'),
@@ -110,14 +107,14 @@ fn send_round(connect: Connect, port: u16, round: u64) {
 /// Repeats a command, with its redirections, until its reply is the wanted one.
 #[track_caller]
 pub(crate) fn until_reply(port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
-    until_reply_with(Client::try_connect, port, command, is_wanted);
+    until_reply_with(call_once, port, command, is_wanted);
 }
 
 #[track_caller]
-fn until_reply_with(connect: Connect, port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
+fn until_reply_with(call: Call, port: u16, command: &str, is_wanted: impl Fn(&str) -> bool) {
     let mut reply = String::new();
     let result = quipu_testkit::try_wait_for(command, quipu_testkit::TIMEOUT, || {
-        reply = cluster_call_with(connect, port, command);
+        reply = cluster_call_with(call, port, command);
         is_wanted(&reply).then_some(())
     });
     assert!(result.is_ok(), "{command}: {reply}");
@@ -163,7 +160,7 @@ fn drain(machine: &Machine, options: &str) {
 fn one_server_grows_to_four_machines_without_losing_a_count() {
     let mut ann = Machine::in_production("--site ann");
     let port = ann.port;
-    let mut ledger = Ledger::open_with(|port| production::connect_as(port, "app"), port);
+    let mut ledger = Ledger::open_with(production::call_as_app, port);
 
     ann.stop();
     split(&ann, "--config quipu.conf --ranges 4");

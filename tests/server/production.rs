@@ -2,6 +2,7 @@
 //!
 //! Only addresses, paths and passwords are replaced. The password of each user is its name followed by `-password`.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
@@ -149,6 +150,22 @@ pub(crate) fn connect_as(port: u16, user: &str) -> io::Result<Client> {
 /// Connects as the user that may run all commands.
 pub(crate) fn connect(port: u16) -> io::Result<Client> {
     connect_as(port, "admin")
+}
+
+/// Sends a command as the user `app`. Each thread keeps its connections until they fail, as an application does.
+pub(crate) fn call_as_app(port: u16, command: &str) -> io::Result<String> {
+    thread_local! {
+        static POOL: RefCell<BTreeMap<u16, Client>> = const { RefCell::new(BTreeMap::new()) };
+    }
+
+    POOL.with_borrow_mut(|pool| {
+        let mut client = pool
+            .remove(&port)
+            .map_or_else(|| connect_as(port, "app"), Ok)?;
+        let reply = client.try_call(command)?;
+        pool.insert(port, client);
+        Ok(reply)
+    })
 }
 
 #[test]

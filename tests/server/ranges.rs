@@ -11,6 +11,7 @@ use quipu_testkit::{
 };
 
 use crate::nats::Nats;
+use crate::tls::create_certificates;
 use crate::{production, run_then_stop};
 
 /// One key from each of three ranges, in the order of the ranges.
@@ -167,16 +168,21 @@ fn launch(dir: &TempDir, port: u16, options: &str) -> Process {
 /// Sends a command as a Redis Cluster client does: to the given port, and then wherever `MOVED` redirects it. Retries
 /// from the first port while a server is unreachable or loading.
 pub(crate) fn cluster_call(port: u16, command: &str) -> String {
-    cluster_call_with(Client::try_connect, port, command)
+    cluster_call_with(call_once, port, command)
 }
 
-/// A function that connects to a port, and logs in if necessary.
-pub(crate) type Connect = fn(u16) -> io::Result<Client>;
+/// A function that sends a command to a port, and returns the reply.
+pub(crate) type Call = fn(u16, &str) -> io::Result<String>;
 
-pub(crate) fn cluster_call_with(connect: Connect, mut port: u16, command: &str) -> String {
+/// Sends a command on a new connection, without TLS or a login.
+pub(crate) fn call_once(port: u16, command: &str) -> io::Result<String> {
+    Client::try_connect(port)?.try_call(command)
+}
+
+pub(crate) fn cluster_call_with(call: Call, mut port: u16, command: &str) -> String {
     let seed_port = port;
     wait_for(command, || {
-        let reply = connect(port).and_then(|mut client| client.try_call(command));
+        let reply = call(port, command);
         let moved = reply
             .as_deref()
             .ok()
@@ -673,15 +679,19 @@ fn a_burst_of_messages_reaches_another_process() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_process_disconnects_subscribers_that_have_missed_a_message() {
-    let machine = Machine::start("--cores 2");
+    let dir = temp_dir();
+    create_certificates(dir.path(), &["server"]);
+    let files = "--tls-cert-file server.crt --tls-key-file server.key --tls-ca-cert-file ca.crt";
+    let machine = Machine::start_in(dir, free_ports(2), &format!("--cores 2 {files}"));
     let [mut publisher, mut admin, mut missing, mut idle] =
         [0, 1, 1, 1].map(|range| machine.client(range));
     missing.call("SUBSCRIBE news");
     idle.call("SUBSCRIBE other");
 
-    // The connection of the other process is refused.
-    assert_eq!(admin.call("CONFIG SET maxclients 3"), "+OK");
+    // The plain connection of the other process is refused.
+    assert_eq!(admin.call("CONFIG SET tls-cluster yes"), "+OK");
     publisher.call("PUBLISH news lost");
     wait_for("the metric", || {
         let mut scraper = machine.client(0);
@@ -692,7 +702,7 @@ fn a_process_disconnects_subscribers_that_have_missed_a_message() {
             .then_some(())
     });
 
-    assert_eq!(admin.call("CONFIG SET maxclients 100"), "+OK");
+    assert_eq!(admin.call("CONFIG SET tls-cluster no"), "+OK");
     assert_eq!(missing.read_until_closed(), "");
     publisher.call("PUBLISH other hello");
     assert!(idle.reply().contains("hello"));

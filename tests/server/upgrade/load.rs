@@ -115,10 +115,13 @@ impl Load {
 
     /// Waits until the running clients have made some progress.
     pub(super) fn until_progress(&self) {
-        let goal = self.rounds.load(Relaxed) + 20;
-        wait_for("more writes", || {
-            (self.rounds.load(Relaxed) >= goal).then_some(())
-        });
+        // Each round has its own timeout, so only a stall fails, and not a busy machine.
+        let first = self.rounds.load(Relaxed);
+        for goal in first..=first + 20 {
+            wait_for("more writes", || {
+                (self.rounds.load(Relaxed) >= goal).then_some(())
+            });
+        }
     }
 
     /// Waits until each site has exactly the increments that were not taken, and the units that were not sold.

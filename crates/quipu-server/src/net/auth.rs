@@ -214,14 +214,14 @@ mod tests {
     use super::*;
 
     /// Returns the verdicts of the dialing and the accepting end.
-    async fn shake_hands([dialed, served]: [Service; 2], secret: &str) -> [bool; 2] {
+    async fn shake_hands([asked, served]: [Service; 2], secret: &str) -> [bool; 2] {
         let [mut near, mut far] = <[_; 2]>::from(UnixStream::pair().unwrap())
             .map(UnixStream::into_split)
             .map(|(reader, writer)| (ReadEnd::Unix(reader), WriteEnd::Unix(writer)));
 
         let secrets = ["new", "old"].map(str::to_owned);
         let (dialer, acceptor) = tokio::join!(
-            initiate(dialed, secret, &mut near.0, &mut near.1),
+            initiate(asked, secret, &mut near.0, &mut near.1),
             accept(served, &secrets, &mut far.0, &mut far.1)
         );
         [dialer.is_ok(), acceptor.is_ok()]
