@@ -1,5 +1,6 @@
 //! The steps of `cargo xtask test` and `cargo xtask check`: their names, their order and their tools.
 
+mod counting;
 mod determinism;
 mod end_to_end;
 mod inputs;
@@ -159,6 +160,8 @@ const TEST: &[Step] = &[
         &[CC, NODE, PYTHON], end_to_end::check),
     step("views", "Count the events of examples/views while its consumers are killed",
         &[NATS, PYTHON, PYTHON_CLIENTS], views::check),
+    step("counting", "Run the manual's counting recipes against exact models, under faults",
+        &[NATS, PYTHON, PYTHON_CLIENTS, Tool::Debian("openssl", "openssl")], counting::check),
     DOCTESTS,
     step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates),
     step("page", "Compare the committed page of the course with its sources and the program",

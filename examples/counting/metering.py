@@ -1,0 +1,42 @@
+import json
+import sqlite3
+from decimal import Decimal
+
+from sites import Site
+
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS batches (number INTEGER PRIMARY KEY);
+CREATE TABLE IF NOT EXISTS usage (customer TEXT PRIMARY KEY, amount TEXT NOT NULL);
+"""
+
+NEXT_BATCH = """
+local batch, stored = redis.call('GET', KEYS[2]), tonumber(ARGV[1])
+if not batch or cjson.decode(batch).number <= stored then
+  batch = cjson.encode({number = stored + 1, rows = redis.call('HGETALL', KEYS[1])})
+  redis.call('SET', KEYS[2], batch)
+  redis.call('DEL', KEYS[1])
+end
+return batch
+"""
+
+
+def record(site: Site, event_id: str, customer: str, amount: Decimal) -> None:
+    batch = site.pipeline(transaction=True)
+    batch.execute_command("QUIPU.ONCE", "usage:{api}:ids", event_id)
+    batch.execute_command("HINCRBYFLOAT", "usage:{api}:open", customer, str(amount))
+    batch.execute()
+
+
+def flush(site: Site, sql: sqlite3.Connection) -> None:
+    """Moves one batch into the database. Call it periodically, in every region."""
+    [(stored,)] = sql.execute("SELECT coalesce(max(number), 0) FROM batches")
+    batch = json.loads(site.eval(NEXT_BATCH, 2, "usage:{api}:open", "usage:{api}:batch", stored))
+    rows = list(batch["rows"])
+
+    with sql:
+        if not sql.execute("INSERT OR IGNORE INTO batches VALUES (?)", [batch["number"]]).rowcount:
+            return  # Another flusher has stored this batch.
+        for customer, amount in zip(rows[::2], rows[1::2]):
+            old = sql.execute("SELECT amount FROM usage WHERE customer = ?", [customer]).fetchone()
+            total = Decimal(amount) + Decimal(old[0] if old else 0)
+            sql.execute("REPLACE INTO usage VALUES (?, ?)", [customer, str(total)])

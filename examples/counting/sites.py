@@ -1,0 +1,30 @@
+import itertools
+import time
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from redis import Redis, RedisCluster, exceptions
+
+Site = Redis | RedisCluster  # Create it with decode_responses=True, and a socket_timeout.
+T = TypeVar("T")
+
+
+def retry(sites: Sequence[Site], call: Callable[[Site], T], seconds: float = 30) -> T:
+    """Tries one site after the other. List the nearest one first."""
+    deadline = time.monotonic() + seconds
+    turns = itertools.cycle(sites)
+    while True:
+        try:
+            return call(next(turns))
+        except (exceptions.RedisError, exceptions.RedisClusterException) as error:
+            if not is_temporary(error) or time.monotonic() > deadline:
+                raise
+            time.sleep(0.05)
+
+
+def is_temporary(error: Exception) -> bool:
+    if isinstance(error, exceptions.ClusterDownError | exceptions.MovedError):
+        return True
+    if isinstance(error, exceptions.ResponseError):
+        return "TIMEOUT " in str(error) or "LOADING " in str(error)
+    return not isinstance(error, exceptions.AuthenticationError | exceptions.DataError)

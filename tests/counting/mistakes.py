@@ -1,0 +1,41 @@
+"""Plausible mistakes in the recipes. The models must find each of them in every run."""
+
+from typing import NamedTuple
+
+
+class Mistake(NamedTuple):
+    recipe: str
+    right: str
+    wrong: str
+    # A pattern for the beginning of the assertion that must fail.
+    finding: str
+
+
+MISTAKES = {
+    "no token": Mistake("likes", "if token:", "if False:", "own like"),
+    "an unlike removes the user": Mistake(
+        "likes",
+        "{user: time.time() if is_liked else -time.time()})",
+        "{user: time.time()}) if is_liked else batch.zrem(key, user)",
+        "last click|own like",
+    ),
+    "a view has no ID": Mistake("views", '"QUIPU.ONCE", f"{group}:ids",', '"ECHO",', "views"),
+    "the leaderboard is outside the transaction": Mistake(
+        "views", "batch.zincrby", "site.zincrby", "leaderboard|views"
+    ),
+    "a reset has no ID": Mistake("views", '"QUIPU.ONCE", f"{group}:periods",', '"ECHO",', "viewers"),
+    "usage has no ID": Mistake("metering", '"QUIPU.ONCE", "usage:{api}:ids",', '"ECHO",', "billed"),
+    "a batch is not kept": Mistake("metering", "redis.call('SET', KEYS[2], batch)", "", "billed"),
+    "two flushers store one batch": Mistake("metering", "return  # Another", "pass  # Another", "billed"),
+    "amounts are doubles": Mistake("metering", "Decimal(amount)", "Decimal(float(amount))", "billed"),
+    "a refusal is not stored": Mistake("checkout", "then state = 'soldout'", "then return 'soldout'", "outcome"),
+    "a retry orders again": Mistake("checkout", "if state then return state end", "", "outcome"),
+    "each cancellation returns units": Mistake(
+        "checkout", "'cancelled') end\nif state == 'placed'", "'cancelled') end\nif units", "stock"
+    ),
+    "a cancellation needs its order": Mistake("checkout", "state ~= 'soldout'", "state == 'placed'", "outcome"),
+    "the exact limit is local": Mistake(
+        "limit", "bool(site.eval(", "admit_available(site, request_id, '!' + user, period, limit)  # ", "exact limit"
+    ),
+    "the available limit is off by one": Mistake("limit", "<= limit", "<= limit + 1", "available limit"),
+}

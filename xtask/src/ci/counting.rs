@@ -1,0 +1,34 @@
+//! Step `counting`: runs the programs of `docs/server/counting.md` against exact models, under faults.
+
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+
+use anyhow::{Result, anyhow};
+
+use crate::ci::QUIPU;
+use crate::command::run_quietly;
+use crate::tools::{path_with_tools, python_program};
+
+/// The setups of `tests/counting/cluster.py`. They run in parallel, because they mostly wait.
+const SETUPS: [&str; 4] = ["defaults", "production", "strong", "shards"];
+
+pub(crate) fn check(root: &Path) -> Result<()> {
+    thread::scope(|scope| {
+        let runs = SETUPS.map(|setup| scope.spawn(move || run(root, setup)));
+        runs.into_iter()
+            .try_for_each(|run| run.join().map_err(|_| anyhow!("a thread has panicked"))?)
+    })
+}
+
+fn run(root: &Path, setup: &str) -> Result<()> {
+    let mut test = Command::new(python_program(root, "python", "python"));
+    test.env("PATH", path_with_tools(root)?)
+        .arg(root.join("tests/counting/run.py"))
+        .args([setup, "--quipu"])
+        .arg(root.join(QUIPU));
+
+    let finished = run_quietly(&mut test, &[0])?;
+    println!("{}", finished.printed.lines().next_back().unwrap_or(setup));
+    Ok(())
+}
