@@ -13,7 +13,7 @@ HOST = "127.0.0.1"
 DELAY = 0.02
 
 # The system may give a port of its own range to any socket, so these lie below it.
-PORTS = range(24_000, 24_990)
+PORTS = range(30_000, 32_766)
 PORT_LOCKS = ExitStack()
 
 

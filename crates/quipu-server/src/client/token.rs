@@ -26,7 +26,7 @@ const MAX_LENGTH: usize = 512 << 10;
 
 /// The reason why a token cannot be made or awaited. It is displayed as the error reply.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum TokenError {
+pub(super) enum SessionTokenError {
     #[error("ERR invalid token: get one with QUIPU.TOKEN")]
     Invalid,
     #[error("TIMEOUT this site does not have all changes of the token yet")]
@@ -40,8 +40,8 @@ pub(super) enum TokenError {
     Refused(String),
 }
 
-impl From<TokenError> for ErrorReply {
-    fn from(error: TokenError) -> Self {
+impl From<SessionTokenError> for ErrorReply {
+    fn from(error: SessionTokenError) -> Self {
         error.to_string().into()
     }
 }
@@ -56,14 +56,14 @@ impl SessionToken {
         Self([((range.number, range.count), version)].into())
     }
 
-    pub(super) fn parse(text: &[u8]) -> Result<Self, TokenError> {
+    pub(super) fn parse(text: &[u8]) -> Result<Self, SessionTokenError> {
         let text = str::from_utf8(text)
             .ok()
             .filter(|text| text.len() <= MAX_LENGTH);
 
         let mut token = Self::default();
-        for part in text.ok_or(TokenError::Invalid)?.split('.') {
-            token.merge(&parse_part(part).ok_or(TokenError::Invalid)?);
+        for part in text.ok_or(SessionTokenError::Invalid)?.split('.') {
+            token.merge(&parse_part(part).ok_or(SessionTokenError::Invalid)?);
         }
         Ok(token)
     }
@@ -194,7 +194,7 @@ mod tests {
             let text = pattern.replace('V', &hex(&version(5).encode()));
             assert_eq!(
                 SessionToken::parse(text.as_bytes()),
-                Err(TokenError::Invalid),
+                Err(SessionTokenError::Invalid),
                 "{pattern}"
             );
         }

@@ -6,7 +6,7 @@ use quipu_site::forwarding::ForwardError;
 use quipu_site::{Barrier, LostStock, Outcome, ReclaimError, WalOffset};
 use quipu_store::{Output, Version, play};
 
-use super::token::TokenError;
+use super::token::SessionTokenError;
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::server::{Server, Shards};
@@ -145,7 +145,7 @@ impl WaitFor {
             Self::Probed(_) => out.text(info::routes(server).as_bytes()),
             Self::ReplicationStopped(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
-            Self::Version(_) => out.error(&TokenError::Behind.to_string()),
+            Self::Version(_) => out.error(&SessionTokenError::Behind.to_string()),
             // The shard keeps the outcome, so that popped elements can return to their key if the reply exceeds the
             // client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::Connection;
 use crate::client::proxy;
-use crate::client::token::{SessionToken, TokenError, TokenWait};
+use crate::client::token::{SessionToken, SessionTokenError, TokenWait};
 use crate::client::wait_for::{WaitFor, knows};
 use crate::clock::monotonic;
 use crate::registry::Block;
@@ -23,7 +23,7 @@ const MAX_ATTEMPT: u64 = 500;
 const LATE_ANSWER: u64 = 2000;
 
 /// The result of a single wait, and the client's last blocking state, which shows whether it was unblocked.
-type Attempt = io::Result<(Result<(), TokenError>, Block)>;
+type WaitResult = io::Result<(Result<(), SessionTokenError>, Block)>;
 
 impl Connection<'_> {
     /// Adds the tokens of the processes at these addresses to this one's, and writes the reply to `QUIPU.TOKEN`.
@@ -44,8 +44,8 @@ impl Connection<'_> {
             .await;
             let part = match reply {
                 Some(Ok(text)) => SessionToken::parse(text.as_bytes()),
-                Some(Err(error)) => Err(TokenError::Refused(error)),
-                None => Err(TokenError::Unreachable(address)),
+                Some(Err(error)) => Err(SessionTokenError::Refused(error)),
+                None => Err(SessionTokenError::Unreachable(address)),
             };
             match part {
                 Ok(part) => token.merge(&part),
@@ -87,7 +87,10 @@ impl Connection<'_> {
     }
 
     /// Waits for one range after the other. The outer error means that the client has disconnected.
-    async fn wait_for_token(&mut self, wait: &TokenWait) -> io::Result<Result<(), TokenError>> {
+    async fn wait_for_token(
+        &mut self,
+        wait: &TokenWait,
+    ) -> io::Result<Result<(), SessionTokenError>> {
         self.send_all().await?;
         let deadline = match wait.millis {
             0 => u64::MAX,
@@ -107,8 +110,8 @@ impl Connection<'_> {
 
                 match (result, block) {
                     (Ok(()), _) => break,
-                    (Err(_), Block::Failed) => return Ok(Err(TokenError::Unblocked)),
-                    (Err(TokenError::Behind), Block::Waiting) if monotonic() < deadline => {}
+                    (Err(_), Block::Failed) => return Ok(Err(SessionTokenError::Unblocked)),
+                    (Err(SessionTokenError::Behind), Block::Waiting) if monotonic() < deadline => {}
                     (Err(error), _) => return Ok(Err(error)),
                 }
             }
@@ -117,18 +120,21 @@ impl Connection<'_> {
     }
 
     /// Waits until a shard of this process has a version.
-    async fn wait_here(&mut self, range: Range, version: &Version, millis: u64) -> Attempt {
+    async fn wait_here(&mut self, range: Range, version: &Version, millis: u64) -> WaitResult {
         let shard = ShardHandle::new(self.server, range.number);
         let block = self
             .wait(&shard, &WaitFor::Version(version.clone()), millis)
             .await?;
 
         let is_known = shard.get().is_ok_and(|shard| knows(&shard, version));
-        Ok((is_known.then_some(()).ok_or(TokenError::Behind), block))
+        Ok((
+            is_known.then_some(()).ok_or(SessionTokenError::Behind),
+            block,
+        ))
     }
 
     /// Waits until the server to which `MOVED` sends the clients of a range has a version.
-    async fn wait_at_holder(&mut self, range: Range, version: &Version, millis: u64) -> Attempt {
+    async fn wait_at_holder(&mut self, range: Range, version: &Version, millis: u64) -> WaitResult {
         let (server, client) = (self.server, self.session.client());
         // Two servers with outdated maps must not pass a request back and forth.
         let address = match &server.borrow().ranges {
@@ -146,11 +152,11 @@ impl Connection<'_> {
             match reply {
                 Some(Ok(_)) => Ok(()),
                 Some(Err(error)) if !proxy::is_unavailable(error.as_bytes()) => {
-                    Err(TokenError::Refused(error))
+                    Err(SessionTokenError::Refused(error))
                 }
                 _ => {
                     sleep(POLL_INTERVAL).await;
-                    Err(TokenError::Behind)
+                    Err(SessionTokenError::Behind)
                 }
             }
         };
@@ -159,7 +165,7 @@ impl Connection<'_> {
         let result = tokio::select! {
             error = self.input.disconnected() => return Err(error),
             result = request => result,
-            () = sleep(Duration::from_millis(millis + LATE_ANSWER)) => Err(TokenError::Behind),
+            () = sleep(Duration::from_millis(millis + LATE_ANSWER)) => Err(SessionTokenError::Behind),
         };
         Ok((result, client.set_block(Block::None)))
     }

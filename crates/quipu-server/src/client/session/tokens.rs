@@ -5,7 +5,7 @@ use quipu_store::Output;
 use super::Session;
 use crate::client::commands::{self, Response, Result};
 use crate::client::pipeline::Stop;
-use crate::client::token::{ALL_KEYS, SessionToken, TokenError, TokenWait};
+use crate::client::token::{ALL_KEYS, SessionToken, SessionTokenError, TokenWait};
 use crate::client::transaction::borrowed;
 use crate::client::wait_for::knows;
 use crate::cluster::Ranges;
@@ -73,7 +73,7 @@ impl Session {
         match plan_wait(server, args, is_in_transaction)? {
             None => self.out.status("OK"),
             // The transaction has waited before it began.
-            Some(_) if is_in_transaction => return Err(TokenError::Behind.into()),
+            Some(_) if is_in_transaction => return Err(SessionTokenError::Behind.into()),
             Some(wait) => self.stop = Some(Stop::ReadAfter(Box::new(wait))),
         }
         Ok(Response::Written)
