@@ -15,7 +15,7 @@ use std::rc::Rc;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{file_name, open};
 use quipu_site::{Disk as _, Durability};
-use quipu_store::{EvictionOrder, Policy, Reply};
+use quipu_store::{ChunkKeys, Cursor, EvictionOrder, Policy, Reply};
 
 use crate::cluster::Cluster;
 use crate::cluster::disk::Disk;
@@ -119,7 +119,8 @@ fn no_type_grows_with_age() {
         (0..RESTARTS / PERIOD).try_for_each(|_| {
             live_period(cluster, &mut increments, work_on_all_types)?;
             check_types(cluster, &mut increments)
-        })
+        })?;
+        check_deletion(cluster, &mut increments)
     });
     assert_eq!(result, Ok(()), "seed {seed}");
 }
@@ -280,6 +281,38 @@ fn check_types(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result
         })?;
         println!("{sizes}");
         Ok(())
+    })
+}
+
+/// Deletes the keys of all types, and checks that nothing is left of them a day later.
+fn check_deletion(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<(), String> {
+    let Reply::Array(keys) = cluster.call(0, "KEYS aged:*") else {
+        return Err("KEYS has failed".to_owned());
+    };
+    for key in keys.into_iter().filter_map(text) {
+        cluster.call_and_commit(0, &format!("DEL {key}"));
+    }
+    println!(
+        "memory without the keys: {}",
+        measure(cluster, increments)?.memory
+    );
+
+    cluster.run_until_goal(|cluster| {
+        (0..3).try_for_each(|at| {
+            let store = cluster.site(at).inspect();
+            let (chunk, _) = store.snapshot_chunk(Cursor::default(), 1 << 30);
+            let stored = ChunkKeys::of(&chunk)
+                .ok_or("the snapshot is corrupt")?
+                .names;
+            let left = stored
+                .into_iter()
+                .find(|name| name.starts_with(b"aged:"))
+                .map(String::from_utf8_lossy);
+            let tombstones = store.tombstone_bytes();
+            ensure(left.is_none() && tombstones == 0, || {
+                format!("s{at} keeps the key {left:?} and {tombstones} bytes of tombstones")
+            })
+        })
     })
 }
 

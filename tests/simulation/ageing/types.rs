@@ -9,8 +9,7 @@
 const KEYS: &[(&str, usize, usize, &str)] = &[
     ("aged:string", 1000, 0, "SET @ value-#"),
     ("aged:edited", 4000, 0, "SETRANGE @ 3 #"),
-    // A bitmap keeps two dots of each incarnation that has changed it, in vectors that double.
-    ("aged:bitmap", 2000, 32, "SETBIT @ 7 1; SETBIT @ 3 0"),
+    ("aged:bitmap", 2500, 0, "SETBIT @ 7 1; SETBIT @ 3 0"),
     ("aged:counter", 3000, 0, "INCR @"),
     ("aged:fraction", 4500, 0, "INCRBYFLOAT @ 0.5"),
     ("aged:ids", 12_000, 0, "QUIPU.INCRBY @ 1 ID #"),

@@ -347,7 +347,7 @@ impl Object {
             }
             Change::Bit { key, at, digit } => {
                 self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
-                    scalar.set_bit(author, *at, *digit, env.history.stable());
+                    scalar.set_bit(author, *at, *digit, env.history);
                 });
             }
             Change::Edit { time, edit, .. } => {

@@ -34,6 +34,24 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
 }
 
 #[test]
+fn a_bitmap_does_not_grow_with_restarts() {
+    let mut paris = store_at("paris", 1, 1_000);
+    for start in 2..102 {
+        paris = restored(&paris, "paris", start);
+        paris.set_time(1_000 * start);
+        paris.update_stable(&[]);
+        say(&mut paris, &format!("SETBIT k {start} 1"));
+        frames_of(&mut paris);
+    }
+
+    let memory = say(&mut paris, "MEMORY USAGE k");
+    assert!(matches!(memory, Reply::Integer(..1300)), "{memory:?}");
+    assert_eq!(say(&mut paris, "BITCOUNT k"), Reply::Integer(100));
+    say(&mut paris, "DEL k");
+    assert_eq!(paris.keys.stored_len(), 0);
+}
+
+#[test]
 fn a_site_without_others_stores_a_string_as_it_is() {
     let mut paris = store("paris", 1);
     paris.update_stable(&[]);

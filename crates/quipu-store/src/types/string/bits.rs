@@ -19,9 +19,12 @@ use super::edit::Edit;
 use super::field::BitField;
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
-use crate::causal::{Author, Dot, History, Known, Sides, Stable};
+use crate::causal::{Author, Dot, History, Incarnation, Known, Sides, Stable};
 use crate::collections::memory;
 use crate::types::Change;
+
+/// The number of incarnations in a list of [`Bits`] above which ended ones are dropped.
+const MAX_INCARNATIONS: usize = 16;
 
 /// The value that a `SETBIT` writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +43,7 @@ pub(crate) struct Bits {
     old: Vec<u8>,
     /// The latest change of each incarnation that is compacted into `old`. These are not the marks of expiries.
     marks: Vec<Dot>,
-    /// The latest change of each incarnation, old or not.
+    /// The latest change of each incarnation, old or not. [`drop_ended`] shortens this list and `marks`.
     latest: Vec<Dot>,
     /// The additions that are not old: the position of each bit, and the change that set it.
     ones: BTreeSet<(u32, Dot)>,
@@ -358,7 +361,13 @@ impl Text<'_> {
 impl Scalar {
     /// Applies a [`Change::Bit`], and compacts the changes that have become stable. If the string has folded
     /// edits, changes their result instead, and records a conflict.
-    pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, stable: &Stable) {
+    pub(crate) fn set_bit(
+        &mut self,
+        author: &Author<'_>,
+        at: u32,
+        digit: Digit,
+        history: &History,
+    ) {
         let edit = Edit::Field(BitField::of_bit(at, digit == Digit::One));
         if self
             .edits_mut()
@@ -377,8 +386,14 @@ impl Scalar {
             .get_or_insert_default()
             .bits
             .get_or_insert_default();
+        let incarnations = bits.latest.len();
         bits.change(author, at, digit, writes.into_iter());
+        if bits.latest.len() > incarnations {
+            drop_ended(&mut bits.latest, author.dot.incarnation(), history);
+            drop_ended(&mut bits.marks, author.dot.incarnation(), history);
+        }
 
+        let stable = history.stable();
         if stable.is_all() || bits.searched != stable.number() {
             self.compact_stable(stable);
         }
@@ -477,6 +492,34 @@ impl Scalar {
             bits.rename(name);
             self.more.get_or_insert_default().bits = Some(Box::new(bits));
         }
+    }
+}
+
+/// Keeps only the oldest and the newest stable change of the predecessors of `current`, so that restarts do not make a
+/// bitmap grow.
+///
+/// Sites need not agree on this. A removal that has seen the newest change has seen the dropped ones, and a range of
+/// times that has both remaining changes has them too.
+fn drop_ended(changes: &mut Vec<Dot>, current: Incarnation, history: &History) {
+    if changes.len() <= MAX_INCARNATIONS {
+        return;
+    }
+
+    let is_ended = |dot: &Dot| {
+        dot.incarnation() != current
+            && history.are_of_one_site(dot.incarnation(), current)
+            && history.stable().has(*dot)
+    };
+    let mut ended: Vec<Dot> = changes.iter().copied().filter(is_ended).collect();
+    ended.sort_by_key(|dot| history.time(*dot));
+
+    if let [_, between @ .., newest] = &ended[..]
+        && let Some(baseline) = history.baseline(history.id(newest.incarnation()))
+    {
+        changes.retain(|dot| {
+            !between.contains(dot) || dot.number() > baseline.of(history.id(dot.incarnation()))
+        });
+        changes.shrink_to_fit();
     }
 }
 
