@@ -133,7 +133,7 @@ impl Hll {
 
         self.log.retain(&|dot| !is_folded(dot));
         edit(&mut self.shares, |shares| {
-            shares.retain(|share| !is_folded(share.last))
+            shares.retain(|share| !is_folded(share.last));
         });
         // The sketch of a concurrent fold keeps the common anchors, so that the order of the two does not matter.
         self.retain_anchors(&|id, anchor| {

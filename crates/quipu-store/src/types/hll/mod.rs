@@ -167,7 +167,7 @@ impl Hll {
     pub(crate) fn add_to_share(&mut self, dot: Dot, registers: &[u8], mark: u64) {
         self.count.take();
         edit(&mut self.shares, |shares| {
-            legacy::add(shares, dot, registers, mark)
+            legacy::add(shares, dot, registers, mark);
         });
     }
 
@@ -209,7 +209,7 @@ impl Hll {
     fn add_sketch(&mut self, sketch: Sketch) {
         match self.sketches.iter_mut().find(|known| known.id == sketch.id) {
             Some(known) => {
-                known.anchors = distinct([&known.anchors[..], &sketch.anchors[..]].concat()).into()
+                known.anchors = distinct([&known.anchors[..], &sketch.anchors[..]].concat()).into();
             }
             None if sketch.anchors.is_empty() => {}
             None => edit(&mut self.sketches, |sketches| sketches.push(sketch)),
@@ -227,11 +227,11 @@ impl Hll {
         self.count.take();
         for Sketch { id, anchors, .. } in &mut self.sketches {
             edit(anchors, |anchors| {
-                anchors.retain(|anchor| test(*id, *anchor))
+                anchors.retain(|anchor| test(*id, *anchor));
             });
         }
         edit(&mut self.sketches, |sketches| {
-            sketches.retain(|sketch| !sketch.anchors.is_empty())
+            sketches.retain(|sketch| !sketch.anchors.is_empty());
         });
     }
 
@@ -396,7 +396,7 @@ impl Container for Hll {
             let test = |dot| is_old(dot) == keeps_old;
             half.retain(&test);
             edit(&mut half.shares, |shares| {
-                shares.retain(|share| test(share.last))
+                shares.retain(|share| test(share.last));
             });
         }
         older
