@@ -85,7 +85,7 @@ impl Signer {
             let tags = keys
                 .iter()
                 .map(|key| STANDARD_NO_PAD.encode(key.tag(digest.as_ref())));
-            headers.insert(HEADER, Vec::from_iter(tags).join(" "));
+            headers.insert(HEADER, tags.collect::<Vec<_>>().join(" "));
         }
         headers
     }
