@@ -102,7 +102,7 @@ const fn register_in(record: &[u8]) -> Register {
     Register::from_bytes([record[0], record[1], record[2]])
 }
 
-/// A [`Layout`], and then one *record* for each entry.
+/// A [`RecordLayout`], and then one *record* for each entry.
 #[derive(Clone)]
 struct Page(Box<[u8]>);
 
@@ -110,7 +110,7 @@ impl Page {
     const HEADER: usize = 2;
 
     fn of(sorted: &[Entry]) -> Self {
-        let layout = Layout::of(sorted);
+        let layout = RecordLayout::of(sorted);
         let mut bytes = Vec::with_capacity(Self::HEADER + sorted.len() * layout.width());
         bytes.extend([layout.incarnation_bits, layout.number_bits]);
         for entry in sorted {
@@ -119,8 +119,8 @@ impl Page {
         Self(bytes.into())
     }
 
-    fn layout(&self) -> Layout {
-        Layout {
+    fn layout(&self) -> RecordLayout {
+        RecordLayout {
             incarnation_bits: self.0[0],
             number_bits: self.0[1],
         }
@@ -195,7 +195,7 @@ impl Page {
 
 /// The fields of a record. From its lowest bit on, it has the register, the incarnation and the change number.
 #[derive(Clone, Copy)]
-struct Layout {
+struct RecordLayout {
     incarnation_bits: u8,
     number_bits: u8,
 }
@@ -204,7 +204,7 @@ struct Layout {
     clippy::cast_possible_truncation,
     reason = "each value has the width of its field"
 )]
-impl Layout {
+impl RecordLayout {
     /// Returns the narrowest layout for some entries. The change number gets the spare bits, because it grows.
     fn of(entries: &[Entry]) -> Self {
         let bits = |field: fn(Dot) -> u64| {
