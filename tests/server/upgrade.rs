@@ -140,10 +140,10 @@ fn the_sums_of_several_writers_open_whole_and_become_compact() {
     let mut client = loaded(&site);
     assert_eq!(client.pipeline(&reads), expected);
     for (key, max) in [("usage", 120), ("top", 110 * MEMBERS), ("hour", 600)] {
-        let size: u64 = client.call(&format!("MEMORY USAGE {key}"))[1..]
+        let bytes: u64 = client.call(&format!("MEMORY USAGE {key}"))[1..]
             .parse()
             .unwrap();
-        assert!(size <= max, "{key} takes {size} bytes");
+        assert!(bytes <= max, "{key} takes {bytes} bytes");
     }
 }
 
