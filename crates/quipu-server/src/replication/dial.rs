@@ -42,24 +42,34 @@ pub(crate) async fn open(
 }
 
 /// Connects to a server, and sends the first command.
+pub(super) async fn connect(
+    server: &ServerHandle,
+    address: &str,
+    command: &[u8],
+) -> io::Result<(ReadEnd, WriteEnd)> {
+    greet(server, connect_tcp(address).await?, address, command).await
+}
+
+/// Sends the first command on a new socket to `address`. It may wait for the reply, and replace the socket.
 ///
 /// `tls-cluster` decides whether the connection uses TLS with verified certificates. If it allows a plain connection,
 /// but the port accepts only TLS, the connection is encrypted, and only the secret authenticates its ends.
-pub(super) async fn connect(
+pub(super) async fn greet(
     server: &ServerHandle,
+    mut socket: TcpStream,
     address: &str,
     command: &[u8],
 ) -> io::Result<(ReadEnd, WriteEnd)> {
     let connector = server.borrow().certificates.connector();
     let rule = server.borrow().global.config.tls.cluster;
     if let Some(connector) = connector {
-        let result = begin_tls(&connector, connect_tcp(address).await?, address, command).await;
+        let result = begin_tls(&connector, socket, address, command).await;
         if result.is_ok() || rule != TlsRule::Optional {
             return result;
         }
+        socket = connect_tcp(address).await?;
     }
 
-    let mut socket = connect_tcp(address).await?;
     socket.write_all(command).await?;
     let mut reply = [0; ALERT.len()];
     with_timeout(socket.peek(&mut reply)).await?;
@@ -72,7 +82,7 @@ pub(super) async fn connect(
     begin_tls(&connector, connect_tcp(address).await?, address, command).await
 }
 
-async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
+pub(super) async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
     let socket = with_timeout(TcpStream::connect(address)).await?;
     socket.set_nodelay(true)?;
     Ok(socket)

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::dial::connect;
+use super::dial::{connect_tcp, greet};
 use super::traffic::{WriteBatch, read_all, write_all};
 use super::tunnel;
 use crate::clock::{self, instant};
@@ -223,7 +223,11 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
 
     let direct = tunnel_address.map_or(address, |(_, direct)| direct);
     let greeting = Greeting::Link(ours.encode()).encode();
-    let (reader, writer) = connect(shard.server(), direct, &greeting).await?;
+    let socket = connect_tcp(direct).await?;
+
+    // A site with an unverified clock must wait for this handshake, even if the first reply is slow.
+    let _connection = shard.get()?.links.connection_token();
+    let (reader, writer) = greet(shard.server(), socket, direct, &greeting).await?;
     let transport = Transport::Socket(reader.session().copied());
     authenticate(shard, address, reader, writer, transport, &ours, sent_at).await
 }
