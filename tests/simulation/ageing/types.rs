@@ -9,11 +9,11 @@
 const KEYS: &[(&str, usize, usize, &str)] = &[
     ("aged:string", 1000, 0, "SET @ value-#"),
     ("aged:edited", 4000, 0, "SETRANGE @ 3 #"),
-    ("aged:bitmap", 2500, 0, "SETBIT @ 7 1; SETBIT @ 3 0"),
+    ("aged:bitmap", 4000, 0, "SETBIT @ 7 1; SETBIT @ 3 0"),
     ("aged:counter", 3000, 0, "INCR @"),
     ("aged:fraction", 4500, 0, "INCRBYFLOAT @ 0.5"),
-    ("aged:ids", 12_000, 0, "QUIPU.INCRBY @ 1 ID #"),
-    ("aged:transactions", 8000, 0, "MULTI; QUIPU.ONCE @ #; INCR @; EXEC"),
+    ("aged:ids", 9000, 0, "QUIPU.INCRBY @ 1 ID #"),
+    ("aged:transactions", 16_000, 0, "MULTI; QUIPU.ONCE @ #; INCR @; EXEC"),
     ("aged:offset", 1000, 0, "QUIPU.FROM @ 1#"),
     ("aged:window", 4500, 0, "QUIPU.WINDOW ADD @ 1"),
     // A stock keeps the share of each replaced disk until it is reclaimed.
