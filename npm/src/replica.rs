@@ -46,12 +46,12 @@ where
 {
     /// Creates an empty replica. Without an incarnation, it gets a random one. An incarnation needs a name.
     pub(crate) fn new(name: Option<&str>, incarnation: Option<f64>) -> Result<Self, Failure> {
+        let node = NodeName::new(name.unwrap_or_default());
         let incarnation = match incarnation {
-            None => ReplicaId::from_random(random()?).incarnation,
+            None => ReplicaId::from_entropy(node, random()?).incarnation,
             Some(number) if name.is_some() => unsigned("incarnation", number)?,
             Some(_) => return Err(Failure::argument("name", NAMELESS)),
         };
-        let node = NodeName::new(name.unwrap_or_default());
         Ok(Self {
             id: ReplicaId::new(node, incarnation),
             state: T::default(),

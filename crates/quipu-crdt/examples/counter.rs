@@ -26,7 +26,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use std::{env, process, thread};
 
-use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
+use quipu_crdt::{Lattice, PnCounter, ReplicaId, fresh_replica_id};
 
 struct Service {
     id: ReplicaId,
@@ -55,7 +55,7 @@ impl Service {
         }
         // Each change is durable before it is sent, so a restart needs no new incarnation.
         Ok(Self {
-            id: ReplicaId::new(NodeName::new(name), 1),
+            id: fresh_replica_id!(name),
             counter,
             log,
         })

@@ -18,7 +18,7 @@
 use std::error::Error;
 
 use quipu_crdt::text::{Anchor, Bias, Edit, Offset, OffsetUnit, TextError};
-use quipu_crdt::{NodeName, ReplicaId, Text, wire};
+use quipu_crdt::{ReplicaId, Text, fresh_replica_id, wire};
 
 /// An ordinary editor: a string on the screen, and a cursor. Behind it is a replica of the text.
 struct Editor {
@@ -33,7 +33,7 @@ impl Editor {
         let text = Text::default();
         let cursor = text.anchor(Offset::Bytes(0), Bias::Left)?;
         Ok(Self {
-            id: ReplicaId::new(NodeName::new(name), 1),
+            id: fresh_replica_id!(name),
             text,
             screen: String::new(),
             cursor,

@@ -25,7 +25,7 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-use quipu_crdt::{Cart, Causal, Lattice, NodeName, ReplicaId, wire};
+use quipu_crdt::{Cart, Causal, Lattice, ReplicaId, fresh_replica_id, wire};
 
 struct Phone<'a> {
     name: &'a str,
@@ -39,7 +39,7 @@ impl<'a> Phone<'a> {
     fn new(name: &'a str, directory: &'a Path) -> Self {
         Self {
             name,
-            id: ReplicaId::new(NodeName::new(name), 1),
+            id: fresh_replica_id!(name),
             cart: Causal::default(),
             directory,
         }

@@ -13,7 +13,7 @@ use crate::{Amount, Lattice, Overflow, PnCounter, ReplicaId, Unit};
 /// decoding rejects another unit.
 ///
 /// ```
-/// use quipu_crdt::{Amount, AmountCounter, Lattice, NodeName, ReplicaId, Unit};
+/// use quipu_crdt::{Amount, AmountCounter, Lattice, Unit, fresh_replica_id};
 ///
 /// enum Eur {}
 ///
@@ -22,7 +22,7 @@ use crate::{Amount, Lattice, Overflow, PnCounter, ReplicaId, Unit};
 ///     const SCALE: u8 = 2;
 /// }
 ///
-/// let [north, south] = ["north", "south"].map(|till| ReplicaId::new(NodeName::new(till), 1));
+/// let [north, south] = ["north", "south"].map(|till| fresh_replica_id!(till));
 /// let mut at_north = AmountCounter::<Eur>::default();
 /// let mut at_south = AmountCounter::<Eur>::default();
 /// at_north.add(north, "12.34".parse()?)?;

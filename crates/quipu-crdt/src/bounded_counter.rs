@@ -42,9 +42,9 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// can take the same last piece.
 ///
 /// ```
-/// use quipu_crdt::{BoundedCounter, Lattice, NodeName, ReplicaId, RightsError};
+/// use quipu_crdt::{BoundedCounter, Lattice, RightsError, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = BoundedCounter::default();
 /// at_alice.increment(alice, 3)?;
 /// let mut at_bob = at_alice.clone();

@@ -18,9 +18,9 @@ use crate::{
 /// names a product.
 ///
 /// ```
-/// use quipu_crdt::{Cart, CartError, Causal, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{Cart, CartError, Causal, Lattice, fresh_replica_id};
 ///
-/// let [phone, laptop] = ["phone", "laptop"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [phone, laptop] = ["phone", "laptop"].map(|name| fresh_replica_id!(name));
 /// let mut at_phone: Causal<Cart<String>> = Causal::default();
 /// at_phone.add(phone, "tea".into(), 2)?;
 /// let mut at_laptop = at_phone.clone();

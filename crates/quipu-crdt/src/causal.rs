@@ -239,9 +239,9 @@ impl<'a> Writer<'a> {
 /// A `Causal` can be read like its store. Each type has its own mutators, which return the delta:
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId};
+/// use quipu_crdt::{Causal, Lattice, OrSet, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<OrSet<&str>> = Causal::default();
 /// let added = at_alice.add(alice, "milk")?;
 /// let mut at_bob = added.clone();
@@ -306,9 +306,9 @@ impl<S: DotStore> Causal<S> {
     /// Creates the state that has these live values and has seen these changes.
     ///
     /// ```
-    /// use quipu_crdt::{Causal, CausalContext, NodeName, OrSet, ReplicaId, UnseenDot};
+    /// use quipu_crdt::{Causal, CausalContext, OrSet, UnseenDot, fresh_replica_id};
     ///
-    /// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+    /// let alice = fresh_replica_id!("alice");
     /// let mut set: Causal<OrSet<&str>> = Causal::default();
     /// set.add(alice, "milk")?;
     /// assert_eq!(Causal::from_parts(set.store().clone(), set.context().clone())?, set);

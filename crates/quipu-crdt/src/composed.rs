@@ -40,7 +40,7 @@ macro_rules! __lattice_by_parts {
 /// [`wire`](crate::wire) encodes it as well.
 ///
 /// ```
-/// use quipu_crdt::{Cart, Causal, GCounter, Lattice, NodeName, ReplicaId, Versioned, lattice};
+/// use quipu_crdt::{Cart, Causal, GCounter, Lattice, Versioned, fresh_replica_id, lattice};
 ///
 /// lattice! {
 ///     /// All that a phone knows of a shop.
@@ -51,7 +51,7 @@ macro_rules! __lattice_by_parts {
 ///     }
 /// }
 ///
-/// let phone = ReplicaId::new(NodeName::new("phone"), 1);
+/// let phone = fresh_replica_id!("phone");
 /// let mut at_phone = Shop::default();
 /// let mut at_server = Shop::default();
 ///

@@ -16,9 +16,9 @@ use crate::{Dot, Lattice, NodeName, Overflow, ReplicaId, VersionVector};
 /// A set of changes, such as all that a replica has seen. It can hold gaps, so that deltas may arrive in any order.
 ///
 /// ```
-/// use quipu_crdt::{CausalContext, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{CausalContext, Lattice, fresh_replica_id};
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut at_alice = CausalContext::default();
 /// let [first, second] = [at_alice.next_dot(alice)?, at_alice.next_dot(alice)?];
 ///

@@ -31,9 +31,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Wr
 /// replaces everything that its author had seen there.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Document, DocumentError, Json, Lattice, NodeName, ReplicaId, path};
+/// use quipu_crdt::{Causal, Document, DocumentError, Json, Lattice, fresh_replica_id, path};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<Document> = Causal::default();
 /// at_alice.set(alice, &path!["list"], Json::from_iter(["milk", "tea"]))?;
 /// at_alice.set(alice, &path!["visits"], Json::Counter(1))?;
@@ -294,9 +294,9 @@ impl Document {
     /// beginning each time.
     ///
     /// ```
-    /// use quipu_crdt::{Causal, Document, DocumentError, Json, NodeName, ReplicaId, path};
+    /// use quipu_crdt::{Causal, Document, DocumentError, Json, fresh_replica_id, path};
     ///
-    /// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+    /// let alice = fresh_replica_id!("alice");
     /// let mut document: Causal<Document> = Causal::default();
     /// document.set(alice, &path!["list"], Json::from_iter(["milk", "tea"]))?;
     /// let items = document.items(&path!["list"]).into_iter().flatten();

@@ -12,9 +12,9 @@ use crate::padded::padded;
 /// are ordered by replica, then by number; this order says nothing about time.
 ///
 /// ```
-/// use quipu_crdt::{Causal, NodeName, OrSet, ReplicaId};
+/// use quipu_crdt::{Causal, OrSet, fresh_replica_id};
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut shelf: Causal<OrSet<&str>> = Causal::default();
 /// shelf.add(alice, "milk")?;
 /// shelf.add(alice, "tea")?;

@@ -10,9 +10,9 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// is `Causal<DwFlag>`.
 ///
 /// ```
-/// use quipu_crdt::{Causal, DwFlag, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{Causal, DwFlag, Lattice, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<DwFlag> = Causal::default();
 /// at_alice.enable(alice)?;
 /// let mut at_bob = at_alice.clone();

@@ -15,9 +15,9 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// `Causal<EwFlag>`.
 ///
 /// ```
-/// use quipu_crdt::{Causal, EwFlag, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{Causal, EwFlag, Lattice, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<EwFlag> = Causal::default();
 /// at_alice.enable(alice)?;
 /// let mut at_bob = at_alice.clone();

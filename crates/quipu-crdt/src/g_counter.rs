@@ -13,9 +13,9 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// numbers, and a join keeps the larger number of each replica.
 ///
 /// ```
-/// use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{GCounter, Lattice, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = GCounter::default();
 /// let mut at_bob = GCounter::default();
 /// let lost = at_alice.increment(alice, 1)?;

@@ -6,10 +6,10 @@
 //! were delayed, duplicated or reordered.
 //!
 //! ```
-//! use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
+//! use quipu_crdt::{Lattice, PnCounter, fresh_replica_id};
 //!
-//! let alice = ReplicaId::new(NodeName::new("alice"), 1);
-//! let bob = ReplicaId::new(NodeName::new("bob"), 1);
+//! let alice = fresh_replica_id!("alice");
+//! let bob = fresh_replica_id!("bob");
 //! let mut at_alice = PnCounter::new();
 //! let mut at_bob = PnCounter::new();
 //!

@@ -13,9 +13,9 @@ use crate::{ClockError, Hlc, HybridClock, Lattice, ReplicaId};
 /// writer had seen, even if the writer's clock is behind.
 ///
 /// ```
-/// use quipu_crdt::{HybridClock, Lattice, LwwRegister, NodeName, ReplicaId};
+/// use quipu_crdt::{HybridClock, Lattice, LwwRegister, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut alices_clock = HybridClock::new(1000);
 /// let mut bobs_clock = HybridClock::new(1000);
 /// let mut at_alice = LwwRegister::default();

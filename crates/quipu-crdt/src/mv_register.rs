@@ -13,9 +13,9 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// both stay until somebody who has read both writes again. So no value is lost unread.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, MvRegister, NodeName, ReplicaId};
+/// use quipu_crdt::{Causal, Lattice, MvRegister, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<MvRegister<&str>> = Causal::default();
 /// let mut at_bob = at_alice.clone();
 /// let a = at_alice.set(alice, "a")?;

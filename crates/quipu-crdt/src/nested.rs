@@ -16,7 +16,7 @@ use crate::{Causal, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId, W
 ///
 /// ```
 /// use quipu_crdt::text::Offset;
-/// use quipu_crdt::{EwFlagState, Lattice, Nested, NodeName, OrMapState, ReplicaId, Text, lattice};
+/// use quipu_crdt::{EwFlagState, Lattice, Nested, OrMapState, Text, fresh_replica_id, lattice};
 ///
 /// lattice! {
 ///     pub struct Todo {
@@ -25,7 +25,7 @@ use crate::{Causal, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId, W
 ///     }
 /// }
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = OrMapState::<u32, Nested<Todo>>::new();
 /// let mut at_bob = at_alice.edit(alice, 7, |todo, id| todo.title.insert(id, Offset::Chars(0), "pay rent"))?;
 ///

@@ -18,9 +18,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// again, structs of [`dot_store!`](crate::dot_store), or any other state in a [`Nested`](crate::Nested).
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, OrMap, Overflow, ReplicaId, ResettableCounter};
+/// use quipu_crdt::{Causal, Lattice, OrMap, Overflow, ResettableCounter, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<OrMap<String, ResettableCounter>> = Causal::default();
 /// at_alice.update(alice, "hits".into(), |hits, writer| hits.add(writer, 7))?;
 /// let mut at_bob = at_alice.clone();
@@ -50,7 +50,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// join would have to drop one of them.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, OrMap, OrSet, Overflow, ReplicaId, ResettableCounter};
+/// use quipu_crdt::{Causal, Lattice, OrMap, OrSet, Overflow, ReplicaId, ResettableCounter, fresh_replica_id};
 ///
 /// /// Tags, or a count; or both if two replicas did not agree.
 /// type Value = (OrSet<String>, ResettableCounter);
@@ -66,7 +66,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 ///     store.update(by, key.into(), |(_, count), writer| Ok((OrSet::default(), count.add(writer, step)?)))
 /// }
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut at_alice = Store::default();
 /// let mut at_bob = tag(&mut at_alice, alice, "page", "new")?;
 /// at_bob.join(&count(&mut at_alice, alice, "page hits", 3)?);

@@ -20,9 +20,9 @@ use index::{Index, hash_of};
 /// A set in which a concurrent add wins over a remove (OR-Set, add-wins set). The state is `Causal<OrSet<T>>`.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId};
+/// use quipu_crdt::{Causal, Lattice, OrSet, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<OrSet<String>> = Causal::default();
 /// at_alice.add(alice, "milk".into())?;
 /// at_alice.add(alice, "tea".into())?;

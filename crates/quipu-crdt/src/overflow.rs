@@ -16,13 +16,13 @@ use core::fmt;
 /// one that others have seen, and their joins would silently undo the change.
 ///
 /// ```
-/// use quipu_crdt::{GCounter, NodeName, Overflow, ReplicaId};
+/// use quipu_crdt::{GCounter, Overflow, fresh_replica_id};
 ///
-/// let n0 = ReplicaId::new(NodeName::new("n0"), 1);
+/// let n0 = fresh_replica_id!("n0");
 /// let mut counter = GCounter::default();
 /// counter.increment(n0, u64::MAX)?;
 /// assert_eq!(counter.increment(n0, 1), Err(Overflow));
-/// counter.increment(ReplicaId { incarnation: 2, ..n0 }, 1)?;
+/// counter.increment(fresh_replica_id!("n0"), 1)?;
 /// assert_eq!(counter.value(), 1 << 64);
 /// # Ok::<(), Overflow>(())
 /// ```

@@ -16,9 +16,9 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// the maximum of each number.
 ///
 /// ```
-/// use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
+/// use quipu_crdt::{Lattice, PnCounter, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = PnCounter::default();
 /// let mut at_bob = PnCounter::default();
 /// at_alice.increment(alice, 5)?;

@@ -53,7 +53,7 @@ macro_rules! __dot_store_by_parts {
 /// twelve fields, [`wire`](crate::wire) encodes it like the tuple of its fields.
 ///
 /// ```
-/// use quipu_crdt::{EwFlag, Lattice, MvRegister, NodeName, OrMapState, Overflow, ReplicaId, dot_store};
+/// use quipu_crdt::{EwFlag, Lattice, MvRegister, OrMapState, Overflow, dot_store, fresh_replica_id};
 ///
 /// dot_store! {
 ///     #[derive(Debug)]
@@ -63,7 +63,7 @@ macro_rules! __dot_store_by_parts {
 ///     }
 /// }
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = OrMapState::<u32, Todo>::new();
 ///
 /// // A change returns a struct with the deltas of the fields that it has changed.

@@ -6,14 +6,17 @@ use core::str::FromStr;
 use crate::NodeName;
 use crate::padded::padded;
 
+/// The size of a random incarnation: the most that fits into a varint of 7 bytes.
+const RANDOM_BITS: u32 = 49;
+
 /// The id of a replica: a node and its incarnation. The text form is `n0@1f`, with the incarnation in
-/// hexadecimal.
+/// hexadecimal. [`fresh_replica_id!`](crate::fresh_replica_id) creates one.
 ///
 /// ```
-/// use quipu_crdt::{NodeName, ReplicaId};
+/// use quipu_crdt::{ReplicaId, fresh_replica_id};
 ///
-/// let id: ReplicaId = "n0@1f".parse()?;
-/// assert_eq!(id, ReplicaId::new(NodeName::new("n0"), 31));
+/// let id = fresh_replica_id!("n0");
+/// assert_eq!(id.to_string().parse::<ReplicaId>()?, id);
 /// assert!("n0@1F".parse::<ReplicaId>().is_err()); // one spelling only
 /// # Ok::<(), quipu_crdt::ParseReplicaIdError>(())
 /// ```
@@ -30,7 +33,8 @@ use crate::padded::padded;
 /// | under the new id `n0@8` | 7 |
 ///
 /// The same holds for a restored backup and a cloned directory. A node keeps its id if it makes each change
-/// durable before it sends or acknowledges it, and reads everything back after a restart.
+/// durable before it sends or acknowledges it, and reads everything back after a restart. It stores the id in
+/// the same file as the state, so that it cannot lose the state and keep the id.
 ///
 /// # Replicas that never write again
 /// Each new incarnation adds an entry to the states. There are two ways to keep them small. Both need the
@@ -48,9 +52,9 @@ use crate::padded::padded;
 /// back everywhere. Instead, let a restarted node continue under its last id:
 ///
 /// ```
-/// use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{GCounter, Lattice, fresh_replica_id};
 ///
-/// let [first, second] = [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("n0"), incarnation));
+/// let (first, second) = (fresh_replica_id!("n0"), fresh_replica_id!("n0"));
 /// let mut at_server = GCounter::default();
 /// at_server.increment(first, 5)?;
 ///
@@ -72,31 +76,79 @@ use crate::padded::padded;
 pub struct ReplicaId {
     /// The node.
     pub node: NodeName,
-    /// A number that this node has never used before, such as a start counter or a random number.
+    /// A number that this node has never used before, even on a disk that it has lost.
     pub incarnation: u64,
 }
 
 impl ReplicaId {
     /// Creates the id of `node` in this incarnation.
+    ///
+    /// A constant incarnation is safe only in a test. A program calls [`fresh_replica_id!`](crate::fresh_replica_id).
     pub const fn new(node: NodeName, incarnation: u64) -> Self {
         Self { node, incarnation }
     }
 
-    /// Creates an id without a name from a random number, of which 49 bits are used: they take 7 bytes when
-    /// they are sent. Each start of a program needs a new number.
+    /// Creates an id of `node` from a random number. Use it where [`fresh_replica_id!`](crate::fresh_replica_id) is
+    /// not available: in WebAssembly, on a microcontroller or in a simulation.
     ///
     /// ```
-    /// use quipu_crdt::ReplicaId;
+    /// use quipu_crdt::{NodeName, ReplicaId};
     ///
-    /// let random = 0x1234_5678_9abc_def0; // such as `fastrand::u64(..)`
-    /// assert_eq!(ReplicaId::from_random(random).to_string(), "@2468acf13579");
+    /// # let hardware_random = || fastrand::u64(..);
+    /// let id = ReplicaId::from_entropy(NodeName::new("sensor"), hardware_random());
+    /// assert!(id.to_string().starts_with("sensor@"));
     /// ```
     ///
-    /// Among n replicas, two have the same id with a probability of about n² / 2^50: 9 in 10^10 for 1,000
-    /// replicas.
-    pub fn from_random(random: u64) -> Self {
-        Self::new(NodeName::new(""), random >> 15)
+    /// The number is folded into 49 bits, which take 7 bytes when they are sent. Every bit affects the result, and
+    /// different numbers below 2^49 give different ids. Among n replicas of one name, two have the same id with a
+    /// probability of about n² / 2^50: 9 in 10^10 for 1,000 replicas.
+    pub const fn from_entropy(node: NodeName, random: u64) -> Self {
+        let low = random % (1 << RANDOM_BITS);
+        let high = random >> RANDOM_BITS;
+        Self::new(node, low ^ high)
     }
+
+    /// Creates an id without a name from the highest 49 bits of a random number.
+    ///
+    /// [`from_entropy`](Self::from_entropy) gives another id for the same number. A program that has stored the number
+    /// keeps its id by calling this function once more, and storing the id instead.
+    #[deprecated(
+        since = "0.1.6",
+        note = "ignores the lowest 15 bits, so small numbers collide; use `fresh_replica_id!` or `from_entropy` for new ids"
+    )]
+    pub fn from_random(random: u64) -> Self {
+        Self::new(NodeName::new(""), random >> (u64::BITS - RANDOM_BITS))
+    }
+}
+
+/// Creates a [`ReplicaId`] with the given name and a random incarnation. Every call returns a new id.
+///
+/// ```
+/// use quipu_crdt::fresh_replica_id;
+///
+/// let id = fresh_replica_id!("paris");
+/// assert_eq!(id.node.as_str(), "paris");
+/// assert_ne!(id, fresh_replica_id!("paris"));
+/// ```
+///
+/// Call it once when the program starts. That is safe after a crash, a wiped disk or a restored backup. Each id that
+/// writes adds an entry to the state, so a service with durable storage [keeps its id](ReplicaId#one-id-one-replica)
+/// in the same file as its state.
+///
+/// This is a macro so that the calling crate draws the random number, and this crate needs no `std`. It compiles for
+/// Unix and Windows. On other targets, pass a random number to [`ReplicaId::from_entropy`].
+#[macro_export]
+macro_rules! fresh_replica_id {
+    ($name:expr $(,)?) => {{
+        #[cfg(not(any(unix, windows)))]
+        ::core::compile_error!("this target may lack random numbers: pass one to `ReplicaId::from_entropy`");
+
+        // The operating system seeds the hasher. Forked processes inherit the seed, but differ in the hashed values.
+        let hasher = ::std::hash::RandomState::new();
+        let process_and_time = (::std::process::id(), ::std::time::UNIX_EPOCH.elapsed().ok());
+        let random = ::std::hash::BuildHasher::hash_one(&hasher, process_and_time);
+        $crate::ReplicaId::from_entropy($crate::NodeName::new($name), random)
+    }};
 }
 
 impl fmt::Display for ReplicaId {

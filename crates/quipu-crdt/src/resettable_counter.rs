@@ -24,9 +24,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 /// type for the counters of an [`OrMap`](crate::OrMap), where removing a key is a reset.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, ReplicaId, ResettableCounter};
+/// use quipu_crdt::{Causal, Lattice, ResettableCounter, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<ResettableCounter> = Causal::default();
 /// at_alice.add(alice, 7)?;
 /// let mut at_bob = at_alice.clone();

@@ -23,9 +23,9 @@ impl<S: DotStore> Causal<S> {
     /// the two changes.
     ///
     /// ```
-    /// use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId};
+    /// use quipu_crdt::{Causal, Lattice, OrSet, fresh_replica_id};
     ///
-    /// let [first, second] = [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("phone"), incarnation));
+    /// let (first, second) = (fresh_replica_id!("phone"), fresh_replica_id!("phone"));
     /// let mut at_phone: Causal<OrSet<&str>> = Causal::default();
     /// let backup = at_phone.clone();
     /// let mut at_server = at_phone.add(first, "milk")?;

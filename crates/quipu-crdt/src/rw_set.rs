@@ -19,9 +19,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 /// Use it where a removal must hold, such as for access rights.
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, ReplicaId, RwSet};
+/// use quipu_crdt::{Causal, Lattice, RwSet, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<RwSet<&str>> = Causal::default();
 /// at_alice.add(alice, "mallory")?;
 /// let mut at_bob = at_alice.clone();

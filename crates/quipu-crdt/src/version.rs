@@ -39,14 +39,14 @@ use crate::{
 /// for large ones.
 ///
 /// ```
-/// use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId, Text, Versioned, text::Offset};
+/// use quipu_crdt::{GCounter, Lattice, Text, Versioned, fresh_replica_id, text::Offset};
 ///
 /// /// Brings a replica up to date with another one.
 /// fn pull<T: Versioned>(here: &mut T, there: &T) {
 ///     here.join(&there.since(&here.version()));
 /// }
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut at_alice = <(Text, GCounter)>::default();
 /// at_alice.0.insert(alice, Offset::Chars(0), "milk")?;
 /// at_alice.1.increment(alice, 1)?;
@@ -85,9 +85,9 @@ const BLOCK: u64 = 1024;
 /// A replica sends its version, and a peer answers with the missing changes and removals:
 ///
 /// ```
-/// use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId};
+/// use quipu_crdt::{Causal, Lattice, OrSet, fresh_replica_id};
 ///
-/// let phone = ReplicaId::new(NodeName::new("phone"), 1);
+/// let phone = fresh_replica_id!("phone");
 /// let mut at_phone: Causal<OrSet<&str>> = Causal::default();
 /// at_phone.add(phone, "milk")?;
 /// at_phone.add(phone, "tea")?;

@@ -13,9 +13,9 @@ use crate::{Dot, Lattice, Overflow, ReplicaId};
 /// can also hold dots beyond a gap.
 ///
 /// ```
-/// use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
+/// use quipu_crdt::{Lattice, VersionVector, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = VersionVector::default();
 /// let mut at_bob = VersionVector::default();
 /// let first = at_alice.next_dot(alice)?;

@@ -21,12 +21,12 @@ use crate::{GCounter, Lattice, Overflow, ReplicaId};
 /// part of the type, so counters with different ones cannot be joined.
 ///
 /// ```
-/// use quipu_crdt::{Added, NodeName, ReplicaId, WindowedCounter};
+/// use quipu_crdt::{Added, WindowedCounter, fresh_replica_id};
 ///
 /// /// Requests of the last minute, in steps of 10 s, up to 20 s late; times in seconds.
 /// type PerMinute = WindowedCounter<10, 6, 2>;
 ///
-/// let n0 = ReplicaId::new(NodeName::new("n0"), 1);
+/// let n0 = fresh_replica_id!("n0");
 /// let mut requests = PerMinute::default();
 /// let clock = 1000;
 /// assert!(matches!(requests.add(n0, 940, 1, clock)?, Added::Counted(_)));

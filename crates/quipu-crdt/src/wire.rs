@@ -1,9 +1,9 @@
 //! States, deltas and versions as bytes.
 //!
 //! ```
-//! use quipu_crdt::{Causal, NodeName, OrSet, ReplicaId, wire};
+//! use quipu_crdt::{Causal, OrSet, fresh_replica_id, wire};
 //!
-//! let alice = ReplicaId::new(NodeName::new("alice"), 1);
+//! let alice = fresh_replica_id!("alice");
 //! let mut shelf: Causal<OrSet<String>> = Causal::default();
 //! let delta = shelf.add(alice, "milk".into())?;
 //! let bytes = wire::encode(&delta);

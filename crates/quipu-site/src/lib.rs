@@ -6,12 +6,12 @@
 //! simulated. The crate uses no sockets, threads or clocks, and reaches files only through a trait.
 //!
 //! ```
-//! use quipu_crdt::{NodeName, ReplicaId};
+//! use quipu_crdt::fresh_replica_id;
 //! use quipu_site::{Effect, Input, MemoryWal, Now, Settings, Site};
 //! use quipu_store::{Database, Replies, Store};
 //!
 //! let site = |name: &str| {
-//!     let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+//!     let store = Store::new(fresh_replica_id!(name), 7);
 //!     Site::open(store.into(), Settings::new(name), 7)
 //! };
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));

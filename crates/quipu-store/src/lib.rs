@@ -8,10 +8,10 @@
 //! sites, and `quipu-server` connects it to clients.
 //!
 //! ```
-//! use quipu_crdt::{NodeName, ReplicaId};
+//! use quipu_crdt::fresh_replica_id;
 //! use quipu_store::{Database, Replies, Reply, Store, execute};
 //!
-//! let site = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+//! let site = |name: &str| Store::new(fresh_replica_id!(name), 7);
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
 //! execute(&mut paris, Database::STORED, &[b"INCRBY", b"likes", b"2"], &mut Replies::default());
 //! execute(&mut tokyo, Database::STORED, &[b"INCRBY", b"likes", b"3"], &mut Replies::default());

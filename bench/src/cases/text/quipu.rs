@@ -18,7 +18,7 @@ pub(crate) struct Document {
 }
 
 fn replica(index: usize) -> ReplicaId {
-    ReplicaId::from_random(author(index, 64))
+    ReplicaId::from_entropy("".into(), author(index, 49))
 }
 
 impl Document {

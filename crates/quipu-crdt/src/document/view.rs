@@ -11,9 +11,9 @@ use crate::dot_runs::Span;
 /// A location in a [`Document`], borrowed from it. A conflict shows the value that [`Json::resolved`] prefers.
 ///
 /// ```
-/// use quipu_crdt::{DocumentError, DocumentState, NodeName, ReplicaId, path};
+/// use quipu_crdt::{DocumentError, DocumentState, fresh_replica_id, path};
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut document = DocumentState::new();
 /// document.set(alice, &path!["title"], "Shopping")?;
 /// let shown = document.view(&path!["title"]).map(|title| title.fingerprint());

@@ -48,9 +48,9 @@ use word::Word;
 /// The value under a dot is written once, by the change that the dot names, and never altered.
 ///
 /// ```
-/// use quipu_crdt::{Causal, DotFun, Lattice, NodeName, Overflow, ReplicaId};
+/// use quipu_crdt::{Causal, DotFun, Lattice, Overflow, ReplicaId, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// /// Writes a line into a log.
 /// fn write(log: &mut Causal<DotFun<String>>, by: ReplicaId, line: &str) -> Result<Causal<DotFun<String>>, Overflow> {
 ///     log.change(by, |lines, writer| {

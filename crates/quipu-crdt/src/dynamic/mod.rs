@@ -5,9 +5,9 @@
 //!
 //! ```
 //! use quipu_crdt::dynamic::AnyState;
-//! use quipu_crdt::{Causal, NodeName, OrSet, ReplicaId, wire};
+//! use quipu_crdt::{Causal, OrSet, fresh_replica_id, wire};
 //!
-//! let phone = ReplicaId::new(NodeName::new("phone"), 1);
+//! let phone = fresh_replica_id!("phone");
 //! let mut shelf: Causal<OrSet<String>> = Causal::default();
 //! let mut stored = AnyState::decode(&wire::encode(&shelf.add(phone, "milk".into())?))?;
 //!

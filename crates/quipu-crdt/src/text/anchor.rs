@@ -25,9 +25,9 @@ pub enum Bias {
 ///
 /// ```
 /// use quipu_crdt::text::{Bias, Offset, OffsetUnit};
-/// use quipu_crdt::{NodeName, ReplicaId, Text};
+/// use quipu_crdt::{Text, fresh_replica_id};
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut text = Text::default();
 /// text.insert(alice, Offset::Chars(0), "milk, tea")?;
 /// let end = text.anchor(Offset::Chars(4), Bias::Left)?;

@@ -19,9 +19,9 @@ use step::UndoStep;
 ///
 /// ```
 /// use quipu_crdt::text::{History, Offset};
-/// use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
+/// use quipu_crdt::{Lattice, Text, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = Text::default();
 /// let mut history = History::new(alice);
 /// let typed = at_alice.insert(alice, Offset::Chars(0), "milk")?;

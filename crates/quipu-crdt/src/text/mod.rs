@@ -67,9 +67,9 @@ use whole::Whole;
 ///
 /// ```
 /// use quipu_crdt::text::{Edit, Offset, OffsetUnit};
-/// use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
+/// use quipu_crdt::{Lattice, Text, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = Text::default();
 /// at_alice.insert(alice, Offset::Chars(0), "milk")?;
 /// let mut at_bob = at_alice.clone();

@@ -28,9 +28,9 @@ use crate::{Dot, Lattice, Overflow, ReplicaId, VersionVector};
 ///
 /// ```
 /// use quipu_crdt::text::plain::Plain;
-/// use quipu_crdt::{Lattice, NodeName, ReplicaId};
+/// use quipu_crdt::{Lattice, fresh_replica_id};
 ///
-/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = Plain::default();
 /// let mut at_bob = at_alice.insert(alice, 0, "ac")?;
 /// let delta = at_bob.insert(bob, 1, "b")?;

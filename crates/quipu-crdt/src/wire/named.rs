@@ -13,9 +13,9 @@ use super::{DecodeError, Encoded, Kind, VERSION};
 ///
 /// ```
 /// use quipu_crdt::text::Offset;
-/// use quipu_crdt::{NodeName, ReplicaId, Text, wire::Named};
+/// use quipu_crdt::{Text, fresh_replica_id, wire::Named};
 ///
-/// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+/// let alice = fresh_replica_id!("alice");
 /// let mut note = Named::default();
 /// note.insert("title", &Text::default().insert(alice, Offset::Chars(0), "Shopping")?);
 ///

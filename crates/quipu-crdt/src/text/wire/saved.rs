@@ -56,9 +56,9 @@ impl Text {
     ///
     /// ```
     /// use quipu_crdt::text::Offset;
-    /// use quipu_crdt::{NodeName, ReplicaId, Text};
+    /// use quipu_crdt::{Text, fresh_replica_id};
     ///
-    /// let alice = ReplicaId::new(NodeName::new("alice"), 1);
+    /// let alice = fresh_replica_id!("alice");
     /// let mut note = Text::default();
     /// note.insert(alice, Offset::Chars(0), "milk")?;
     /// let mut loaded = Text::load(&note.save())?;

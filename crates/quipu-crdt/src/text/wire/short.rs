@@ -14,13 +14,13 @@ impl Text {
     ///
     /// ```
     /// use quipu_crdt::text::Offset;
-    /// use quipu_crdt::{ReplicaId, Text, wire};
+    /// use quipu_crdt::{Text, fresh_replica_id, wire};
     ///
-    /// let alice = ReplicaId::from_random(0x1234_5678_9abc_def0);
+    /// let alice = fresh_replica_id!("");
     /// let mut note = Text::default();
     /// let delta = note.insert(alice, Offset::Chars(0), "milk")?;
     /// let bytes = delta.encode_short();
-    /// assert_eq!((bytes.len(), wire::encode(&delta).len()), (14, 19));
+    /// assert!(bytes.len() <= 14 && bytes.len() < wire::encode(&delta).len());
     /// assert_eq!(wire::decode::<Text>(&bytes)?, delta);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

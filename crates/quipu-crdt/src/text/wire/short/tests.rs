@@ -13,7 +13,7 @@ use crate::{GCounter, Lattice, NodeName, ReplicaId, Text};
 /// long for the short encoding.
 fn deltas() -> Vec<Text> {
     let writers = [
-        ReplicaId::from_random(u64::MAX),
+        ReplicaId::from_entropy("".into(), (1 << 49) - 1),
         ReplicaId::new(NodeName::new("phone"), 7),
     ];
     let mut text = Text::default();
