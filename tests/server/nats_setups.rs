@@ -8,7 +8,7 @@ use quipu_testkit::{
 
 use crate::nats::{Nats, try_request};
 use crate::tls::create_certificates;
-use crate::{check_concurrently, spawn_server, spawn_tool};
+use crate::{check_concurrently, run_quipu_at, spawn_server, spawn_tool};
 
 /// An nkey that exists only for this test.
 const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
@@ -94,6 +94,33 @@ fn sites_log_in_with_a_token_or_an_nkey() {
     check_replication(
         &dir,
         &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"),
+    );
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_doctor_reports_unusable_credentials_behind_an_established_connection() {
+    let nats_dir = temp_dir();
+    let conf = format!(
+        "jetstream {{ store_dir: one }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}"
+    );
+    let (_nats, port) = start_nats(&nats_dir, &conf);
+
+    let dir = temp_dir();
+    let credentials = dir.path().join("user.nk");
+    fs::write(&credentials, SEED).unwrap();
+    let options = format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk");
+    let paris = Site::start_in(dir, "paris", &options);
+    paris.until_member();
+    paris.client().until("INFO routes", |routes| {
+        routes.contains("to=NATS,address=shared-log,status=ok")
+    });
+
+    fs::remove_file(&credentials).unwrap();
+    let (code, report) = run_quipu_at(&paris, "doctor");
+    assert!(
+        code == Some(1) && report.contains("warning: the route from paris to NATS is broken"),
+        "{report}"
     );
 }
 

@@ -287,8 +287,8 @@ const fn explain(kind: RaceKind) -> &'static str {
         }
         RaceKind::Increment => {
             "Two sites incremented the same number, and each reply lacked the other increment. Both increments \
-             count. This matters if replies are IDs or are compared with a limit, or if several sites read and \
-             reset the number."
+             count, unless they had the same ID. This matters if replies are IDs or are compared with a limit, or if \
+             several sites read and reset the number."
         }
         RaceKind::Push => {
             "Two sites extended the same list or string, and each returned length lacked the other part. \

@@ -6,6 +6,9 @@ use super::report::Finding;
 use super::report::Severity::{Note, Warning};
 use super::survey::{Survey, subfield};
 
+/// The address that a server reports for its route to NATS.
+const SHARED_LOG: &str = "shared-log";
+
 /// Reports each failure once, with all servers that have it.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut sources: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -22,7 +25,10 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
             let to = subfield(route, "to");
             let is_down = site.links().any(|link| link.to == to && !link.is_up)
                 && survey.unanswered.iter().any(|silent| silent.name == to);
-            if !is_down {
+            // So has a lost connection to the shared log.
+            let is_disconnected = subfield(route, "address") == SHARED_LOG
+                && !site.text("shared_log_problem").is_empty();
+            if !is_down && !is_disconnected {
                 sources.entry(route).or_default().insert(source);
             }
         }
@@ -49,9 +55,13 @@ fn finding(route: &str, sources: BTreeSet<&str>) -> Option<Finding> {
 
     let sources = Vec::from_iter(sources).join(", ");
     let summary = format!("the route from {sources} to {to} is broken");
+    let suspects = if address == SHARED_LOG {
+        "--shared-log, the firewall, the credentials"
+    } else {
+        "its --announce, the firewall, the secret"
+    };
     let detail = format!(
-        "{address}: {problem}. {consequence}. If that server runs, check its --announce, the firewall, the secret \
-         and the certificates."
+        "{address}: {problem}. {consequence}. If that server runs, check {suspects} and the certificates."
     );
     Some(Finding::new(severity, "route", summary, &detail))
 }

@@ -34,16 +34,28 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_nats::Subject;
+use quipu_crdt::NodeName;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::clock::instant;
+use crate::config::network::{SharedLog, Tls};
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::tasks::spawn;
-use engine::{Engine, token};
+use connection::NatsConnection;
+use engine::{Engine, parse_address, token};
+use error::NatsError;
 
 /// The timeout of messages whose loss has a fallback.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Logs in on a new connection with the current credentials and certificates, and closes it.
+pub(crate) async fn check_login(settings: &SharedLog, tls: &Tls) -> Result<(), NatsError> {
+    let (_, servers) = parse_address(&settings.address);
+    let name = NodeName::new("probe");
+    Box::pin(NatsConnection::open(settings, tls, &servers, name)).await?;
+    Ok(())
+}
 
 /// One connection to NATS, shared by the tasks that use it. After an error, a new session replaces it.
 pub(crate) struct NatsSession {

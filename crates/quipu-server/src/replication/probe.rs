@@ -1,4 +1,4 @@
-//! Tests the routes to other servers, for `INFO routes`.
+//! Tests the routes to other servers and to the shared log, for `INFO routes`.
 //!
 //! A probe connects and authenticates as all other traffic does. It therefore also finds a wrong secret or an expired
 //! certificate that an established connection hides.
@@ -10,6 +10,7 @@ use quipu_site::ON_SHARED_LOG;
 use tokio::time::timeout;
 
 use super::dial;
+use crate::nats;
 use crate::net::auth::Service;
 use crate::net::framing::{receive, send};
 use crate::net::stream::WriteEnd;
@@ -37,7 +38,9 @@ pub(crate) async fn probe_all(server: ServerHandle) {
         server.borrow_mut().probes.begin();
 
         let targets = targets(&server.borrow());
-        let results = join_all(targets.into_iter().map(|target| probe(&server, target))).await;
+        let direct = join_all(targets.into_iter().map(|target| probe(&server, target)));
+        let (mut results, shared_log) = tokio::join!(direct, probe_shared_log(&server));
+        results.extend(shared_log);
 
         let mut server = server.borrow_mut();
         server.probes.end(results);
@@ -113,10 +116,7 @@ async fn probe(server: &ServerHandle, target: Target) -> ProbeResult {
             ErrorKind::PermissionDenied => (RouteState::Broken, error.to_string()),
             _ => (failure, error.to_string()),
         },
-        Err(_) => (
-            failure,
-            format!("no answer for {} seconds", PROBE_TIMEOUT.as_secs()),
-        ),
+        Err(_) => (failure, no_answer()),
     };
     ProbeResult {
         to: target.identity,
@@ -124,4 +124,29 @@ async fn probe(server: &ServerHandle, target: Target) -> ProbeResult {
         state,
         problem,
     }
+}
+
+/// Probes this server's half of all links through the shared log. Returns `None` without a shared log.
+async fn probe_shared_log(server: &ServerHandle) -> Option<ProbeResult> {
+    let (settings, tls) = {
+        let config = &server.borrow().global.config;
+        (config.shared_log.clone()?, config.tls.clone())
+    };
+
+    let (state, problem) = match timeout(PROBE_TIMEOUT, nats::check_login(&settings, &tls)).await {
+        Ok(Ok(())) => (RouteState::Ok, String::new()),
+        Ok(Err(error)) => (RouteState::Broken, error.to_string()),
+        Err(_) => (RouteState::Broken, no_answer()),
+    };
+    Some(ProbeResult {
+        to: "NATS".to_owned(),
+        // The real address can contain a password.
+        address: "shared-log".to_owned(),
+        state,
+        problem,
+    })
+}
+
+fn no_answer() -> String {
+    format!("no answer for {} seconds", PROBE_TIMEOUT.as_secs())
 }
