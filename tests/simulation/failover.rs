@@ -1,4 +1,17 @@
 //! The classes of faults for an elected home. Each test has a list of profiles.
+//!
+//! Each run checks these properties:
+//!
+//! - A term has one leader, and all sites apply the same entries.
+//! - No request runs twice, a job has one receiver, a lock has one holder, and fencing tokens grow.
+//! - Strong keys and scripts are linearizable, and plain writes never wait.
+//! - A flush removes what was acknowledged before it, and nothing later.
+//! - Once the faults end, every site answers decisions again.
+//!
+//! After a single fault, each client of a connected site must get a reply within 3 seconds.
+//!
+//! These profiles do not cover forced moves, upgrades, or clocks that drift or jump. The shared log runs only with
+//! three voters. `consensus/` also has a simulation of Raft alone, and `QUIPU_RAFT_SEEDS` sets its number of runs.
 
 use quipu_site::Durability;
 use quipu_site::Role::{NonVoter, Voter, Witness};

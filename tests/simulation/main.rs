@@ -24,6 +24,27 @@
 //! - `recovery/`: crash tests of one data directory, on the same simulated disk.
 //!
 //! A `usize` parameter named `at` or `site` is the index of a machine. Times are in milliseconds.
+//!
+//! # Traces
+//!
+//! Each line begins with the virtual time in milliseconds, and the sites are `s0`, `s1` and so on. A **batch** is what
+//! one client sends at once, like a pipeline. Batches are numbered across the cluster.
+//!
+//! ```text
+//! 1218 s1: SREM s0 1 -> Integer(0)                          s1 runs a command on the set s0, and holds the reply
+//! 1218 batch 4 has passed Synced { here: true, sites: 0 }   the client's WAITAOF 1 0 is satisfied
+//! 1220 s1 acknowledges batch 4                              the host releases the reply
+//! 1247 s1 shows the batches before 5                        a client reads the writes of s1, so they must survive too
+//! 1450 FAULT Kill at s1
+//! 1463 s1 starts as s1@55e0a07eda2a8cf4                     a new incarnation recovers from the disk
+//! ```
+//!
+//! # Limits
+//!
+//! The simulator has its own versions of the disk's threads, the links' queues and the handshake. It never pauses a
+//! script or moves a home on a full disk, and its values are too small for backpressure. Its clients use the server's
+//! forwarding state machine, but not its round trip before `WATCH`, deferred replies, size limits or fan-out to ranges.
+//! Unit tests and end-to-end tests cover these.
 
 #![expect(
     clippy::print_stdout,

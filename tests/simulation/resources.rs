@@ -1,4 +1,9 @@
 //! The limits of memory and disk space. The same rules hold for links and for a shared log.
+//!
+//! A profile can have a memory limit. The simulator then runs the server's decision to evict, and adds up keys,
+//! arriving snapshots and waiting frames in place of an allocator. An eviction fails the run unless the site's own keys
+//! exceed the limit. These tests let sites return with memory for one copy of the data, and with disks that are smaller
+//! than their backlog.
 
 use quipu_store::{EvictionOrder, Policy};
 

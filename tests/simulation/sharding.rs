@@ -1,4 +1,12 @@
 //! The classes of faults for a sharded cluster, whose operator moves ranges and drains servers.
+//!
+//! A profile with `ranges` runs one cluster for each range, each with its own clients, faults and checks. The sites
+//! with the same number share a process, which runs the server's ownership and its departure. A crash therefore hits
+//! all ranges of a server. Each range has its own limits of memory and disk, and each machine has one process.
+//!
+//! The operator moves ranges and drains servers, also several at once. Requests for the layout are refused, time out,
+//! lose their replies or arrive late, and announcements get lost. A range must always have a holder that is not leaving
+//! it, and a deleted directory excuses no lost write.
 
 use quipu_site::Durability;
 use quipu_site::Role::Voter;

@@ -53,6 +53,16 @@
 //! - `native.rs`: native functions. `job.rs`: those that pause.
 //! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the cycle collector.
 //! - `library/`: one file for each library. `library/prelude.lua`: the library functions that are written in Lua.
+//!
+//! # Alternatives
+//!
+//! No existing interpreter has Lua's libraries, and can be limited and paused safely:
+//!
+//! - In `omnilua` 0.7, `while true do s = s .. s end` aborts the process. Once a script has been paused, `pcall`
+//!   catches the error for an exhausted budget.
+//! - C Lua, through `mlua`, cannot be stopped inside a library call, such as a pattern match. Its copy of Lua 5.1
+//!   (`lua-src` 551.1.1) lacks Redis's security fixes, such as the fix for CVE-2025-49844.
+//! - `piccolo` lacks `string.find` and `string.format`.
 
 #![allow(
     clippy::cast_possible_truncation,

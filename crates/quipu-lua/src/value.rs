@@ -1,4 +1,7 @@
 //! Lua values, and the closures and coroutines that they can refer to. Strings and tables have their own modules.
+//!
+//! A value fits into two CPU registers. A closure copies the captured variables that are never assigned, which saves an
+//! allocation.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;

@@ -23,6 +23,10 @@
 //! - `template.rs`: hashes that share their field names.
 //! - `text.rs`: the encodings of lengths and strings.
 //! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: merging RDB files.
+//!
+//! # Alternatives
+//!
+//! The crate `rdb` 0.3 lacks the newest encodings, and keeps whole files in memory.
 
 mod checksum;
 mod dump;

@@ -2,6 +2,9 @@
 //!
 //! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures
 //! share one copy. The tasks on the path of a client's command are spawned without a box.
+//!
+//! A panic in a command disconnects its client. A panic in a background task ends the process, because a server that no
+//! longer commits or replicates would still look healthy.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,22 @@
 //! The format versions of frames and snapshots, and the first version that supports each feature.
+//!
+//! The constants below cover the stored data. The formats also add these messages and records:
+//!
+//! - Format 6: Raft's messages and WAL records, chunks of messages, clock readings, scripts, requests for an fsync, the
+//!   role and the peers in a hello, the stamps and barriers of Pub/Sub, shard channels, and heartbeats in the shared
+//!   log. Users and functions get revisions.
+//! - Format 8: delta heartbeats, and a separate key for the dialing site's proof of the secret. Two sites that can both
+//!   read it use these even while their cluster writes an older format.
+//! - Format 9: resumable transfers of snapshots, inquiries, and signatures in NATS. A site tells its witnesses which
+//!   format it writes.
+//!
+//! Sites report their formats over links, and not in the replicated member list, because an earlier release would
+//! mistake such an entry for a site.
+//!
+//! A restore as a new cluster writes its time into the reserved key, in any format. Earlier releases ignore that field.
+//!
+//! An expiry time with its highest bit set belongs to a Redis that is being replicated. Earlier releases read it as a
+//! time in the far future.
 
 /// The newest format of frames and snapshots. It is the first byte of each frame and snapshot head.
 ///

@@ -1,4 +1,14 @@
 //! Step `counting`: runs the programs of `docs/server/counting.md` against exact models, under faults.
+//!
+//! | setup | servers | partition |
+//! |---|---|---|
+//! | `defaults` | three sites with a fixed home | each site alone |
+//! | `production` | `deploy/quipu.conf` and its user `app`, with the page's modes | each site alone |
+//! | `strong` | the same, with all keys strong | each site alone |
+//! | `shards` | `production` with four ranges on two cores in each region, and NATS | a leader's region alone |
+//!
+//! The first setup also runs wrong recipes, each of which must fail for its own reason. A flusher's kill is simulated
+//! by ending it between two SQL statements. To run one setup, call `python3 tests/counting/run.py SETUP`.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,14 @@
 //! The steps of `cargo xtask test` and `cargo xtask check`: their names, their order and their tools.
+//!
+//! # Shared builds
+//!
+//! Compiling takes most of the time, so all steps that run Rust tests share `target/debug` and its dependencies.
+//! `rustc-wrapper.sh` optimizes the libraries that simulations spend their time in, and keeps their debug assertions.
+//! The steps `first-run`, `course` and `npm` have builds of their own, with exactly the settings that users get. The
+//! programs of earlier releases are kept in `~/.cache/quipu/releases`.
+//!
+//! Cargo compiles a crate again if its features differ, and `--package` selects other features than `--workspace`. A
+//! new step should therefore select its tests with `--workspace --test NAME`.
 
 mod counting;
 mod determinism;

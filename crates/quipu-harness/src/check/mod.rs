@@ -2,6 +2,16 @@
 //!
 //! A [`Checked`] holds everything known about a history. Its [`Finding`]s are the main checks, most of which Maelstrom
 //! has too. Its [`ReadCheck`]s are stricter, and count only with `--strict` or as a [`Goal`] of a challenge.
+//!
+//! The checkers give Maelstrom's verdicts, with these additional rules:
+//!
+//! - Every node is read at the end, and every final read counts.
+//! - What a reply claims to have added, removed or inserted is checked, not trusted.
+//! - An unanswered operation excuses only the elements that it could have removed before its node was killed.
+//! - The verdict is *unknown* if a failure could not have shown, as when no final read is answered or too many adds are
+//!   indeterminate.
+//! - `bounded-counter` fails if it rejects a buyer despite sufficient stock, and `broadcast` if it shows a rejected
+//!   message.
 
 mod acceptable;
 mod catalog;

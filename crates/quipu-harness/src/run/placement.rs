@@ -5,6 +5,13 @@
 //! come first, so the first failure is short without shrinking.
 //!
 //! A request can come at a bad moment too. So a second update is also placed at each message that the first one causes.
+//!
+//! - A place is a sender, a recipient and a count. It lives in the network, which all runtimes share, and in the
+//!   options, so the run replays.
+//! - A kill silences its node from the chosen message on, and the process ends a moment later. The kill is therefore
+//!   exact in real time too.
+//! - A run ends as soon as all nodes are correct, so only a failure takes the long quiet time. Identical gossip is
+//!   tried once per update.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! Repeats a run with a trace, and with each node's value around each delivery.
+//!
+//! A story's values come from *probes*: reads before and after each delivery, which bypass the network. They need
+//! nothing from a node's library, so they work in every language. If they change the node's behaviour, the story has no
+//! values. A merge is a certain cause only if no set of changes that the messages can have carried explains the new
+//! value. A request is one only if no merge came before it, because a merge can damage state that no read shows.
 
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Action, Options, Outcome, Plan, Run, Script, Workload};

@@ -5,6 +5,9 @@
 //!
 //! `holders.rs` has the servers that hold each range, and `route.rs` the redirections. `proxies.rs` has
 //! the connections to them for HTTP clients, which are not redirected. `slot_map.rs` has the roles that clients see.
+//!
+//! Users and functions are merged across ranges by timestamp, because the versions of different ranges cannot be
+//! compared.
 
 mod holders;
 pub(crate) mod proxies;

@@ -13,6 +13,12 @@
 //! - `collections.rs`: the changes of sets and hashes. `merge_patch.rs`: their encoding.
 //! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: its errors, which are kept for a retry.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch. `loading.rs`: the responses during a start.
+//!
+//! The HTTP layer checks access tokens, and permits only a short list of commands. An ACL user for each page would be
+//! replicated data, and arbitrary commands could not be limited in size.
+//!
+//! An event has a key's value and the positions of sources, which must match. The server reads the positions before and
+//! after the key, and retries if they differ.
 
 mod caller;
 mod collections;

@@ -3,6 +3,10 @@
 //! - `state.rs`: one link. `keepalive.rs`: keepalives during long work. `refusals.rs`: the refusals worth a warning.
 //! - `queues.rs`: traffic classes and chunks. `chunks.rs`: reassembly. `window.rs`: flow control.
 //! - `secret_check.rs`: the stop of a server with a wrong secret.
+//!
+//! **Links pull their data.** A link reports how many bytes it can take, and the site produces only that much. A
+//! lagging peer therefore needs no queue in memory. Heartbeats go first, and other traffic takes turns in chunks. A
+//! link also limits its unacknowledged bytes, because a heartbeat cannot overtake the bytes in a socket's buffer.
 
 mod chunks;
 pub(crate) mod fuzzing;

@@ -6,6 +6,9 @@
 //! - `files.rs` reads RDB and AOF files. `follow.rs` replicates a running Redis, via `source.rs`.
 //! - `import.rs` sends their data to a server or to `scratch.rs`. `summary.rs` is its result.
 //! - `state.rs`: the server's side of a migration. `error.rs`: the errors.
+//!
+//! The server translates the replicated commands itself, because some translations depend on the data at that moment.
+//! The commands do not go to the home, because Redis has already decided their outcome.
 
 mod error;
 mod files;

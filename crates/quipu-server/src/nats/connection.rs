@@ -2,6 +2,9 @@
 //!
 //! A move keeps the client with its subscriptions, but loses the messages in flight. `api.rs` repeats those requests,
 //! and tunnels notice the gap in their numbers.
+//!
+//! The session outlives the node, because a new one would also wait for the elections of the bucket and of the whole
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -5,6 +5,17 @@
 //!
 //! NATS stores an encrypted copy for the current key, and during a rotation one for its successor. No copy contains the
 //! successor, so a leaked secret does not reveal the next key.
+//!
+//! # Rules
+//!
+//! - A server signs with all its secrets, so no message depends on the moment of a retirement.
+//! - A reader fetches the keyring again before it judges a message without its own first secret, so that all readers
+//!   ignore the same messages. An ignored message keeps its position, so it leaves no gap.
+//! - All ranges share one keyring. Otherwise a range whose holders are down would miss a rotation.
+//! - Only a founder, or a site that is linked to all members, creates it. A stranger could otherwise lock the members
+//!   out of an older log.
+//! - A running server stops only for a revocation, which needs its key. Access to NATS must not suffice to stop all
+//!   servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -3,6 +3,10 @@
 //! The sender precedes messages with a *stamp*, [`Signal::After`], whenever its version has changed. The receiver
 //! must keep reading, because the writes can arrive on the same connection. It therefore holds the messages, and
 //! reports their size to a linked sender, where it counts towards [backpressure](super::congestion).
+//!
+//! A message waits at the receiver. Waiting at the sender would cost a round trip. The message waits for all earlier
+//! writes of its site, because applications write and publish on different connections. The cost is that a large write
+//! delays unrelated messages.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -9,6 +9,19 @@
 //! - `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications.
 //! - `feed.rs`: queues without a link. `missed.rs`: losses. `congestion.rs`: backpressure.
 //! - `unreported.rs`: losses that outlast a restart.
+//!
+//! # Design
+//!
+//! Messages travel over links, but not in frames. They are not logged, because a site that returns later has no use for
+//! them.
+//!
+//! **A subscription to a strong channel takes effect at a barrier.** The subscriber's site asks the home to count its
+//! subscribers. The home confirms that within its stream of messages, so the subscriber receives exactly the messages
+//! whose `PUBLISH` counted it. With an ordinary round trip, a message in flight could reach a subscriber that the home
+//! had not counted, or miss one that it had.
+//!
+//! **Keyspace events travel in frames,** if another site needs them. A receiver could not derive them from the changes,
+//! because `LPOP` and `LREM` make the same change.
 
 pub(crate) mod broker;
 pub(crate) mod channels;

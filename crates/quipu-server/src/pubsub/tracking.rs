@@ -1,6 +1,11 @@
 //! `CLIENT TRACKING`: messages about changed keys, for clients that cache what they have read.
 //!
 //! The store reports the changes. These include the changes of other sites.
+//!
+//! Each site tracks the reads of its own clients, including the reads that it forwards. For example, a client in Tokyo
+//! reads a strong key. Tokyo starts to track the key when it sends the request. If the key changes before the result
+//! arrives, Tokyo queues the invalidation behind the reply. Otherwise the client would get the invalidation first, and
+//! then cache the old value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -1,6 +1,12 @@
 //! Limits on client memory: `client-output-buffer-limit` for each, and `maxmemory-clients` for all.
 //!
 //! As in Redis, a client over a limit is disconnected. Unlike there, 0 selects a default instead of no limit.
+//!
+//! A reply is built whole, because streaming it would let other clients change the key halfway. If a reply exceeds its
+//! limit, the client is disconnected. The command still completes, so that a transaction stays atomic.
+//!
+//! The buffers of clients have their own budget, apart from `maxmemory`. Evictions replicate, so one slow reader could
+//! otherwise empty all sites.
 
 use std::cell::Cell;
 use std::rc::Rc;

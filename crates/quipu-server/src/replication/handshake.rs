@@ -5,6 +5,11 @@
 //!
 //! During a rotation, a site has several secrets. The accepting site proves its first one, and the dialing site answers
 //! with the same, if it has it. The messages do not differ from those of a site with one secret.
+//!
+//! Before format 8, both ends used the same key, so a stranger could get the answer to its challenge on a second
+//! connection. A server accepts that handshake only with evidence that its cluster needs it. A site knows the format
+//! that it writes. A witness learns it from the linked sites, or from dialing an old site itself. It stores none of
+//! this, so it starts with the handshake closed.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;

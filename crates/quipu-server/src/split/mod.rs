@@ -6,6 +6,16 @@
 //!
 //! A run that is interrupted at any point can be repeated. `error.rs` has the reasons for a refusal.
 //! `transfer.rs` passes frames between members. `parallel.rs` spreads the work over the cores.
+//!
+//! A child's first frame sets a cluster number that is derived from the parent's, so it links to neither parent nor
+//! sibling. Unapplied Raft entries go to all children, so they may change only TTLs and metadata.
+//!
+//! The number of ranges changes when the last parent is retired. From then on, no server can create a stream of the old
+//! layout, and an empty server cannot write the first message of a child's log.
+//!
+//! Without NATS, one process has all directories, and skips the layout.
+//!
+//! A sale looks for its ID in `KEY:sold`, in the store of the stock. That counter therefore goes to the stock's child.
 
 mod agreement;
 mod directory;

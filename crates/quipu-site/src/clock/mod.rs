@@ -8,6 +8,11 @@
 //! - **After a start or a long pause, the time is unverified.** It stands still until a linked site has sent its
 //!   time, or the wait times out. The monotonic clock cannot help: it resets at a start, and can jump together with
 //!   the wall clock. A site does not wait if it is the only member, or restarts shortly after its last write.
+//!
+//! A site with a wrong clock keeps serving, and uses its cluster's time. Rejecting commands would turn a wrong clock
+//! into an outage. Suspending only the purge would not be enough, because a write replaces a key that seems expired.
+//!
+//! On Linux, the monotonic clock is `CLOCK_BOOTTIME`, so a suspend does not look like a jump.
 
 mod rule;
 #[cfg(test)]

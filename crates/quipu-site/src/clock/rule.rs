@@ -8,6 +8,8 @@
 //!   all of their clocks have jumped, the new time must also last for [`JUMP_TIMEOUT`].
 //! - **The time of a majority wins.** Each site votes with its host clock, or with its own time after a jump.
 //! - **Without a majority, the most [trusted](Trust) time wins**, then the earliest, which is safe for TTLs.
+//!
+//! A clock that has jumped does not count towards the majority, because hosts that share a time server jump together.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

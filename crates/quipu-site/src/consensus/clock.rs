@@ -1,5 +1,11 @@
 //! Two clocks. Locks expire by the *group's clock*, which is the leader's wall clock minus a lag. Timeouts use the
 //! site's uptime.
+//!
+//! A new leader chooses its lag so that it continues the previous leader's clock. The lag must never grow within a
+//! term, because voters remember the smallest lag of each term. A leader that needs a larger lag begins a new term.
+//!
+//! If the lag exceeds 50 ms, the leader extends the locks by it in one entry, and then sets it to zero. Otherwise lags
+//! would accumulate, and local reads would see new TTLs end early. It removes a smaller lag gradually.
 
 use std::collections::BTreeMap;
 

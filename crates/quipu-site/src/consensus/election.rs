@@ -2,6 +2,10 @@
 //!
 //! A term has at most one leader, because each voter votes once per term. That leader has every committed entry: at
 //! least one site that voted for it has the entry, and no site votes for a candidate whose log is behind its own.
+//!
+//! A voter becomes a candidate only if it exchanges messages in both directions with a majority, and then wins a
+//! pre-vote. A leader steps down when it loses its majority, because its heartbeats would otherwise prevent an
+//! election.
 
 use quipu_crdt::NodeName;
 use quipu_store::{Term, Voter};

@@ -2,6 +2,13 @@
 //!
 //! A *position* is the term and the index of an entry. The index is the number of the last change in the entry's frame,
 //! so indexes grow but are not consecutive. A *record* is a change of this state, encoded for the WAL.
+//!
+//! Raft's records share the write-ahead log (WAL) with frames, so one fsync covers an entry and its causal past. A
+//! leader takes no requests while 64 MB of entries are pending.
+//!
+//! A site with a restored directory counts as a new voter, because it may have forgotten its votes. So does a site
+//! whose WAL ends before its latest fsync. A site whose WAL has only a torn, unsynced end keeps its vote. A power
+//! failure can tear that end at all sites, and no voter would remain otherwise.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;

@@ -6,6 +6,10 @@
 //! stands in for a missing third site. Each change adds or removes one voter. An absent voter is removed before
 //! its replacement is added, so that it does not enlarge the quorum. A connected one is removed afterwards, because the
 //! majority may depend on it until then.
+//!
+//! With fewer than three possible voters, the leader becomes a fixed home. Elections are only suspended then, because
+//! the member list can shrink briefly, as during the move of a range. The home bootstraps a new group as soon as it has
+//! three voters again.
 
 use quipu_store::Voter;
 

@@ -8,6 +8,14 @@
 //!
 //! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
 //! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
+//!
+//! # Consequences
+//!
+//! - A script's `PUBLISH` waits for the commit. If the leader is deposed first, the message is lost, although the
+//!   script's writes may commit.
+//! - The group counts as a member for purging expired keys. Otherwise the extension of a lock could commit after the
+//!   lock was purged. While keys wait to be purged, the leader commits an empty entry every second, which serves as the
+//!   group's heartbeat.
 
 mod host;
 mod leader;

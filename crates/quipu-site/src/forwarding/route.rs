@@ -2,6 +2,9 @@
 //!
 //! A local command is *carried* if it is sent to a home because the commands before and after it in a pipeline go
 //! there.
+//!
+//! Running it locally and in order would cost another round trip. A local command at the end of a pipeline stays local.
+//! Otherwise a busy connection would never return to local reads.
 
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
 use quipu_store::once::{self, OnceKind};

@@ -1,6 +1,9 @@
 //! Clients that wait for an element. A key's home serves them in order of arrival, whatever their sites.
 //!
 //! Each blocked client is an open request. If its link ends, or the home moves, its site sends the request again.
+//!
+//! If a client disconnects before it gets its element, its own site puts the element back. The home cannot do that,
+//! because it does not know whether the client has received it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,10 @@
 //! The requests that a home has received from one site, and the results that the site has not confirmed.
 //!
 //! The home writes each result into its WAL. The asking site *confirms* it by acknowledging that position of the WAL.
+//!
+//! After a link has stalled, the home pauses that site's requests for 500 ms. A request may have timed out during the
+//! stall, and its cancellation is then behind it on the link. Without the pause, the timed-out write could run and
+//! overwrite the client's later writes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! it. The asking site therefore runs the read on its own store first, and sends the digest of that reply with the
 //! request. If the leader's reply has the same digest, the result contains only a marker. Otherwise, as after a
 //! concurrent change, it contains the whole reply.
+//!
+//! Raft's read index would avoid the whole entry, but a read in a pipeline could then lose its reply while later writes
+//! commit.
 
 use quipu_store::{CommandSpec, Recording, Store, digest_of_reply, elements_of, split_replies};
 

@@ -1,4 +1,7 @@
 //! Decides whether a command runs at every site or at a home.
+//!
+//! Modes and homes are two separate maps by key prefix, so either can change without the other. A request stays with
+//! the home even if its key's mode changes meanwhile. Otherwise it could run at both sites.
 
 use std::fmt;
 

@@ -8,6 +8,9 @@
 //! small keys too.
 //!
 //! Before `FORMAT_BY_VERSION`, keys of any size are hashed, and no frames are searched.
+//!
+//! A plain write is acknowledged without the home, so it can arrive too late to abort a transaction. The transaction's
+//! frame therefore names the watched keys, and the site of the plain write reports the race.
 
 use std::collections::VecDeque;
 

@@ -7,6 +7,9 @@
 //! 1. It makes segments smaller, and takes snapshots earlier.
 //! 2. Without spare space, writes wait a moment for a snapshot. Then commands that add data are refused.
 //! 3. When little of the margin is left, it discards the frames of other sites, and finally stops voting.
+//!
+//! The next snapshot is estimated as the smaller of the memory in use, and the previous snapshot plus the WAL since. A
+//! snapshot that would take the WAL's last space is aborted.
 
 use super::{Disk, DiskSpace, Host, HostContext, SpacePlan};
 use crate::protocol::{MonotonicTime, WalOffset};

@@ -1,4 +1,8 @@
 //! The ranges of a starting machine, and the guards on starting the log of a range.
+//!
+//! A start opens every range that the layout or the data directory has, and then releases the unwanted ones as in a
+//! move. No flag or crash can therefore abandon a range. If NATS is unreachable or has lost the layout, the directories
+//! count.
 
 use super::layout::distribute;
 use super::{Layout, LayoutError, LayoutFailure, LayoutRead, MachineStart, RangeSet};

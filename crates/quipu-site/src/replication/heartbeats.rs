@@ -4,6 +4,9 @@
 //! that the peer has acknowledged, so an idle site lists nothing. A new link starts from the baseline of a recent
 //! incarnation. A peer that does not know a base says so, and gets one that it knows. Heartbeats may therefore be
 //! lost, repeated or reordered.
+//!
+//! A frame is acknowledged at once only to its author and its sender, or to a site whose client is in `WAIT`. The
+//! others learn of it with the next regular heartbeat. The traffic for a write therefore grows linearly with the sites.
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use quipu_store::{Store, Version};

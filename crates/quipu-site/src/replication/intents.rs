@@ -3,6 +3,8 @@
 //! A site announces its intent in a *round* of inquiries, and acts only once it has the answers. Each answer carries the
 //! peer's own intent, so of two sites that announce at once, at least one learns of the other. It also carries the
 //! peer's version, which covers everything that the peer did before it knew the intent.
+//!
+//! A peer that cannot read format 9 does not answer, and is assumed to stay.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,10 @@
 //!
 //! Each peer that has a snapshot or many frames for this site *offers* them in its heartbeats, and holds them back.
 //! The site requests one offer at a time. The other peers withdraw theirs when they see that the site has caught up.
+//!
+//! The source sends the frames of all authors in the order of its WAL, so none has to wait in memory. Peers with a
+//! backlog take turns, because one may have frames that another lacks. A peer that cannot read format 8 makes no offer,
+//! and sends its data at once.
 
 use quipu_crdt::NodeName;
 

@@ -1,4 +1,7 @@
 //! The stages of a session, from its fence until the site may append frames.
+//!
+//! At every start, a site rereads the log from the latest snapshot. A stored offset would have to stay consistent with
+//! the site's backups.
 
 use super::catch_up::RELOAD_DELAY;
 use super::parts::Incoming;

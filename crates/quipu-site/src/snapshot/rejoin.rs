@@ -9,6 +9,9 @@
 //! Among the sites that need a merge, the site whose name sorts last asks for another snapshot. It merges its own data
 //! into that snapshot, and installs the result as usual. The other sites then get the merged snapshot. A crash before the
 //! merge is saved leaves the old data in the data directory.
+//!
+//! Sites also diverge if one runs `FLUSHALL` just before it notices a long partition, because applying that flush needs
+//! the frames that its author had not seen.
 
 use std::collections::BTreeMap;
 

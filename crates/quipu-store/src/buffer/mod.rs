@@ -6,6 +6,9 @@
 //! special case for large values. Sharing affects only memory use, never a result.
 //!
 //! - `shared.rs`: reference-counted bytes. `rope.rs`: an encoding that contains such bytes.
+//!
+//! A buffer counts as data while a key refers to it. Otherwise it counts as memory in transit, which causes no
+//! eviction. Replies and list elements are still copied.
 
 mod rope;
 mod shared;

@@ -12,6 +12,9 @@
 //!
 //! Since format 8, snapshots contain blocks as they are. This layout and the encodings of the values are therefore a
 //! stored format.
+//!
+//! A block becomes a hash table beyond 64 entries or 4 kB, or when a field has concurrent values. It rarely converts
+//! back, because a snapshot in progress must then copy the key again.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;

@@ -12,6 +12,20 @@
 //!
 //! - `state/`: the content of a draft, and the queue of the source's changes for it. [`Store`] composes these parts.
 //! - This file runs commands in a draft. `keyless.rs` has those that iterate over all keys.
+//!
+//! # Copies
+//!
+//! A copy shares the blocks of a large collection until one of them changes. Strings and states are copied whole.
+//!
+//! **Plain writes reach the copies.** The source passes on the changes of copied keys, which it recognizes with a Bloom
+//! filter. Applying every frame to both stores would slow down all plain writes for the sake of one blocked client.
+//!
+//! **Idle copies are dropped,** unless a pending entry or a blocked client needs them. The leader also drops copies
+//! before it evicts keys. Commands such as `SCAN` combine both stores. They use the source's cursors, which stay valid
+//! when a copy is dropped.
+//!
+//! **There is one recovery path.** After a flush, a snapshot or too many queued changes, the draft drops its copies. It
+//! then applies its pending entries to fresh copies from the source. A new leader inherits entries in the same way.
 
 mod keyless;
 pub(crate) mod state;

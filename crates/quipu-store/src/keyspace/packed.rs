@@ -15,6 +15,10 @@
 //!
 //! Lists, tables, series, long strings, hashes with expiring fields and counters with more than small integer sums are
 //! written like objects.
+//!
+//! A dot names its writer by an index into the site's list of incarnations. A site that loads a snapshot takes that
+//! list from the head, so the indexes usually agree. If one does not, for example because a site has restarted while
+//! the snapshot was made, the keys with that index are loaded as objects, and their dots are translated.
 
 use smallvec::SmallVec;
 

@@ -12,6 +12,14 @@
 //! - `replies.rs`: the conversion between replies and Lua values. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
 //!   `loaded.rs`: the libraries that have run.
+//!
+//! # Pauses
+//!
+//! A script does not pause inside `MULTI`, for a client of another site, or at an elected home. It has lower limits
+//! there.
+//!
+//! The number of steps does not show how long a `redis.call` takes, so a clock also pauses a script between commands.
+//! The store gets that clock as an argument. A simulation passes none, and stays deterministic.
 
 mod context;
 mod engine;

@@ -3,6 +3,9 @@
 //! A Raft group knows all its sales, as a data directory does, so it can own a share. The entry that ends the group
 //! names a directory as the *heir* of all its shares. A group that is ended by force has no heir. It may still be
 //! selling, so its units are lost.
+//!
+//! The group cannot sell from the leader's share, because the leader's real store would not see an uncommitted sale. It
+//! cannot ask for units on demand either, because a script cannot wait.
 
 use super::Store;
 use crate::format::ELECTED_SHARES;

@@ -7,6 +7,9 @@
 //! Only a site that has the shorter sum can tell the two parts apart. It records that sum before a frame or a snapshot
 //! *continues* it, and then removes it by an ordinary change, unless the TTL turns out to have been extended in time.
 //! Several sites may do so, because removing a prefix twice is harmless.
+//!
+//! Removing the sum at its expiry time would be simpler, but would lose the counts of an author that has extended the
+//! TTL.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

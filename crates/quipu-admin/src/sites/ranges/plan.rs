@@ -1,4 +1,11 @@
 //! The choice of targets, and the check of the state that some moves would leave. This file does no I/O.
+//!
+//! `quipu drain` plans all its moves, largest range first, and checks their sum. It checks each move again before it
+//! begins, because other commands can change the cluster meanwhile.
+//!
+//! The allocator counts only whole processes. The source therefore adds up the keys of each range, 20,000 per request,
+//! and the rest of its memory is divided evenly. Sampling would miss a few large keys. The source also judges the
+//! majority, by the rule that its departure uses.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -2,6 +2,9 @@
 //!
 //! A native program cannot limit its own memory: the kernel's limits count reserved addresses, and each thread reserves
 //! megabytes that it never uses.
+//!
+//! The simulator reads a native program's resident memory from `/proc`, because the kernel's limits would count the
+//! unused stacks of threads.
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,21 @@
 //! A program that is ready to run in virtual time, with a pool of the [`Host`] processes that run it.
+//!
+//! Starting an interpreter takes longer than a short run, so a host runs one node after another. Each node must get the
+//! run that a new process would give it. Native programs start within milliseconds, and always get a new process.
+//!
+//! A fresh node is a new instance in WASI, and a `fork` of the host in Python. In Node, it is a new evaluation of the
+//! program's modules, after a snapshot has restored the globals.
+//!
+//! Some changes in Node cannot be undone, such as a frozen prototype or an open file. The host then exits at `stop`,
+//! and the simulator starts another. A `vm` context for each node would not isolate more, because contexts share Node's
+//! modules.
+//!
+//! Python fixes its hash seed when it starts. Each node therefore has a hash seed of its own, which is the same in all
+//! runs and changes when the node restarts. Runs that were saved by 0.1.4 or earlier drew one at each start, and still
+//! replay that way.
+//!
+//! The runtimes of `quipu new` load their own code only once, through the hooks `sys.quipu_become_node` and
+//! `process.quipuOnNextNode`.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

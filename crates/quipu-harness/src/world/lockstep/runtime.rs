@@ -12,6 +12,13 @@
 //!
 //! The files in `go`, `js`, `python` and `native` are embedded, and are written to the user's cache directory on first
 //! use.
+//!
+//! WebAssembly runs in the user's Node, because an embedded compiler would add minutes to every installation, and an
+//! interpreter is too slow for Go. If the patches for a native build do not fit a version of Go, the build falls back
+//! to WASI.
+//!
+//! The native shim is compiled with `cc` on first use. It therefore matches the user's glibc, and Quipu's own build
+//! needs no `unsafe` for it.
 
 /// Embeds the files of a host as pairs of name and text.
 macro_rules! embed {

@@ -1,6 +1,15 @@
 //! `SENTINEL`: each site answers as a Redis Sentinel that monitors its cluster.
 //!
 //! One site is the master, the others are its replicas, and all are Sentinels.
+//!
+//! - A site that is cut off names no master, because clients take the first answer. It replies with null and not with
+//!   an error, because Ruby's client tries the next address only after null.
+//! - `redis_mode` in `INFO` depends on the connection's earlier commands, because one port is both Sentinel and master.
+//! - `ROLE` is `master` at every site by default, because health checks would treat a `slave` as read-only.
+//! - Sentinel's channel is never strong. Subscribers of a strong channel are disconnected when the home is lost, which
+//!   is when Sentinel clients need the channel.
+//! - A configuration file with a `sentinel monitor` line is rejected. A server started from a `sentinel.conf` would be
+//!   empty, and would name itself as the master.
 
 use quipu_store::Output;
 use sha2::{Digest, Sha256};

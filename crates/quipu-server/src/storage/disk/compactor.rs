@@ -1,4 +1,7 @@
 //! The thread that writes snapshots, keeps the manifest up to date, and deletes old segments.
+//!
+//! On Linux, a snapshot is dropped from the page cache while it is written, because usually only the next start reads
+//! it. The WAL stays cached, because the main thread reads it for peers that lag.
 
 use std::io;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! A draft removes each key by a change of its own. Copying and holding the keys one by one would take several times as
 //! long as applying these changes, so the draft holds whole namespaces instead, until the flush has committed.
+//!
+//! A single change for the whole flush would need the frames that the leader had not seen, and the other sites may have
+//! dropped those before the entry commits.
 
 use super::{copy, holds};
 use crate::store::Store;

@@ -5,6 +5,10 @@
 //! dots of their values in the keyspace.
 //!
 //! A *check* is the unit of the detector's budget: about one comparison of a change or of a member.
+//!
+//! A command that counts members races only together with a write on the same connection. Otherwise every dashboard
+//! that polls `LLEN` would cause races. Token buckets limit the rate of checks, because a shared counter races in every
+//! frame. Each class of changes has its own bucket, so a busy counter does not hide a race for a lock.
 
 use std::hash::Hash;
 

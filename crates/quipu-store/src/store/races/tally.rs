@@ -1,4 +1,7 @@
 //! The races that a site has found, by kind and key prefix, in bounded memory.
+//!
+//! The first prefixes stay in the list, because metrics need fixed labels. Later prefixes replace each other, so the
+//! operator still sees recent races.
 
 use std::fmt;
 use std::str::FromStr;

@@ -6,6 +6,9 @@
 //! Sites fold only additions that all members have, so a member's removal has seen all anchors. A forgotten site may
 //! have seen only some, and its removal then leaves the sketch whole. The fold carries the registers for that case: a
 //! site that applies the removal first would lack some of them.
+//!
+//! Letting every removal win would need no dots, but an eviction would then destroy all that a cut-off site has
+//! counted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

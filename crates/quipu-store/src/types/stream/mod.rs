@@ -11,6 +11,9 @@
 //! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
 //! - `snapshot.rs`: snapshots and merges. `portable.rs`: the site-independent copy for `COPY` and `DUMP`.
 //! - `writes.rs`, `commands.rs`, `commands/`: `XADD` and its relatives.
+//!
+//! A consumer group's cursor is a version vector. It means the same at every site, so a new home continues where the
+//! previous one stopped.
 
 mod authors;
 pub(crate) mod commands;

@@ -7,6 +7,9 @@
 //!
 //! The home of a counter corrects it before it runs another command, so no decision sees a surplus. The other sites
 //! take over one after the other if it does not.
+//!
+//! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
+//! because a folded sum does not show which runs it contains.
 
 use std::collections::{BTreeMap, BTreeSet};
 

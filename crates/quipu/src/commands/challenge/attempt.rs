@@ -2,6 +2,14 @@
 //!
 //! An *official* run has the options of the challenge's own Maelstrom test. An *extra* run ([`ExtraRun`]) provokes a
 //! bug that those find only by luck. Short executions come before both, because they fail fast and explain best.
+//!
+//! The extra runs of `quipu challenge` leave the official one unchanged, so that Maelstrom's verdict can be printed
+//! too. They provoke a failure instead of searching the messages for it, because a node may cache values, cope with
+//! stale answers, or send intermediate writes that no read shows.
+//!
+//! Staleness is provoked on Maelstrom's own store, because the adversarial one would also fail a counter with a fence.
+//! A flaky counter survives one round less than half of the time, so many rounds make luck negligible. The lazy and the
+//! adversarial store only classify a counter.
 
 use std::fs;
 use std::path::{Path, PathBuf};
