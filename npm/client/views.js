@@ -1,4 +1,5 @@
-// The server's views of sets and hashes, which arrive once and are then patched. `docs/reference/http.md` describes them.
+// The server's views of sets and hashes, which arrive once and are then patched.
+// `crates/quipu-server/src/http/protocol.md` describes them.
 import { jsonBytes } from "./bytes.js";
 
 /**

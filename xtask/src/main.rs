@@ -92,7 +92,7 @@ Tasks:
                   (minutes, on a quiet machine)
   clients [NAME]... [--runs one-site,loopback,distant,control]
                   Race popular Python, JavaScript, Ruby and PHP packages at two sites of `quipu serve`, and print the results
-                  for docs/reference/compatibility.md; installs missing packages. NAME selects scripts by a part of their path
+                  for tests/interop/README.md; installs missing packages. NAME selects scripts by a part of their path
   jobs [NAME]...  Run job queues of such packages at two sites while the link is cut and each site is killed, and check that
                   each job runs once. Both tasks take `--round-trip MS` (80), `--consistency MODES` for `quipu serve`,
                   `--program FILE` instead of a new build, and `--parallel SCRIPTS` (two for each core)

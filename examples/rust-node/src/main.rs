@@ -1,7 +1,7 @@
 //! A G-Counter for the workload `g-counter`. Each node counts its own adds and gossips that count.
 //!
 //! The argument `--volatile` introduces a bug: the node does not persist its count, so a crash loses adds.
-//! `docs/reference/nodes.md` shows how the simulator finds it.
+//! The README shows how the simulator finds it.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;

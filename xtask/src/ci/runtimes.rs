@@ -80,7 +80,7 @@ fn check_go(root: &Path, program: &str, system: &str) -> Result<()> {
     Ok(())
 }
 
-/// Builds the example of `docs/reference/nodes.md`, and checks that it passes its test, but fails with `--volatile`.
+/// Builds `examples/rust-node`, and checks that it passes its test, but fails with `--volatile`.
 fn check_rust(root: &Path) -> Result<()> {
     run(cargo(root).args([
         "build",

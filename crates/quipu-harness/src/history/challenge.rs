@@ -1,4 +1,8 @@
 //! The challenges of Fly.io's Gossip Glomers, and their official options.
+//!
+//! A node that replicates each write separately exposes the intermediate values of a transaction. The official network
+//! of 6c has no latency, so hardly any read falls between two such messages. Its extra run therefore has one register,
+//! and latencies that reorder messages.
 
 use quipu_node::nodes::{BuiltIn, NodeKind};
 use serde::{Deserialize, Serialize};

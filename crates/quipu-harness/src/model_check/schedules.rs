@@ -1,4 +1,7 @@
 //! Fixed schedules of counters. Each reacts to the node's requests, so it needs no search, and works in real time too.
+//!
+//! After its search, a counter on a store runs two schedules: five adds at once, and one in which a rival wins up to
+//! 105 swaps in a row.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,11 @@
 //! Infers the final reads of Maelstrom's histories, because Maelstrom does not mark them for sets.
+//!
+//! Final reads have `:final? true`, or follow 9 quiet seconds. If there are none, the reads at the end of a counter's
+//! history count as final. For a set, only the last read does. A log of `jepsen worker` threads without the line
+//! `Run complete` counts as an excerpt, and has no final reads.
+//!
+//! `history.txt` and the log cannot show a quiet time. If every worker ends a set's history with a read, as in
+//! Maelstrom, Quipu assumes one, and says so. This can be stricter than the same history with its times.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -13,6 +13,9 @@
 //! - `maelstrom` converts Maelstrom's values and guesses options. `finals` infers the final reads, and `nemesis` the
 //!   faults.
 //! - `remarks` explains the findings.
+//!
+//! Maelstrom demands that each kind of operation succeeds once. If a history fails only this rule, the summary says so.
+//! For one register without a key, as Knossos and Porcupine check it, the rule counts only with `--strict`.
 
 mod edn;
 mod error;

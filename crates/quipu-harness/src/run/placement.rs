@@ -12,6 +12,9 @@
 //!   exact in real time too.
 //! - A run ends as soon as all nodes are correct, so only a failure takes the long quiet time. Identical gossip is
 //!   tried once per update.
+//!
+//! A kill after a reply also loses the node's requests that are still in transit, so a write counts only once the store
+//! has answered. If a run has more places than its budget allows, the seed selects among them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

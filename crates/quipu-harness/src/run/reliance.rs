@@ -1,4 +1,7 @@
 //! Determines what a counter on `seq-kv` relies on, by running it on ever less helpful stores.
+//!
+//! Passing the adversary is no proof. For example, it cannot know that a program will release a lock, so it misses the
+//! stale reads under a lock.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,19 @@
 //! The goals of each challenge: the demands of its text, including those that Maelstrom does not check.
 //!
 //! A [`Goal`] pairs a demand with a measurement of the run. Some goals only report a number, and have no verdict.
+//!
+//! Replication is checked at the end. Clients soon move on to new keys, so they rarely read a write that had time to
+//! replicate. After ten quiet seconds, a client therefore asks each node about up to 200 keys:
+//!
+//! | check | fails if |
+//! |---|---|
+//! | `commits-kept` | a node has forgotten an offset that it committed over a second earlier |
+//! | `commits-shared` | a node lacks a commit that another one acknowledged before the last second of the load |
+//! | `replication` | no node ever reads another's write, or a node shows nothing, or an older write of its own, where another shows a newer one |
+//!
+//! With transactions, each node first gets one write, because a node that only reads `seq-kv` may stay behind. After an
+//! error, the write is repeated, up to 20 attempts. If all fail, the node's reads still count, except with `--loss`,
+//! `--nemesis no-store`, or `--seq-kv adversary` or `lazy`.
 
 mod counter;
 mod short_run;

@@ -5,6 +5,10 @@
 //!
 //! At the end, each worker looks for jobs in its own list, as it would after a restart, and then all workers drain the
 //! queue. A job that appears only then was late, not lost.
+//!
+//! A job may be missing if its `LPUSH` got no reply, and the verdict is *unknown* if a `BRPOP` without a reply may have
+//! taken it. The order of jobs is not checked. Clients never crash between the work and `LREM`; a real worker that does
+//! will repeat its job on any server.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

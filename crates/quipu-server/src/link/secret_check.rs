@@ -2,6 +2,11 @@
 //!
 //! A failed handshake shows only that two secrets differ, and not which one is wrong. One misconfigured server must not
 //! stop the others, so a server that has authenticated another one since its start never stops.
+//!
+//! | server | stops if it is refused by |
+//! |---|---|
+//! | a new site or witness | any server of an existing cluster, or most of the new sites in its `--peer` list |
+//! | a member that has restarted | most servers of its cluster, or half of them if those were running first |
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,15 @@
 //!
 //! A NATS node that reaches its own storage limit gives up its leaderships, so nothing can be trimmed any more. A full
 //! stream only refuses messages. The streams must therefore fill up first.
+//!
+//! Without `--shared-log-max-bytes`, the limits that an operator has set in NATS stay, and the others follow its
+//! storage:
+//!
+//! - If up to about 4 GB are free, the logs are limited to a quarter of that, and the buckets to half. The limits rise
+//!   if the storage grows by more than half.
+//! - If more is free, the logs are compacted as if they were limited to a quarter. Nothing is reserved.
+//! - If the account limits the storage, the logs are compacted as if all streams shared half of it. If the account
+//!   requires limits, each stream gets at most 1 GB.
 
 use async_nats::jetstream::ErrorCode;
 use serde_json::{Value, json};

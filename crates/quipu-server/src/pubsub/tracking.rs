@@ -6,6 +6,14 @@
 //! reads a strong key. Tokyo starts to track the key when it sends the request. If the key changes before the result
 //! arrives, Tokyo queues the invalidation behind the reply. Otherwise the client would get the invalidation first, and
 //! then cache the old value.
+//!
+//! Quipu sends some invalidations that Redis does not:
+//!
+//! - A read-only or forwarded script tracks all keys that it declares, even those that it does not read.
+//! - A forwarded increment can invalidate its key despite `NOLOOP`.
+//! - `SWAPDB` invalidates all keys. So does losing the home of strong keys.
+//!
+//! Keys with the same name in different databases are tracked separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

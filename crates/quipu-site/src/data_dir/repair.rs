@@ -1,4 +1,17 @@
 //! `quipu repair`: copies the valid records of a corrupt data directory into a new one, and reports what is lost.
+//!
+//! The unit of loss is a record, because only its checksum shows what is right. A record of the WAL has the writes of
+//! one commit, and one of a snapshot up to 256 kB of keys.
+//!
+//! | damage | result of `--alone` | listed keys |
+//! |---|---|---|
+//! | in the WAL before an intact snapshot | Nothing is lost. | none |
+//! | in the snapshot, while the WAL has every write | Nothing is lost. | none |
+//! | in the snapshot otherwise | The record's keys have only the writes that are in the WAL. | those keys |
+//! | in the snapshot's first record otherwise | The other records stay. The consistency modes are lost. | all |
+//! | in the WAL after the snapshot | The record's writes are lost. | its readable keys, and separately all others that it may have changed |
+//!
+//! A repair needs memory for the snapshot's file, and with `--alone` for up to two copies of the data as well.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -20,6 +20,18 @@
 //!
 //! The number of steps does not show how long a `redis.call` takes, so a clock also pauses a script between commands.
 //! The store gets that clock as an argument. A simulation passes none, and stays deterministic.
+//!
+//! # Differences from the interpreter of Redis
+//!
+//! - Each script starts with a new random seed and the default `cjson` settings.
+//! - `pairs` and the encoders visit keys that are not numbers last, in insertion order. Other behaviour that Lua leaves
+//!   undefined can differ too, such as the length of a list with holes.
+//! - The constants `0` and `-0` stay distinct, and a zero byte in a pattern matches itself.
+//! - `cjson.encode` writes a table with an index from 2^31 on as an object.
+//! - `cmsgpack.unpack` reads MessagePack's `bin` type as a string; Redis rejects it.
+//! - A coroutine can yield across `pcall`, and a function library can use Lua's libraries before it registers its
+//!   functions.
+//! - `collectgarbage` cannot tune the collector, metatables have no `__gc` or `__mode`, and `string.dump` fails.
 
 mod context;
 mod engine;

@@ -1,5 +1,5 @@
 //! `cargo xtask clients`: tests popular Redis client packages against `quipu serve`, and prints the results that
-//! `docs/reference/compatibility.md` summarizes.
+//! `tests/interop/README.md` summarizes.
 //!
 //! Each package has a [script](scripts) that uses it concurrently at two addresses, to provoke a race. The script runs
 //! against one site, two sites on loopback, and two distant sites. With `--failover`, there are three sites that elect
@@ -213,9 +213,9 @@ mod tests {
     #[test]
     fn the_manual_has_each_package_with_its_use_and_its_setting() {
         let scripts = scripts::packages(&quipu_testkit::root()).unwrap();
-        let page =
-            fs::read_to_string(quipu_testkit::root().join("docs/reference/compatibility.md"))
-                .unwrap();
+        let page = ["tests/interop/README.md", "docs/reference/compatibility.md"]
+            .map(|path| fs::read_to_string(quipu_testkit::root().join(path)).unwrap())
+            .concat();
         for Script {
             package,
             purpose,

@@ -213,7 +213,7 @@ fn the_manual_lists_the_declarations() {
         .map(|(names, cells)| format!("| {} | {cells} |", names.join(", ")));
     let table = lines.collect::<Vec<_>>().join("\n");
 
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/nodes.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../quipu-node/src/nodes/README.md");
     let manual = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = manual.split_once(HEAD).expect("the manual has the table");
     let (listed, after) = rest.split_once("\n\n").expect("text follows the table");

@@ -1,6 +1,6 @@
 //! The lines of a WebSocket. They form one stream of text, which WebSocket messages may cut anywhere.
 //!
-//! A request is `CHANNEL ID VERB ARGUMENTS`. `docs/reference/http.md` describes the verbs.
+//! A request is `CHANNEL ID VERB ARGUMENTS`. `../protocol.md` describes the verbs.
 //!
 //! A *channel* belongs to one browser tab, and has its own token and watched keys. Several tabs can share a socket.
 

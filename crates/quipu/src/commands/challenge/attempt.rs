@@ -10,6 +10,25 @@
 //! Staleness is provoked on Maelstrom's own store, because the adversarial one would also fail a counter with a fence.
 //! A flaky counter survives one round less than half of the time, so many rounds make luck negligible. The lazy and the
 //! adversarial store only classify a counter.
+//!
+//! # Order
+//!
+//! The seed is 1 unless `--seed` is given. A program in virtual time runs these parts in order:
+//!
+//! 1. The short executions: the search in challenge 4, and targeted faults in the others. A failure here ends the
+//!    challenge.
+//! 2. The run that failed in the program's last attempt, unless `--seed` is given. In challenges with targeted faults,
+//!    it comes before those.
+//! 3. The official runs, and the further ones.
+//!
+//! With `--verbose`, `--json` or `--seeds`, and for a built-in node, the official runs follow a short failure too, so
+//! that Maelstrom's verdict is known. A program that never answers a request is the exception. On a terminal, only the
+//! runs that fail are printed in full. `--verbose` and a pipe get all of them.
+//!
+//! In real time, challenge 4 begins with five fixed schedules instead of the search: two adds at once at two nodes and
+//! at one, an add that gets a stale answer, and the search's two long schedules. The targeted faults come last.
+//!
+//! A counterexample is saved in the subdirectory `search`. With `--json`, it is in `search`, beside the coverage.
 
 use std::fs;
 use std::path::{Path, PathBuf};
