@@ -319,7 +319,7 @@ fn long_outages() {
 
 #[test]
 #[ignore = "slow: many seeds"]
-fn splits() {
+fn split_brains() {
     let profile = Profile {
         name: "halves that forget each other",
         roles: &[Voter; 4],

@@ -24,7 +24,7 @@ use crate::tools::ensure_programs;
 use crate::{dirs, tree};
 
 /// The manual and the deployment files. They keep their paths, so that links between them work.
-const DOCS: [&str; 12] = [
+const DOCS: [&str; 16] = [
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -33,10 +33,14 @@ const DOCS: [&str; 12] = [
     "README.md",
     "SECURITY.md",
     "bench/README.md",
+    "crates/quipu-node/src/nodes/README.md",
+    "crates/quipu-server/src/http/protocol.md",
     "deploy",
     "docs",
+    "examples/rust-node/README.md",
     "npm/README.md",
     "proofs/README.md",
+    "tests/interop/README.md",
 ];
 
 /// The content of `/etc/quipu.env`, the settings of the service. Only root can read that file.

@@ -32,7 +32,7 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
         }
         "" => format!("Start a server with --hold {ranges}"),
         names => format!(
-            "They are assigned to {names}. Start that server, or a new one with the same --site"
+            "They belong to {names}. Start that server, or a new one with the same --site"
         ),
     };
     let detail = format!(

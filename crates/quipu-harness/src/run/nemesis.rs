@@ -1,7 +1,7 @@
 //! The schedule of faults, made before the run begins.
 //!
 //! Challenges and `--strict` guarantee a partition. Some of Maelstrom's random partitions cut no link, so a node that
-//! never retransmits can pass. Their first partition splits the cluster in two, for at least a quarter of the load or
+//! never retransmits can pass. So the first partition splits the cluster in two, for at least a quarter of the load or
 //! one `--nemesis-interval`, whichever is shorter. In challenge 3, another one covers the last quarter of the load, so
 //! that no later broadcast repairs a lost message by chance.
 

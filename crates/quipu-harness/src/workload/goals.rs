@@ -13,7 +13,7 @@
 //!
 //! With transactions, each node first gets one write, because a node that only reads `seq-kv` may stay behind. After an
 //! error, the write is repeated, up to 20 attempts. If all fail, the node's reads still count, except with `--loss`,
-//! `--nemesis no-store`, or `--seq-kv adversary` or `lazy`.
+//! `--nemesis store-partition`, or `--seq-kv adversary` or `lazy`.
 
 mod counter;
 mod short_run;

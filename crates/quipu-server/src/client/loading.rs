@@ -1,6 +1,8 @@
 //! A client's connection while the server reads its data directory. `INFO` shows the progress, and all else is refused.
 //!
 //! Users are part of the data, so no client can log in yet.
+//!
+//! A connection stays open after the start, unless it has tried a command such as `AUTH`, `SELECT` or `MULTI`.
 
 use std::sync::Mutex;
 

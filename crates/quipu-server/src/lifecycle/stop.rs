@@ -86,7 +86,7 @@ async fn close_clients(server: &ServerHandle) {
     }
 }
 
-/// Reads the requests that the previous stop could not drain.
+/// Reads the requests that the previous stop could not finish.
 fn load_orphans(shard: &mut Shard) {
     let error = match fs::read(shard.directory().join(ORPHANS)) {
         Ok(bytes) if shard.host.site.adopt_orphans(&bytes, &shard.host.wal) => return,
@@ -144,7 +144,7 @@ pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
 }
 
 /// Loads the orphans of the previous stop, waits for a signal or `SHUTDOWN`, and then stops cleanly. If a script is
-/// still paused after a timeout, the stop neither drains the shards nor hands them over.
+/// still paused after a timeout, the stop neither awaits open requests nor hands the shards over.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.

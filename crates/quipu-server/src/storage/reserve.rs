@@ -4,8 +4,8 @@
 //! files need them, because a program that has filled the disk would take any surplus. On Linux its length stays 0, so
 //! copies of the directory do not grow.
 //!
-//! It covers only a part of the reserve. Preallocating the room for a snapshot would make every directory as large as
-//! it is at its peak.
+//! The file is only a part of the reserve. Preallocating the room for a snapshot would make every directory as large
+//! as it is at its peak.
 
 use std::fs::{self, File};
 use std::io;

@@ -190,7 +190,9 @@ impl Departure {
             _ if cx.is_script_paused => {
                 self.wait(REQUEST_TIMEOUT, now, Obstacle::ScriptRunning, stopped)
             }
-            DepartureStage::Requests { last_linked } => self.drain(&host.site, last_linked, now),
+            DepartureStage::Requests { last_linked } => {
+                self.await_requests(&host.site, last_linked, now)
+            }
             DepartureStage::Replies => {
                 self.enter(DepartureStage::Announcement, now);
                 return DepartureStep::Drained;
@@ -225,7 +227,7 @@ impl Departure {
         step
     }
 
-    fn drain(
+    fn await_requests(
         &mut self,
         site: &Site,
         mut last_linked: MonotonicTime,

@@ -1,8 +1,7 @@
 //! The export of the data set as an RDB file, for `SAVE` and `SYNC`. The runtime adds the file's header and footer.
 //!
-//! An RDB file from `SAVE` shows one moment, although clients are served while it is written. If a client is about to
-//! change a key that the file does not have yet, the old value is written first. Quipu's own snapshots could not serve
-//! here, because their chunks are from different moments. A second store would double the memory.
+//! An RDB file from `SAVE` shows one moment, although clients are served while it is written. Quipu's own snapshots
+//! could not serve here, because their chunks are from different moments. A second store would double the memory.
 //!
 //! An export ends with an auxiliary field `%quipu-omits` for each kind of state that RDB cannot hold. Redis logs these
 //! fields, and `quipu import` reports them.

@@ -28,7 +28,7 @@
 //!   undefined can differ too, such as the length of a list with holes.
 //! - The constants `0` and `-0` stay distinct, and a zero byte in a pattern matches itself.
 //! - `cjson.encode` writes a table with an index from 2^31 on as an object.
-//! - `cmsgpack.unpack` reads MessagePack's `bin` type as a string; Redis rejects it.
+//! - `cmsgpack.unpack` reads the type `bin` as a string; Redis rejects it.
 //! - A coroutine can yield across `pcall`, and a function library can use Lua's libraries before it registers its
 //!   functions.
 //! - `collectgarbage` cannot tune the collector, metatables have no `__gc` or `__mode`, and `string.dump` fails.

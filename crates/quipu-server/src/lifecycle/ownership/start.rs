@@ -83,7 +83,7 @@ pub fn plan_ranges(
     if start.hold.is_some() && *held != given {
         let held = format_ranges(held);
         notes.push(format!(
-            "this machine has the ranges {held}: its assignment and its data count before --hold"
+            "this machine has the ranges {held}: the layout and its data take precedence over --hold"
         ));
     }
     let cores = usize::from(config.service.cores);
