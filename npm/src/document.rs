@@ -175,13 +175,14 @@ impl Document {
             let writes = plan(path, old.as_ref(), &value)?;
             self.0.change(|document, id| {
                 let mut deltas = writes.into_iter().map(|(path, write)| match write {
-                    Write::Set(value) => document.change(id, |store, writer| match time {
-                        Some(now) => store.set_timed(writer, &path, value, now),
-                        None => store.set(writer, &path, value),
-                    }),
-                    Write::Insert(value) => {
-                        document.change(id, |store, writer| store.insert(writer, &path, value))
+                    Write::Set(value) => {
+                        document.change_unchecked(id, |store, writer| match time {
+                            Some(now) => store.set_timed(writer, &path, value, now),
+                            None => store.set(writer, &path, value),
+                        })
                     }
+                    Write::Insert(value) => document
+                        .change_unchecked(id, |store, writer| store.insert(writer, &path, value)),
                     Write::Remove => document.remove(id, &path),
                 });
                 let first = deltas.next().transpose()?.unwrap_or_default();

@@ -67,13 +67,13 @@ impl SetMap {
     /// Adds an element to the set of a key and returns the delta.
     pub fn add(&mut self, key: String, element: String) -> Change {
         self.0
-            .change(|map, id| map.update(id, key, |set, writer| set.add(writer, element)))
+            .change(|map, id| map.update_unchecked(id, key, |set, writer| set.add(writer, element)))
     }
 
     /// Removes an element from the set of a key and returns the delta.
     pub fn remove(&mut self, key: String, element: &str) -> Change {
         self.0.change(|map, id| {
-            map.update(id, key, |set, writer| {
+            map.update_unchecked(id, key, |set, writer| {
                 Ok::<_, quipu_crdt::Overflow>(set.remove(writer, element))
             })
         })
@@ -106,8 +106,9 @@ impl CounterMap {
     /// Adds `change`, which may be negative, to the count of a key, and returns the delta.
     pub fn add(&mut self, key: String, change: f64) -> Change {
         let change = signed("change", change)?;
-        self.0
-            .change(|map, id| map.update(id, key, |count, writer| count.add(writer, change)))
+        self.0.change(|map, id| {
+            map.update_unchecked(id, key, |count, writer| count.add(writer, change))
+        })
     }
 
     /// The count of a key, or 0.
@@ -136,8 +137,9 @@ map!(
 impl RegisterMap {
     /// Replaces the value of a key and returns the delta.
     pub fn set(&mut self, key: String, value: String) -> Change {
-        self.0
-            .change(|map, id| map.update(id, key, |register, writer| register.set(writer, value)))
+        self.0.change(|map, id| {
+            map.update_unchecked(id, key, |register, writer| register.set(writer, value))
+        })
     }
 
     /// The current values of a key, sorted: one, none, or several that were written at the same time.

@@ -5,8 +5,9 @@ import { test } from "node:test";
 import { perform, replica, types } from "./replicas.js";
 
 const folder = new URL("../../crates/quipu-crdt/vectors/", import.meta.url);
-// `Nested` is generic over the states of a Rust program, and has no class.
-const recorded = readdirSync(folder).filter((name) => name.endsWith(".json") && name !== "nested.json");
+// These types are generic over the states of a Rust program, and have no class.
+const generic = ["g-map.json", "nested.json"];
+const recorded = readdirSync(folder).filter((name) => name.endsWith(".json") && !generic.includes(name));
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
 
 // A count of 2^53 or more, which JavaScript does not represent exactly. Such a change is taken from the record.

@@ -294,7 +294,7 @@ impl<K: Clone + Ord> Cart<K> {
         product: K,
         change: impl FnOnce(&mut Line, &mut Writer<'_>) -> Result<Line, Overflow>,
     ) -> Result<Self, CartError> {
-        let lines = self.lines.update(writer, product, change)?;
+        let lines = self.lines.update_unchecked(writer, product, change)?;
         Ok(Self {
             lines,
             orders: DotFun::default(),
@@ -332,7 +332,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         product: K,
         quantity: u32,
     ) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| cart.add(writer, product, quantity))
+        self.change_unchecked(replica, |cart, writer| cart.add(writer, product, quantity))
     }
 
     /// Lowers the quantity of a product and returns the delta. If none is left, the product is removed.
@@ -345,7 +345,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         product: K,
         quantity: u32,
     ) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| {
+        self.change_unchecked(replica, |cart, writer| {
             cart.decrement(writer, product, quantity)
         })
     }
@@ -360,7 +360,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         product: K,
         quantity: u32,
     ) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| {
+        self.change_unchecked(replica, |cart, writer| {
             cart.set_quantity(writer, product, quantity)
         })
     }
@@ -375,7 +375,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         product: K,
         note: String,
     ) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| cart.set_note(writer, product, note))
+        self.change_unchecked(replica, |cart, writer| cart.set_note(writer, product, note))
     }
 
     /// Removes a product and returns the delta. Additions that are not known here stay.
@@ -383,7 +383,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     where
         K: Borrow<Q>,
     {
-        self.change_infallible(replica, |cart, writer| cart.remove(writer, product))
+        self.remove_unchecked(replica, |cart, writer| cart.remove(writer, product))
     }
 
     /// Moves all lines known here from the cart into an order, and returns the delta, which holds the order.
@@ -391,7 +391,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     /// # Errors
     /// As for [`Cart::checkout`].
     pub fn checkout(&mut self, replica: ReplicaId) -> Result<Self, CartError> {
-        self.change(replica, Cart::checkout)
+        self.change_unchecked(replica, Cart::checkout)
     }
 
     /// Removes an order and returns the delta.
@@ -399,41 +399,12 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     /// # Errors
     /// As for [`Cart::close`].
     pub fn close(&mut self, replica: ReplicaId, order: Dot) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| cart.close(writer, order))
+        self.change_unchecked(replica, |cart, writer| cart.close(writer, order))
     }
 }
 
 impl<K: Clone + Ord> DotStore for Cart<K> {
-    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-        self.lines.join(ours, &other.lines, theirs);
-        self.orders.join(ours, &other.orders, theirs);
-    }
-
-    fn is_empty(&self) -> bool {
-        self.lines.is_empty() && self.orders.is_empty()
-    }
-
-    fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.lines.for_each_dot(visit);
-        self.orders.for_each_dot(visit);
-    }
-
-    fn dots(&self) -> CausalContext {
-        self.lines.dots().joined(&self.orders.dots())
-    }
-
-    fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        self.lines
-            .dots_within(context)
-            .joined(&self.orders.dots_within(context))
-    }
-
-    fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self {
-            lines: self.lines.unknown_to(context),
-            orders: self.orders.unknown_to(context),
-        }
-    }
+    crate::__dot_store_by_parts! { lines orders }
 }
 
 impl<K> Default for Cart<K> {

@@ -6,10 +6,16 @@
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018; Bieniusa et al., *An
 //! optimized conflict-free replicated set*, 2012.
 
+mod transaction;
+
+use core::convert::Infallible;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::num::NonZeroU64;
 use core::ops::Deref;
+
+pub(crate) use transaction::Backup;
+use transaction::Removals;
 
 use crate::{CausalContext, Dot, Lattice, NodeName, Overflow, ReplicaId};
 
@@ -62,6 +68,25 @@ pub trait DotStore: Clone + Default + PartialEq {
 
     /// The part whose dots are not in `context`.
     fn unknown_to(&self, context: &CausalContext) -> Self;
+
+    /// The part whose dots are in `context`. [`Causal::transact`] reads its delta with this method.
+    ///
+    /// The default visits all dots. A store that can be large should override it, and [`DotStore::dots_within`].
+    fn part_within(&self, context: &CausalContext) -> Self {
+        self.unknown_to(&self.dots().difference(context))
+    }
+
+    /// One live dot of each field that a closure could overwrite by an assignment.
+    #[doc(hidden)]
+    fn sample_dots(&self) -> CausalContext {
+        CausalContext::default()
+    }
+
+    /// False if the store is empty or holds only metadata. A map then hides its key.
+    #[doc(hidden)]
+    fn shows_value(&self) -> bool {
+        !self.is_empty()
+    }
 }
 
 /// Changes a dot store. It numbers new changes and records removed ones for the delta.
@@ -74,6 +99,8 @@ pub struct Writer<'a> {
     own: (u64, u64),
     /// The dots of the delta's context outside that range.
     others: CausalContext,
+    /// The removed dots. Only transactions need them apart from the new ones.
+    removals: Option<&'a mut Removals>,
 }
 
 impl<'a> Writer<'a> {
@@ -86,6 +113,7 @@ impl<'a> Writer<'a> {
             replica,
             own: (0, 0),
             others: CausalContext::default(),
+            removals: None,
         }
     }
 
@@ -130,6 +158,9 @@ impl<'a> Writer<'a> {
     )]
     #[inline(always)]
     pub fn forget(&mut self, dot: Dot) {
+        if let Some(removals) = &mut self.removals {
+            removals.record(&CausalContext::of(dot), self.context);
+        }
         if !self.context.contains(dot) {
             self.context.insert(dot);
         }
@@ -174,8 +205,21 @@ impl<'a> Writer<'a> {
 
     /// Records that the change removes all these dots: see [`Writer::forget`].
     pub fn forget_all(&mut self, dots: &CausalContext) {
+        if let Some(removals) = &mut self.removals {
+            removals.record(dots, self.context);
+        }
         self.context.join(dots);
         self.others.join(dots);
+    }
+
+    /// Records that the delta repeats the value under a live dot.
+    pub(crate) fn resend(&mut self, dot: Dot) {
+        self.others.insert(dot);
+    }
+
+    /// The causal context of the state.
+    pub(crate) const fn context_mut(&mut self) -> &mut CausalContext {
+        self.context
     }
 
     /// Checks that `changes` more dots can be created, without creating any. Call it before a change that needs several
@@ -195,6 +239,7 @@ impl<'a> Writer<'a> {
     /// that it created and removed.
     pub fn part<R>(&mut self, change: impl FnOnce(&mut Writer<'_>) -> R) -> (R, CausalContext) {
         let mut part = Writer::new(self.context, self.replica);
+        part.removals = self.removals.as_deref_mut();
         let result = change(&mut part);
         let dots = part.finish();
         self.others.join(&dots);
@@ -256,7 +301,7 @@ impl<'a> Writer<'a> {
 /// ```
 ///
 /// Each state has an alias, such as [`OrSetState`](crate::OrSetState). Its mutators take a [`ReplicaId`]. The store has
-/// the same mutators with a [`Writer`], which are needed only for the values of a map, and in [`Causal::change`].
+/// the same mutators with a [`Writer`], which are needed only for the values of a map, and in [`Causal::transact`].
 ///
 /// # Concurrent changes
 /// A join looks at each dot:
@@ -289,6 +334,8 @@ impl<'a> Writer<'a> {
 pub struct Causal<S> {
     pub(crate) store: S,
     pub(crate) context: CausalContext,
+    /// Every change of `store` must reach the backup too.
+    backup: Backup<S>,
 }
 
 impl<S> Causal<S> {
@@ -299,6 +346,16 @@ impl<S> Causal<S> {
         S: DotStore,
     {
         Self::default()
+    }
+
+    /// Creates a state from a store, and a context that has all of its dots.
+    #[inline]
+    pub(crate) fn of(store: S, context: CausalContext) -> Self {
+        Self {
+            store,
+            context,
+            backup: Backup::default(),
+        }
     }
 }
 
@@ -322,29 +379,159 @@ impl<S: DotStore> Causal<S> {
         let unseen = store.unknown_to(&context).dots().dots().next();
         match unseen {
             Some(dot) => Err(UnseenDot(dot)),
-            None => Ok(Self { store, context }),
+            None => Ok(Self::of(store, context)),
         }
     }
 
-    /// Changes the store in the name of `replica`, which must be the caller's own id, and returns the delta.
+    /// Makes any number of changes in the name of `replica`, which must be the caller's own id, and returns one delta
+    /// with all of them.
     ///
-    /// `change` creates dots and records removals through the writer, and returns the store of the delta,
-    /// like the mutators of all dot stores.
+    /// `change` calls the store's mutators with the writer. It can ignore their deltas, and its `Ok` value is dropped.
+    /// It must not move or copy one store into another, because values belong to the place where they were written.
+    ///
+    /// ```
+    /// use quipu_crdt::{CartError, CartState, fresh_replica_id};
+    ///
+    /// let phone = fresh_replica_id!("phone");
+    /// let mut cart = CartState::new();
+    /// let delta = cart.transact(phone, |cart, writer| {
+    ///     for product in ["tea", "milk"] {
+    ///         cart.add(writer, product, 1)?;
+    ///     }
+    ///     Ok::<_, CartError>(())
+    /// })?;
+    /// assert_eq!(delta, cart);
+    ///
+    /// let failed = cart.transact(phone, |cart, writer| {
+    ///     cart.remove(writer, "tea");
+    ///     cart.set_note(writer, "coffee", "ground".into())
+    /// });
+    /// assert_eq!((failed, cart.quantity("tea")), (Err(CartError::NotInCart), 1));
+    /// # Ok::<(), CartError>(())
+    /// ```
     ///
     /// # Errors
-    /// Those of `change`, which must change nothing if it fails.
-    #[inline]
+    /// Those of `change`. All of its changes are then rolled back. A panic rolls nothing back.
+    ///
+    /// # Cost
+    /// The rollback needs a copy of the store. A store with up to 32 live dots is copied each time. A larger one is copied
+    /// once, and later calls cost only their changes. It keeps the copy, which doubles its memory and the time of its
+    /// joins. For one key of a map, use [`Causal::modify`], which copies only that value.
+    pub fn transact<R, E>(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<R, E>,
+    ) -> Result<Self, E> {
+        self.run_transaction(replica, |store, writer| change(store, writer).map(|_| None))
+    }
+
+    /// Like [`Causal::transact`], for a closure that returns a delta's store, as mutators do. The result has all changes
+    /// of the closure, even if that store lacks some.
+    ///
+    /// # Errors
+    /// Those of `change`. All of its changes are then rolled back.
     pub fn change<E>(
         &mut self,
         replica: ReplicaId,
         change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
     ) -> Result<Self, E> {
-        let (store, mut writer) = self.begin(replica);
-        let delta = change(store, &mut writer)?;
-        Ok(Self::end(&mut writer, delta))
+        self.run_transaction(replica, |store, writer| change(store, writer).map(Some))
     }
 
-    /// The first half of [`Causal::change`]: returns the store and a writer. The second half is [`Causal::end`].
+    /// Runs a transaction on the whole store: see [`Backup::transact`].
+    fn run_transaction<E>(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<Option<S>, E>,
+    ) -> Result<Self, E> {
+        let mut backup = core::mem::take(&mut self.backup);
+        let delta = self.change_restoring_context(replica, |store, writer| {
+            backup.transact(store, writer, change)
+        });
+        self.backup = backup;
+        delta
+    }
+
+    /// Runs a change that rolls back the store if it fails, and then rolls back the context too. Dots that were seen but
+    /// never sent would leave a gap at every peer.
+    pub(crate) fn change_restoring_context<E>(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
+    ) -> Result<Self, E> {
+        let largest = self.context.largest(replica);
+        let mut removals = Removals::default();
+        let (store, mut writer) = self.begin(replica);
+        writer.removals = Some(&mut removals);
+        let result = change(store, &mut writer).map(|delta| Self::end(&mut writer, delta));
+
+        if let Ok(delta) = &result {
+            self.update_backup(delta);
+        } else {
+            let created = largest
+                .checked_add(1)
+                .map(|first| (replica, first, u64::MAX));
+            self.context.remove_all(&CausalContext::of_spans(created));
+            self.context.remove_all(&removals.unseen);
+        }
+        result
+    }
+
+    /// Runs one mutator without a transaction. It must return its whole delta, and change nothing if it fails.
+    #[doc(hidden)]
+    #[inline]
+    pub fn change_unchecked<E>(
+        &mut self,
+        replica: ReplicaId,
+        mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
+    ) -> Result<Self, E> {
+        let (store, mut writer) = self.begin(replica);
+        let delta = mutator(store, &mut writer)?;
+        let delta = Self::end(&mut writer, delta);
+        self.update_backup(&delta);
+        Ok(delta)
+    }
+
+    /// Like [`Causal::change_unchecked`], for removals, which cannot fail.
+    #[inline]
+    pub(crate) fn remove_unchecked(
+        &mut self,
+        replica: ReplicaId,
+        mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
+    ) -> Self {
+        let Ok(delta) = self.change_unchecked(replica, |store, writer| {
+            Ok::<_, Infallible>(mutator(store, writer))
+        });
+        delta
+    }
+
+    /// The slow path of mutators that use [`Causal::begin`].
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn change_with_backup<E>(
+        &mut self,
+        replica: ReplicaId,
+        mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
+    ) -> Result<Self, E> {
+        self.change_unchecked(replica, mutator)
+    }
+
+    /// True if a transaction has left a backup, which later changes must update.
+    #[inline]
+    pub(crate) const fn has_backup(&self) -> bool {
+        self.backup.exists()
+    }
+
+    /// Repeats a local change in the backup, if there is one.
+    #[inline]
+    fn update_backup(&mut self, delta: &Self) {
+        if self.has_backup() {
+            self.backup
+                .follow(&mut self.context, &delta.store, &delta.context);
+        }
+    }
+
+    /// Begins a change: returns the store and a writer. [`Causal::end`] ends it. Neither updates the backup.
     /// Mutators that must be inlined use `begin` and `end`, because closures are not always inlined.
     #[inline]
     pub(crate) fn begin(&mut self, replica: ReplicaId) -> (&mut S, Writer<'_>) {
@@ -358,10 +545,7 @@ impl<S: DotStore> Causal<S> {
     )]
     #[inline(always)]
     pub(crate) fn end(writer: &mut Writer<'_>, store: S) -> Self {
-        Self {
-            store,
-            context: writer.take_context(),
-        }
+        Self::of(store, writer.take_context())
     }
 
     /// Like [`Causal::change`], for local changes that cannot fail.
@@ -371,9 +555,10 @@ impl<S: DotStore> Causal<S> {
         replica: ReplicaId,
         change: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
     ) -> Self {
-        let (store, mut writer) = self.begin(replica);
-        let delta = change(store, &mut writer);
-        Self::end(&mut writer, delta)
+        let Ok(delta) = self.change(replica, |store, writer| {
+            Ok::<_, Infallible>(change(store, writer))
+        });
+        delta
     }
 
     /// The older name of [`Self::change_infallible`].
@@ -408,6 +593,8 @@ impl<S> Deref for Causal<S> {
 
 impl<S: DotStore> Lattice for Causal<S> {
     fn join(&mut self, other: &Self) {
+        self.backup
+            .join(&self.context, &other.store, &other.context);
         self.store.join(&self.context, &other.store, &other.context);
         self.context.join(&other.context);
     }
@@ -428,10 +615,7 @@ impl<S: DotStore> Lattice for Causal<S> {
         let alive_there = known.store.dots_within(&self.context);
         let gone_here = alive_there.difference(&self.store.dots_within(&alive_there));
         let context = self.context.difference(&known.context).joined(&gone_here);
-        Self {
-            store: self.store.unknown_to(&known.context),
-            context,
-        }
+        Self::of(self.store.unknown_to(&known.context), context)
     }
 
     fn is_bottom(&self) -> bool {
@@ -468,7 +652,7 @@ impl<S: DotStore> From<S> for Causal<S> {
     /// [`Version`](crate::Version) instead.
     fn from(store: S) -> Self {
         let context = store.dots();
-        Self { store, context }
+        Self::of(store, context)
     }
 }
 

@@ -272,6 +272,18 @@ impl CausalContext {
         self.rows.retain(|row| row.replica != replica);
     }
 
+    /// Removes the dots of `other`. Unlike [`Lattice::difference`], it does not copy the rest.
+    pub(crate) fn remove_all(&mut self, other: &Self) {
+        for (replica, first, last) in other.ranges() {
+            if let Ok(at) = self.find(replica) {
+                self.rows[at].seen.remove(first, last);
+                if self.rows[at].seen.is_empty() {
+                    self.rows.remove(at);
+                }
+            }
+        }
+    }
+
     /// The dots that are in both contexts.
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {

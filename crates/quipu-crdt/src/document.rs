@@ -23,7 +23,7 @@ use node::{Change, Node, object, update_field};
 use position::Position;
 use view::Location;
 
-use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Writer};
+use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 
 /// A JSON-like document of objects, lists, counters and scalars. The state is `Causal<Document>`.
 ///
@@ -413,7 +413,7 @@ impl Causal<Document> {
         path: &[Step<'_>],
         value: impl Into<Json>,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.set(writer, path, &value.into())
         })
     }
@@ -430,7 +430,7 @@ impl Causal<Document> {
         value: impl Into<Json>,
         now: u64,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.set_timed(writer, path, &value.into(), now)
         })
     }
@@ -447,7 +447,7 @@ impl Causal<Document> {
         path: &[Step<'_>],
         value: impl Into<Json>,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.insert(writer, path, &value.into())
         })
     }
@@ -463,7 +463,7 @@ impl Causal<Document> {
         path: &[Step<'_>],
         to: usize,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.move_item(writer, path, to)
         })
     }
@@ -478,7 +478,7 @@ impl Causal<Document> {
         replica: ReplicaId,
         path: &[Step<'_>],
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.remove_item(writer, path)
         })
     }
@@ -489,7 +489,7 @@ impl Causal<Document> {
     /// As for [`Document::remove`].
     #[inline]
     pub fn remove(&mut self, replica: ReplicaId, path: &[Step<'_>]) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| document.remove(writer, path))
+        self.change_unchecked(replica, |document, writer| document.remove(writer, path))
     }
 
     /// Adds `step`, which may be negative, to a counter and returns the delta.
@@ -503,44 +503,14 @@ impl Causal<Document> {
         path: &[Step<'_>],
         step: i64,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| {
+        self.change_unchecked(replica, |document, writer| {
             document.increment(writer, path, step)
         })
     }
 }
 
 impl DotStore for Document {
-    #[inline]
-    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
-        self.fields.join(ours, &other.fields, theirs);
-    }
-
-    #[inline]
-    fn is_empty(&self) -> bool {
-        self.fields.is_empty()
-    }
-
-    #[inline]
-    fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.fields.for_each_dot(visit);
-    }
-
-    #[inline]
-    fn dots(&self) -> CausalContext {
-        self.fields.dots()
-    }
-
-    #[inline]
-    fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        self.fields.dots_within(context)
-    }
-
-    #[inline]
-    fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self {
-            fields: self.fields.unknown_to(context),
-        }
-    }
+    crate::__dot_store_by_parts! { fields }
 }
 
 impl fmt::Debug for Document {

@@ -76,6 +76,12 @@ impl<V> DotRuns<V> {
         CausalContext::of_spans(self.iter().map(|(span, _)| span))
     }
 
+    /// The smallest dot, if there is one.
+    pub(crate) fn first_dot(&self) -> CausalContext {
+        let run = self.iter().next();
+        CausalContext::of_spans(run.map(|((replica, first, _), _)| (replica, first, first)))
+    }
+
     /// The parts of runs whose dots are in `context`.
     pub(crate) fn within(&self, context: &CausalContext) -> impl Iterator<Item = (Span, &V)> {
         // Iterate over the side with fewer replicas. Only one of `here` and `there` has items; chaining them

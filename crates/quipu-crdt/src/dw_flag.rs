@@ -85,7 +85,7 @@ impl Causal<DwFlag> {
     /// # Errors
     /// As for [`DwFlag::enable`].
     pub fn enable(&mut self, replica: ReplicaId) -> Result<Self, Overflow> {
-        self.change(replica, DwFlag::enable)
+        self.change_unchecked(replica, DwFlag::enable)
     }
 
     /// Switches the flag off and returns the delta.
@@ -93,7 +93,7 @@ impl Causal<DwFlag> {
     /// # Errors
     /// As for [`DwFlag::enable`].
     pub fn disable(&mut self, replica: ReplicaId) -> Result<Self, Overflow> {
-        self.change(replica, DwFlag::disable)
+        self.change_unchecked(replica, DwFlag::disable)
     }
 }
 
@@ -114,6 +114,16 @@ impl DotStore for DwFlag {
         Self {
             updates: self.updates.unknown_to(context),
         }
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self {
+            updates: self.updates.part_within(context),
+        }
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.updates.sample_dots()
     }
 }
 

@@ -82,12 +82,12 @@ impl Causal<EwFlag> {
     /// # Errors
     /// As for [`EwFlag::enable`].
     pub fn enable(&mut self, replica: ReplicaId) -> Result<Self, Overflow> {
-        self.change(replica, EwFlag::enable)
+        self.change_unchecked(replica, EwFlag::enable)
     }
 
     /// Switches the flag off and returns the delta. Enables that are not known here stay.
     pub fn disable(&mut self, replica: ReplicaId) -> Self {
-        self.change_infallible(replica, EwFlag::disable)
+        self.remove_unchecked(replica, EwFlag::disable)
     }
 }
 
@@ -108,6 +108,16 @@ impl DotStore for EwFlag {
         Self {
             enables: self.enables.unknown_to(context),
         }
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self {
+            enables: self.enables.part_within(context),
+        }
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.enables.sample_dots()
     }
 }
 

@@ -4,7 +4,7 @@ use core::cmp::Ordering;
 
 /// The state or a delta of a replicated data type: an element of a join-semilattice with a least element.
 ///
-/// Tuples of states are states. [`lattice!`](crate::lattice) makes a state of a struct.
+/// Tuples and `BTreeMap`s of states are states. [`lattice!`](crate::lattice) makes a state of a struct.
 ///
 /// # Laws
 /// For all `a`, `b`, `c`, with `a ⊔ b` for `a` after `a.join(&b)` and ⊥ for `Default::default()`:

@@ -40,12 +40,44 @@
 //! | a set | [`OrSet`], in which a concurrent add wins; [`RwSet`], in which a concurrent remove wins; [`GSet`] without removal |
 //! | a switch | [`EwFlag`], in which a concurrent enable wins; [`DwFlag`], in which a concurrent disable wins |
 //! | a value that is overwritten | [`MvRegister`], which keeps concurrent writes; [`LwwRegister`], in which the last write wins |
-//! | values by key | [`OrMap`] |
-//! | structs or texts by key | [`OrMap`] of [`Nested`] states, or of a [`dot_store!`] struct |
+//! | carts, sets or other values by key | [`OrMap`] |
 //! | a shopping cart | [`Cart`] |
 //! | a JSON-like document | [`Document`] |
 //! | a text that several people edit | [`Text`], with a [`text::History`] for undo |
 //! | several of these in one message | [`lattice!`] |
+//!
+//! # Combining types
+//! Make your application's state a struct of [`lattice!`], with one field for each collection. Keep values by key in an
+//! [`OrMap`], and change them with [`modify`](Causal::modify). It returns one delta with all changes of its closure. If
+//! the closure fails, nothing changes.
+//!
+//! ```
+//! use quipu_crdt::{Cart, CartError, Lattice, OrMapState, PnCounter, fresh_replica_id, lattice};
+//!
+//! lattice! {
+//!     #[derive(Debug)]
+//!     struct Shop {
+//!         carts: OrMapState<String, Cart<String>>,
+//!         visits: PnCounter,
+//!     }
+//! }
+//!
+//! let paris = fresh_replica_id!("paris");
+//! let mut at_paris = Shop::default();
+//! let mut at_tokyo = Shop::default();
+//!
+//! let carts = at_paris.carts.modify(paris, "ada".into(), |cart, writer| {
+//!     for product in ["tea", "milk"] {
+//!         cart.add(writer, product.into(), 1)?;
+//!     }
+//!     Ok::<_, CartError>(())
+//! })?;
+//!
+//! // A delta of the struct holds the deltas of the fields that have changed.
+//! at_tokyo.join(&Shop { carts, ..Shop::default() });
+//! assert_eq!(at_tokyo, at_paris);
+//! # Ok::<(), CartError>(())
+//! ```
 //!
 //! # Sending changes
 //! All states implement [`Lattice`]; its method [`join`](Lattice::join) merges two states. A delta has the
@@ -84,6 +116,7 @@
 //!   sets of dots with gaps. `dot_fun/`, `dot_runs.rs`, `runs.rs`, `product.rs`: the stores of live values.
 //!   `version.rs`, `retire.rs`: synchronising by version, and replicas that never write again.
 //!   `composed.rs`: several states in one message, as tuples and as the structs of `lattice!`.
+//!   `causal/transaction.rs`: the delta and the rollback of a closure. `g_map.rs`: `BTreeMap` as a state.
 //! - `or_set.rs`, `rw_set.rs`, `mv_register.rs`, `ew_flag.rs`, `dw_flag.rs`, `resettable_counter.rs`: causal types.
 //!   `or_map.rs`, `nested.rs`, `cart.rs`, `document.rs`: types made of other types.
 //! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.
@@ -119,6 +152,7 @@ pub mod dynamic;
 mod encoding;
 mod ew_flag;
 mod g_counter;
+mod g_map;
 mod g_set;
 mod hlc;
 mod hyper_log_log;

@@ -200,6 +200,11 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
     pub fn set(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
+        if self.has_backup() {
+            return self
+                .change_with_backup(replica, |register, writer| register.set(writer, value));
+        }
+
         let (register, mut writer) = self.begin(replica);
         let delta = register.set(&mut writer, value)?;
         Ok(Self::end(&mut writer, delta))
@@ -215,7 +220,7 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
         read: &ReadContext,
         value: T,
     ) -> Result<Self, Overflow> {
-        self.change(replica, |register, writer| {
+        self.change_unchecked(replica, |register, writer| {
             register.set_over(writer, read, value)
         })
     }
@@ -241,7 +246,7 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
 
     /// Removes all values that are here and returns the delta.
     pub fn clear(&mut self, replica: ReplicaId) -> Self {
-        self.change_infallible(replica, MvRegister::clear)
+        self.remove_unchecked(replica, MvRegister::clear)
     }
 }
 
@@ -266,6 +271,16 @@ impl<T: Clone + PartialEq> DotStore for MvRegister<T> {
         Self {
             siblings: self.siblings.unknown_to(context),
         }
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self {
+            siblings: self.siblings.part_within(context),
+        }
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.siblings.sample_dots()
     }
 }
 

@@ -2,14 +2,45 @@
 //!
 //! *Why changes get another replica id.* A nested state numbers its own changes, and its removal loses those numbers.
 //! A replica that then wrote under the same id would reuse them, while a concurrent update brings the old changes back.
-//! So a replica keeps an id only while its own last update is alive, which proves that it has all changes of that id.
+//! So a replica keeps its *inner id* only while it can prove that the value has all changes of that id.
+//!
+//! *The proof.* Each edit writes these entries, under consecutive dots:
+//! 1. A *snapshot* of the state, which replaces the snapshots and receipts that were seen.
+//! 2. A *receipt* for the claim of each other replica. It says that the snapshot includes that replica's edit.
+//! 3. A *claim* to the inner id. Edits of other replicas leave it alive.
+//!
+//! ```text
+//! alice edits   A1 snapshot   A2 claim
+//! bob edits                   A2 claim   B1 snapshot   B2 receipt for A2   B3 claim
+//! ```
+//!
+//! Alice's claim is alive, so she has made no later edit. Bob's receipt is alive, so the value includes that edit. She
+//! needs both, because deltas that arrive out of order can remove either one first.
+//!
+//! A delta repeats the claims of the others, so that a replica that removes the snapshot removes them too. A map hides a
+//! value of which only claims are left.
+//!
+//! *Encoding.* Claims and receipts are snapshots of the empty state, so release 0.1.5 reads the same value.
+//!
+//! *Why not a snapshot for each replica.* That needs no proof, but n replicas would store and join n copies of the state.
 
 use alloc::borrow::Cow;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 use core::fmt;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::{Causal, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId, Writer};
+use crate::{Causal, Dot, DotFun, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer};
+
+/// The two highest bits of [`Entry::since`] in a claim.
+const CLAIM: u64 = 0b10 << 62;
+
+/// The two highest bits of [`Entry::since`] in a receipt.
+const RECEIPT: u64 = 0b11 << 62;
+
+/// The other bits.
+const PAYLOAD: u64 = u64::MAX >> 2;
 
 /// A dot store around any state, so that an [`OrMap`] can hold a [`Text`](crate::Text), an
 /// [`LwwRegister`](crate::LwwRegister) or a struct of [`lattice!`](crate::lattice). A value is either gone or whole.
@@ -44,8 +75,12 @@ use crate::{Causal, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId, W
 /// | Alice removes the key, Bob edits the value | Bob's whole state |
 ///
 /// # Cost
-/// **Each edit copies the state, and its delta holds all of it.** Each time that a different replica edits, the state
-/// gains a replica id. Use this type for small values. For small deltas, use [`dot_store!`](crate::dot_store).
+/// **Each edit copies the state, and its delta holds all of it.** Use this type for small values. For small deltas,
+/// use [`dot_store!`](crate::dot_store).
+///
+/// The metadata grows with the replicas that have edited the value, and not with their edits. There are two exceptions,
+/// after which these replicas add new ids to the state: a removal that loses to a concurrent edit, and an edit by
+/// release 0.1.5.
 ///
 /// # Limits
 /// The rights of a [`BoundedCounter`](crate::BoundedCounter) belong to a fixed replica id, so it cannot be nested.
@@ -56,21 +91,29 @@ use crate::{Causal, DotStore, Lattice, MvRegister, OrMap, Overflow, ReplicaId, W
     serde(transparent)
 )]
 pub struct Nested<T> {
-    copies: MvRegister<Snapshot<T>>,
+    entries: DotFun<Entry<T>>,
 }
 
-/// A state after an edit.
+/// A snapshot, a claim or a receipt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(
     feature = "serde",
     derive(serde::Serialize, serde::Deserialize),
-    serde(deny_unknown_fields)
+    serde(rename = "Snapshot", deny_unknown_fields)
 )]
-struct Snapshot<T> {
-    /// The dot counter of the author's first edit under the same inner replica id.
+struct Entry<T> {
+    /// The dot counter of the author's first edit under the same inner id. A claim adds the bits [`CLAIM`]. A receipt
+    /// holds [`receipt_for`] its claim instead.
     #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))]
     since: u64,
     state: T,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Snapshot,
+    Claim,
+    Receipt,
 }
 
 /// The reason why a [`Nested`] state was not changed.
@@ -95,31 +138,148 @@ impl<T: Lattice> Nested<T> {
         edit: impl FnOnce(&mut T, ReplicaId) -> Result<D, E>,
     ) -> Result<Self, NestedError<E>> {
         let next = writer.next_dot()?;
-        let own = self
-            .copies
-            .siblings()
-            .find(|(dot, _)| dot.replica == next.replica);
-        let since = own.map_or(next.counter.get(), |(_, copy)| copy.since);
-        let origin = u128::from(next.replica.incarnation) << 64 | u128::from(since);
-        let incarnation = xxh3_64(&origin.to_le_bytes());
+        let mut claims = self.proven_claims();
+        let own_claim = claims.remove(&next.replica);
+        let since = own_claim
+            .map(|(_, since)| since)
+            .or_else(|| self.since_of_snapshot(next.replica))
+            .unwrap_or(next.counter.get());
 
-        let mut state = self.value().into_owned();
-        edit(&mut state, ReplicaId::new(next.replica.node, incarnation))
-            .map_err(NestedError::Edit)?;
+        let before = self.value();
+        let mut state = T::clone(&before);
+        edit(&mut state, inner_id(next.replica, since)).map_err(NestedError::Edit)?;
 
-        let copies = self.copies.set(writer, Snapshot { since, state })?;
-        Ok(Self { copies })
+        // Without claims, an edit takes one dot. So it cannot overflow half-way.
+        let can_claim = next.counter.get() <= PAYLOAD;
+        // An edit that overwrites the state by an assignment drops the changes of the others.
+        if !claims.is_empty() && (!can_claim || !state.includes(&before)) {
+            claims.clear();
+        }
+
+        let mut entries = DotFun::of(writer.dot()?, Entry { since, state });
+        for (claim, since) in claims.into_values() {
+            entries.insert(writer.dot()?, Entry::empty(receipt_for(claim)));
+            entries.insert(claim, Entry::empty(CLAIM | since));
+        }
+        if can_claim {
+            entries.insert(writer.dot()?, Entry::empty(CLAIM | since));
+        }
+
+        for (dot, _) in self.entries.iter() {
+            match entries.get(dot) {
+                Some(_) => writer.resend(dot),
+                None => writer.forget(dot),
+            }
+        }
+        self.entries = entries;
+        Ok(self.clone())
+    }
+
+    /// Removes the metadata of a replica that will never edit again, and returns the delta. The value stays the same.
+    ///
+    /// [`Causal::retire`] accepts the replica after this call, once another replica has made the last edit.
+    pub fn release(&mut self, writer: &mut Writer<'_>, ended: ReplicaId) -> Self {
+        let claims = self.with_role(Role::Claim).map(|(dot, _)| dot);
+        let claims: Vec<Dot> = claims.filter(|dot| dot.replica == ended).collect();
+        for claim in claims {
+            self.entries.remove(claim);
+            writer.forget(claim);
+        }
+        Self::default()
     }
 
     /// The state. It is borrowed, except after concurrent edits, whose states are joined on each call.
     pub fn value(&self) -> Cow<'_, T> {
-        let mut states = self.copies.siblings().map(|(_, copy)| &copy.state);
+        let mut states = self
+            .with_role(Role::Snapshot)
+            .map(|(_, entry)| &entry.state);
         let mut value = states.next().map(Cow::Borrowed).unwrap_or_default();
         for state in states {
             value.to_mut().join(state);
         }
         value
     }
+
+    /// The newest claim of each replica whose edit the value includes, as its dot and its `since`.
+    fn proven_claims(&self) -> BTreeMap<ReplicaId, (Dot, u64)> {
+        // An entry proves something only while its snapshot is alive, which it then follows without a gap.
+        let mut receipts = BTreeSet::new();
+        let mut successor = None;
+        for (dot, entry) in self.entries.iter() {
+            match entry.role(dot) {
+                Role::Snapshot => {}
+                _ if successor != Some(dot) => continue,
+                Role::Receipt => {
+                    receipts.insert(entry.since);
+                }
+                Role::Claim => {
+                    receipts.insert(receipt_for(dot));
+                }
+            }
+            successor = dot
+                .counter
+                .checked_add(1)
+                .map(|counter| Dot::new(dot.replica, counter));
+        }
+
+        // Dots ascend, so a replica's newest claim remains.
+        let mut proven = BTreeMap::new();
+        for (dot, claim) in self.with_role(Role::Claim) {
+            if receipts.contains(&receipt_for(dot)) {
+                proven.insert(dot.replica, (dot, claim.since & PAYLOAD));
+            }
+        }
+        proven
+    }
+
+    /// The `since` of a replica's live snapshot, which is proof enough. Release 0.1.5 wrote no claims.
+    fn since_of_snapshot(&self, replica: ReplicaId) -> Option<u64> {
+        // After a downgrade, that release copies the bits of a claim into a snapshot. Such an id cannot be claimed.
+        self.with_role(Role::Snapshot)
+            .find(|(dot, entry)| dot.replica == replica && entry.since <= dot.counter.get())
+            .map(|(_, entry)| entry.since)
+    }
+
+    fn with_role(&self, role: Role) -> impl Iterator<Item = (Dot, &Entry<T>)> {
+        self.entries
+            .iter()
+            .filter(move |(dot, entry)| entry.role(*dot) == role)
+    }
+}
+
+impl<T: Lattice> Entry<T> {
+    fn empty(since: u64) -> Self {
+        Self {
+            since,
+            state: T::default(),
+        }
+    }
+
+    /// The role of this entry, which is stored under `dot`.
+    fn role(&self, dot: Dot) -> Role {
+        let is_metadata = self.since > dot.counter.get() && self.state.is_bottom();
+        match self.since & !PAYLOAD {
+            CLAIM if is_metadata => Role::Claim,
+            RECEIPT if is_metadata => Role::Receipt,
+            _ => Role::Snapshot,
+        }
+    }
+}
+
+/// The id under which `replica` changes the state, from its dot counter `since` on.
+fn inner_id(replica: ReplicaId, since: u64) -> ReplicaId {
+    ReplicaId::new(replica.node, hash_of(replica.incarnation, since))
+}
+
+/// The [`Entry::since`] of a receipt: a 62-bit hash of the claim's dot.
+fn receipt_for(claim: Dot) -> u64 {
+    let seed = hash_of(claim.replica.incarnation, claim.counter.get());
+    RECEIPT | xxh3_64_with_seed(&claim.replica.node.word().to_le_bytes(), seed)
+}
+
+fn hash_of(incarnation: u64, counter: u64) -> u64 {
+    let both = u128::from(incarnation) << 64 | u128::from(counter);
+    xxh3_64(&both.to_le_bytes())
 }
 
 impl<K: Clone + Ord, T: Lattice> Causal<OrMap<K, Nested<T>>> {
@@ -134,12 +294,16 @@ impl<K: Clone + Ord, T: Lattice> Causal<OrMap<K, Nested<T>>> {
         key: K,
         edit: impl FnOnce(&mut T, ReplicaId) -> Result<D, E>,
     ) -> Result<Self, NestedError<E>> {
-        self.update(replica, key, |nested, writer| nested.edit(writer, edit))
+        self.update_unchecked(replica, key, |nested, writer| nested.edit(writer, edit))
     }
 }
 
 impl<T: Lattice> DotStore for Nested<T> {
-    crate::__dot_store_by_parts! { copies }
+    crate::__dot_store_by_parts! { @dots entries }
+
+    fn shows_value(&self) -> bool {
+        self.with_role(Role::Snapshot).next().is_some()
+    }
 }
 
 impl<E> From<Overflow> for NestedError<E> {

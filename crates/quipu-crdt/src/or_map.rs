@@ -2,13 +2,16 @@
 //!
 //! An index holds the key of each live dot, so that a join visits only the values that change.
 
+mod entries;
+
 use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
+use entries::Entries;
+
 use crate::dot_runs::{DotRuns, Span};
-use crate::small_map::SmallMap;
 use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 
 /// A map from keys to dot stores, in which a concurrent update of a value wins over the removal of its key
@@ -22,11 +25,11 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice: Causal<OrMap<String, ResettableCounter>> = Causal::default();
-/// at_alice.update(alice, "hits".into(), |hits, writer| hits.add(writer, 7))?;
+/// at_alice.modify(alice, "hits".into(), |hits, writer| hits.add(writer, 7))?;
 /// let mut at_bob = at_alice.clone();
 ///
 /// let removed = at_alice.remove(alice, "hits");
-/// let one_more = at_bob.update(bob, "hits".into(), |hits, writer| hits.add(writer, 1))?;
+/// let one_more = at_bob.modify(bob, "hits".into(), |hits, writer| hits.add(writer, 1))?;
 /// at_alice.join(&one_more);
 /// at_bob.join(&removed);
 /// assert_eq!(at_alice.get("hits").map(ResettableCounter::value), Some(1));
@@ -57,13 +60,11 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// type Store = Causal<OrMap<String, Value>>;
 ///
 /// fn tag(store: &mut Store, by: ReplicaId, key: &str, tag: &str) -> Result<Store, Overflow> {
-///     store.update(by, key.into(), |(tags, _), writer| {
-///         Ok((tags.add(writer, tag.into())?, ResettableCounter::default()))
-///     })
+///     store.modify(by, key.into(), |(tags, _), writer| tags.add(writer, tag.into()))
 /// }
 ///
 /// fn count(store: &mut Store, by: ReplicaId, key: &str, step: i64) -> Result<Store, Overflow> {
-///     store.update(by, key.into(), |(_, count), writer| Ok((OrSet::default(), count.add(writer, step)?)))
+///     store.modify(by, key.into(), |(_, count), writer| count.add(writer, step))
 /// }
 ///
 /// let alice = fresh_replica_id!("alice");
@@ -78,7 +79,8 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// # Cost
 /// For n live dots, an update takes O(log n) and the cost of the value's change. A delta of d dots joins in
 /// O(d log n), a whole state in O(n log n). Memory is that of the values, and for each run of consecutive
-/// dots of one key 16 bytes and the key.
+/// dots of one key 16 bytes and the key. A large value that was changed here also keeps a copy for rollbacks: see
+/// [`Causal::transact`].
 ///
 /// # Limits
 /// Keys without a value are not in the map. The map cannot limit the number of its keys.
@@ -87,35 +89,60 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// that resets follows the map of `riak_dt`.
 #[derive(Clone)]
 pub struct OrMap<K, S> {
-    /// None of the values is empty.
-    entries: SmallMap<K, S>,
+    entries: Entries<K, S>,
     /// The key of each live dot: the inverse of `entries`.
     index: DotRuns<K>,
 }
 
 impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
-    /// Changes the value of a key and returns the delta. If the key is not in the map, its value is empty at
-    /// first.
-    ///
-    /// `change` changes the value through the writer and returns the value of the delta, like the mutators of
-    /// all dot stores.
+    /// Makes any number of changes to the value of a key, and returns the delta. This is [`Causal::modify`] for a map
+    /// inside another store.
     ///
     /// # Errors
-    /// Those of `change`, which must change nothing if it fails.
+    /// Those of `change`. The value is then rolled back, even if the caller goes on.
+    pub fn modify<R, E>(
+        &mut self,
+        writer: &mut Writer<'_>,
+        key: K,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<R, E>,
+    ) -> Result<Self, E> {
+        self.run_transaction(writer, key, |value, writer| {
+            change(value, writer).map(|_| None)
+        })
+    }
+
+    /// Like [`OrMap::modify`], for a closure that returns a delta's value, as mutators do. The result has all changes of
+    /// the closure, even if that value lacks some.
+    ///
+    /// # Errors
+    /// Those of `change`. The value is then rolled back.
     pub fn update<E>(
         &mut self,
         writer: &mut Writer<'_>,
         key: K,
         change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
     ) -> Result<Self, E> {
-        let value = self.entries.or_default(key.clone());
-        let (changed, dots) = writer.part(|writer| change(value, writer));
+        self.run_transaction(writer, key, |value, writer| change(value, writer).map(Some))
+    }
 
-        // The index is updated before an error of `change` is returned.
-        let live = value.dots_within(&dots);
-        if value.is_empty() {
-            self.entries.remove(&key);
-        }
+    /// Runs one mutator on a value without a transaction. It must return its whole delta, and change nothing if it fails.
+    #[doc(hidden)]
+    pub fn update_unchecked<E>(
+        &mut self,
+        writer: &mut Writer<'_>,
+        key: K,
+        mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
+    ) -> Result<Self, E> {
+        let (changed, dots, live) = self.entries.change(&key, |value, backup| {
+            let (changed, dots) = writer.part(|writer| mutator(value, writer));
+            if let Ok(delta) = &changed {
+                backup.follow(writer.context_mut(), delta, &dots);
+            }
+            let live = value.dots_within(&dots);
+            (changed, dots, live)
+        });
+
+        // The index is updated before an error is returned.
         self.reindex(&key, &dots, &live);
 
         let mut delta = Self::default();
@@ -142,6 +169,24 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         writer.forget_all(&self.index.dots());
         *self = Self::default();
         Self::default()
+    }
+
+    /// Runs a transaction on the value of a key. `change` may offer the value of the delta.
+    fn run_transaction<E>(
+        &mut self,
+        writer: &mut Writer<'_>,
+        key: K,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<Option<S>, E>,
+    ) -> Result<Self, E> {
+        let (changed, dots) = self.entries.change(&key, |value, backup| {
+            writer.part(|writer| backup.transact(value, writer, change))
+        });
+        let changed = changed?;
+        self.reindex(&key, &dots, &changed.dots());
+
+        let mut delta = Self::default();
+        delta.insert_new(key, changed);
+        Ok(delta)
     }
 
     /// Updates the index after a change of one key's value, which created and removed `dots`. Of these,
@@ -180,14 +225,26 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         other: Option<&S>,
         theirs: &CausalContext,
     ) {
-        let value = self.entries.or_default(key.clone());
-        match other {
-            Some(other) => value.join(ours, other, theirs),
-            None => value.join(ours, &S::default(), theirs),
+        let empty = S::default();
+        let other = other.unwrap_or(&empty);
+        self.entries.change(key, |value, backup| {
+            value.join(ours, other, theirs);
+            backup.join(ours, other, theirs);
+        });
+    }
+
+    /// A map with a part of the value of each of these keys, which may repeat.
+    fn parts_of(&self, mut keys: Vec<&K>, part: impl Fn(&S) -> S) -> Self {
+        keys.sort_unstable();
+        keys.dedup();
+
+        let mut parts = Self::default();
+        for key in keys {
+            if let Some(value) = self.entries.get(key) {
+                parts.insert_new(key.clone(), part(value));
+            }
         }
-        if value.is_empty() {
-            self.entries.remove(key);
-        }
+        parts
     }
 
     /// The largest key that is at most `key`, and the smallest key that is at least `key`.
@@ -195,7 +252,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         // `SmallMap::range` needs bounds in order.
         let range = |from: Option<&K>, to: Option<&K>| {
             let (from, to) = from.zip(to).filter(|(from, to)| from <= to)?;
-            let entries = self.entries.range(from.clone()..=to.clone());
+            let entries = self.entries.visible().range(from.clone()..=to.clone());
             Some(entries.map(|(key, _)| key))
         };
 
@@ -222,7 +279,7 @@ impl<K: Ord, S> OrMap<K, S> {
     where
         K: Borrow<Q>,
     {
-        self.entries.get(key)
+        self.entries.visible().get(key)
     }
 
     /// True if the key is in the map.
@@ -230,14 +287,14 @@ impl<K: Ord, S> OrMap<K, S> {
     where
         K: Borrow<Q>,
     {
-        self.entries.get(key).is_some()
+        self.entries.visible().get(key).is_some()
     }
 }
 
 impl<K, S> OrMap<K, S> {
     /// The keys and their values, in the order of the keys.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &S)> + ExactSizeIterator + '_ {
-        self.entries.iter()
+        self.entries.visible().iter()
     }
 
     /// The keys, ascending.
@@ -257,21 +314,42 @@ impl<K, S> OrMap<K, S> {
 
     /// The number of keys.
     pub fn len(&self) -> usize {
-        self.entries.len()
+        self.entries.visible().len()
     }
 
     /// True if there is no key.
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.visible().is_empty()
     }
 }
 
 // The methods have the bound of `S`, so that the compiler suggests a replacement for a type that is not a dot store.
 impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
-    /// Changes the value of a key in the name of `replica`, which must be the caller's own id, and returns the delta.
+    /// Makes any number of changes to the value of a key, and returns one delta with all of them. `replica` must be the
+    /// caller's own id. The value of a new key is empty at first.
+    ///
+    /// The [crate's documentation](crate#combining-types) has an example. The rules and costs are those of
+    /// [`Causal::transact`], applied to this value alone.
     ///
     /// # Errors
-    /// Those of `change`, which must change nothing if it fails.
+    /// Those of `change`. All of its changes are then rolled back.
+    pub fn modify<R, E>(
+        &mut self,
+        replica: ReplicaId,
+        key: K,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<R, E>,
+    ) -> Result<Self, E>
+    where
+        S: DotStore,
+    {
+        self.change_restoring_context(replica, |map, writer| map.modify(writer, key, change))
+    }
+
+    /// Like [`Causal::modify`], for a closure that returns a delta's value, as mutators do. The result has all changes of
+    /// the closure, even if that value lacks some.
+    ///
+    /// # Errors
+    /// Those of `change`. All of its changes are then rolled back.
     pub fn update<E>(
         &mut self,
         replica: ReplicaId,
@@ -281,7 +359,23 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
     where
         S: DotStore,
     {
-        self.change(replica, |map, writer| map.update(writer, key, change))
+        self.change_restoring_context(replica, |map, writer| map.update(writer, key, change))
+    }
+
+    /// Runs one mutator on a value without a transaction. It must return its whole delta, and change nothing if it fails.
+    #[doc(hidden)]
+    pub fn update_unchecked<E>(
+        &mut self,
+        replica: ReplicaId,
+        key: K,
+        mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
+    ) -> Result<Self, E>
+    where
+        S: DotStore,
+    {
+        self.change_unchecked(replica, |map, writer| {
+            map.update_unchecked(writer, key, mutator)
+        })
     }
 
     /// Removes a key, resets its value as known here, and returns the delta.
@@ -290,7 +384,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
         K: Borrow<Q>,
         S: DotStore,
     {
-        self.change_infallible(replica, |map, writer| map.remove(writer, key))
+        self.remove_unchecked(replica, |map, writer| map.remove(writer, key))
     }
 
     /// Removes all keys that are known here and returns the delta.
@@ -298,7 +392,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
     where
         S: DotStore,
     {
-        self.change_infallible(replica, OrMap::clear)
+        self.remove_unchecked(replica, OrMap::clear)
     }
 }
 
@@ -329,7 +423,7 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
     }
 
     fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.index.is_empty()
     }
 
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
@@ -347,24 +441,28 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        let mut keys: Vec<&K> = self.index.outside(context).map(|(_, key)| key).collect();
-        keys.sort_unstable();
-        keys.dedup();
+        let keys = self.index.outside(context).map(|(_, key)| key);
+        self.parts_of(keys.collect(), |value| value.unknown_to(context))
+    }
 
-        let mut unknown = Self::default();
-        for key in keys {
-            if let Some(value) = self.entries.get(key) {
-                unknown.insert_new(key.clone(), value.unknown_to(context));
-            }
-        }
-        unknown
+    fn part_within(&self, context: &CausalContext) -> Self {
+        let keys = self.index.within(context).map(|(_, key)| key);
+        self.parts_of(keys.collect(), |value| value.part_within(context))
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.index.first_dot()
+    }
+
+    fn shows_value(&self) -> bool {
+        !self.entries.visible().is_empty()
     }
 }
 
 impl<K, S> Default for OrMap<K, S> {
     fn default() -> Self {
         Self {
-            entries: SmallMap::default(),
+            entries: Entries::default(),
             index: DotRuns::default(),
         }
     }
@@ -372,7 +470,8 @@ impl<K, S> Default for OrMap<K, S> {
 
 impl<K: PartialEq, S: PartialEq> PartialEq for OrMap<K, S> {
     fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+        self.entries.visible() == other.entries.visible()
+            && self.entries.hidden() == other.entries.hidden()
     }
 }
 
@@ -380,13 +479,13 @@ impl<K: Eq, S: Eq> Eq for OrMap<K, S> {}
 
 impl<K: Hash, S: Hash> Hash for OrMap<K, S> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.entries.hash(state);
+        self.entries.visible().hash(state);
     }
 }
 
 impl<K: fmt::Debug, S: fmt::Debug> fmt::Debug for OrMap<K, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.entries.fmt(f)
+        f.debug_map().entries(self.entries.iter()).finish()
     }
 }
 
@@ -406,7 +505,8 @@ pub(crate) mod wire {
         /// Serializes as a map from keys to values. JSON has no keys such as structs, so a map with such a key is a
         /// list of pairs in human-readable formats.
         fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
-            if serializer.is_human_readable() && !self.keys().all(is_scalar) {
+            if serializer.is_human_readable() && !self.entries.iter().all(|(key, _)| is_scalar(key))
+            {
                 serializer.collect_seq(self.entries.iter())
             } else {
                 serializer.collect_map(self.entries.iter())
@@ -451,7 +551,7 @@ pub(crate) mod wire {
                     .map_err(A::Error::custom)?;
             }
 
-            if decoded.is_empty() {
+            if DotStore::is_empty(&decoded) {
                 return Err(A::Error::invalid_length(0, &self));
             }
             Ok(decoded)

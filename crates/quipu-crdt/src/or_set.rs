@@ -248,6 +248,10 @@ impl<T: Clone + Ord + Hash> Causal<OrSet<T>> {
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
     pub fn add(&mut self, replica: ReplicaId, element: T) -> Result<Self, Overflow> {
+        if self.has_backup() {
+            return self.change_with_backup(replica, |set, writer| set.add(writer, element));
+        }
+
         let (set, mut writer) = self.begin(replica);
         let delta = set.add(&mut writer, element)?;
         Ok(Self::end(&mut writer, delta))
@@ -259,12 +263,12 @@ impl<T: Clone + Ord + Hash> Causal<OrSet<T>> {
     where
         T: Borrow<Q>,
     {
-        self.change_infallible(replica, |set, writer| set.remove(writer, element))
+        self.remove_unchecked(replica, |set, writer| set.remove(writer, element))
     }
 
     /// Removes all elements that are known here and returns the delta.
     pub fn clear(&mut self, replica: ReplicaId) -> Self {
-        self.change_infallible(replica, OrSet::clear)
+        self.remove_unchecked(replica, OrSet::clear)
     }
 }
 
@@ -307,6 +311,14 @@ impl<T: Clone + Ord + Hash> DotStore for OrSet<T> {
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         Self::from(self.elements.unknown_to(context))
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self::from(self.elements.part_within(context))
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.elements.sample_dots()
     }
 }
 

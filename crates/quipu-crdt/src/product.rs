@@ -8,7 +8,8 @@ use crate::DotStore;
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __dot_store_by_parts {
-    ($($part:tt)+) => {
+    // All methods but `shows_value`.
+    (@dots $($part:tt)+) => {
         #[inline]
         fn join(&mut self, ours: &$crate::CausalContext, other: &Self, theirs: &$crate::CausalContext) {
             $($crate::DotStore::join(&mut self.$part, ours, &other.$part, theirs);)+
@@ -44,6 +45,28 @@ macro_rules! __dot_store_by_parts {
             $(unknown.$part = $crate::DotStore::unknown_to(&self.$part, context);)+
             unknown
         }
+
+        #[inline]
+        fn part_within(&self, context: &$crate::CausalContext) -> Self {
+            let mut within = Self::default();
+            $(within.$part = $crate::DotStore::part_within(&self.$part, context);)+
+            within
+        }
+
+        #[inline]
+        fn sample_dots(&self) -> $crate::CausalContext {
+            let mut dots = $crate::CausalContext::default();
+            $($crate::Lattice::join(&mut dots, &$crate::DotStore::sample_dots(&self.$part));)+
+            dots
+        }
+    };
+    ($($part:tt)+) => {
+        $crate::__dot_store_by_parts! { @dots $($part)+ }
+
+        #[inline]
+        fn shows_value(&self) -> bool {
+            $($crate::DotStore::shows_value(&self.$part))||+
+        }
     };
 }
 
@@ -66,14 +89,8 @@ macro_rules! __dot_store_by_parts {
 /// let [alice, bob] = ["alice", "bob"].map(|name| fresh_replica_id!(name));
 /// let mut at_alice = OrMapState::<u32, Todo>::new();
 ///
-/// // A change returns a struct with the deltas of the fields that it has changed.
-/// let mut at_bob = at_alice.update(alice, 7, |todo, writer| {
-///     let title = todo.title.set(writer, "pay rent".into())?;
-///     Ok::<_, Overflow>(Todo { title, ..Todo::default() })
-/// })?;
-/// let ticked = at_bob.update(bob, 7, |todo, writer| {
-///     todo.done.enable(writer).map(|done| Todo { done, ..Todo::default() })
-/// })?;
+/// let mut at_bob = at_alice.modify(alice, 7, |todo, writer| todo.title.set(writer, "pay rent".into()))?;
+/// let ticked = at_bob.modify(bob, 7, |todo, writer| todo.done.enable(writer))?;
 ///
 /// at_alice.join(&ticked);
 /// assert!(at_alice.get(&7).is_some_and(|todo| todo.done.value()));

@@ -177,12 +177,12 @@ impl Causal<ResettableCounter> {
     /// # Errors
     /// As for [`ResettableCounter::add`].
     pub fn add(&mut self, replica: ReplicaId, step: i64) -> Result<Self, Overflow> {
-        self.change(replica, |counter, writer| counter.add(writer, step))
+        self.change_unchecked(replica, |counter, writer| counter.add(writer, step))
     }
 
     /// Removes the steps that are known here and returns the delta.
     pub fn reset(&mut self, replica: ReplicaId) -> Self {
-        self.change_infallible(replica, ResettableCounter::reset)
+        self.remove_unchecked(replica, ResettableCounter::reset)
     }
 }
 
@@ -229,6 +229,18 @@ impl DotStore for ResettableCounter {
             unknown.insert_steps(span, *step);
         }
         unknown
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        let mut part = Self::default();
+        for (span, step) in self.steps.within(context) {
+            part.insert_steps(span, *step);
+        }
+        part
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.steps.first_dot()
     }
 }
 

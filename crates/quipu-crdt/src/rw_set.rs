@@ -209,7 +209,7 @@ impl<T: Clone + Ord + Hash> Causal<RwSet<T>> {
     /// # Errors
     /// As for [`RwSet::add`].
     pub fn add(&mut self, replica: ReplicaId, element: T) -> Result<Self, Overflow> {
-        self.change(replica, |set, writer| set.add(writer, element))
+        self.change_unchecked(replica, |set, writer| set.add(writer, element))
     }
 
     /// Removes an element and returns the delta.
@@ -217,7 +217,7 @@ impl<T: Clone + Ord + Hash> Causal<RwSet<T>> {
     /// # Errors
     /// As for [`RwSet::add`].
     pub fn remove(&mut self, replica: ReplicaId, element: T) -> Result<Self, Overflow> {
-        self.change(replica, |set, writer| set.remove(writer, element))
+        self.change_unchecked(replica, |set, writer| set.remove(writer, element))
     }
 }
 
@@ -246,6 +246,14 @@ impl<T: Clone + Ord + Hash> DotStore for RwSet<T> {
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         Self::from_updates(self.updates.unknown_to(context))
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self::from_updates(self.updates.part_within(context))
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.updates.sample_dots()
     }
 }
 

@@ -33,6 +33,7 @@ use crate::{
 /// | [`Causal`] | a [`Version`] |
 /// | [`Text`] | a [`VersionVector`] |
 /// | tuples, and structs made by [`lattice!`](crate::lattice) | a tuple of the versions of their parts |
+/// | `BTreeMap` | a map of the versions of its values |
 /// | all others | the state itself, which is as small as a version would be |
 ///
 /// A [`GSet`] does not record who added what, so its version is the whole set. Use an [`OrSet`](crate::OrSet)
@@ -212,10 +213,7 @@ impl<S: DotStore> Causal<S> {
         let outdated = version.outdated(&self.store.dots_within(&version.seen));
         let unseen = self.context.difference(&version.seen);
         let context = unseen.joined(&outdated.intersection(&self.context));
-        Self {
-            store: self.store.unknown_to(&version.seen),
-            context,
-        }
+        Self::of(self.store.unknown_to(&version.seen), context)
     }
 }
 

@@ -33,6 +33,7 @@
 
 mod named;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::Hash;
@@ -105,6 +106,8 @@ pub enum Kind {
     Named = 19,
     /// [`Nested`]. The kinds of its state follow.
     Nested = 26,
+    /// A `BTreeMap`, the grow-only map. The kinds of its values follow.
+    GMap = 40,
 }
 
 impl Kind {
@@ -116,6 +119,7 @@ impl Kind {
             Self::BoundedCounter, Self::ResettableCounter, Self::EwFlag, Self::DwFlag, Self::RwSet, Self::OrMap,
             Self::Cart, Self::Text, Self::Document, Self::Parts, Self::End, Self::Named, Self::LwwRegister,
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version, Self::Nested,
+            Self::GMap,
         ];
         all.into_iter()
             .find(|kind| *kind as u8 == number || legacy::kind_number(*kind) == Some(number))
@@ -386,6 +390,13 @@ where
 
     fn parameters() -> Vec<u8> {
         S::parameters()
+    }
+}
+
+impl<K: Serialize + DeserializeOwned + Ord, T: Encoded> Encoded for BTreeMap<K, T> {
+    fn kinds(kinds: &mut Vec<Kind>) {
+        kinds.push(Kind::GMap);
+        T::kinds(kinds);
     }
 }
 

@@ -180,7 +180,7 @@ impl Node {
         key: Position,
         change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
-        let items = self.with_inner(|(_, items, _)| items.update(writer, key, change))?;
+        let items = self.with_inner(|(_, items, _)| items.update_unchecked(writer, key, change))?;
         Ok(Self::from_inner((
             OrMap::default(),
             items,
@@ -411,7 +411,7 @@ pub(super) fn update_field(
     if !may_be_new && !fields.contains_key(key) {
         return Err(DocumentError::NoSuchPlace);
     }
-    fields.update(writer, key.into(), |node, writer| {
+    fields.update_unchecked(writer, key.into(), |node, writer| {
         node.update_at(writer, rest, may_create, change)
     })
 }
@@ -533,6 +533,15 @@ impl DotStore for Node {
         Self {
             assignments: self.assignments.unknown_to(context),
             ..Self::from_inner(inner)
+        }
+    }
+
+    #[inline]
+    fn part_within(&self, context: &CausalContext) -> Self {
+        let inner = self.inner.as_ref().map(|inner| inner.part_within(context));
+        Self {
+            assignments: self.assignments.part_within(context),
+            ..Self::from_inner(inner.unwrap_or_default())
         }
     }
 }

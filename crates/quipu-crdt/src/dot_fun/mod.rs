@@ -402,6 +402,19 @@ impl<V: Clone> DotFun<V> {
         self.shrink_repr();
     }
 
+    /// Copies the values of all words that `words` passes to its callback.
+    fn part_of(&self, words: impl Fn(&mut dyn FnMut(Word))) -> Self {
+        let mut part = Self::default();
+        words(&mut |word| {
+            for dot in word.dots() {
+                if let Some(value) = self.get_in_word(word, dot) {
+                    part.insert(dot, value.clone());
+                }
+            }
+        });
+        part
+    }
+
     /// The dots that are alive here, and that the other side has seen and removed.
     fn words_removed_by(&self, other: &Self, theirs: &CausalContext) -> SmallVec<[Word; 2]> {
         let mut gone = SmallVec::new();
@@ -493,15 +506,15 @@ impl<V: Clone + PartialEq> DotStore for DotFun<V> {
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        let mut unknown = Self::default();
-        self.words_outside(context, &mut |word| {
-            for dot in word.dots() {
-                if let Some(value) = self.get_in_word(word, dot) {
-                    unknown.insert(dot, value.clone());
-                }
-            }
-        });
-        unknown
+        self.part_of(|visit| self.words_outside(context, visit))
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        self.part_of(|visit| self.words_within(context, visit))
+    }
+
+    fn sample_dots(&self) -> CausalContext {
+        self.iter().take(1).map(|(dot, _)| dot).collect()
     }
 }
 

@@ -2,10 +2,12 @@
 //! inputs.
 
 mod cart;
+mod closures;
 mod decrement;
 mod document;
 mod flags;
 mod lists;
+mod nested;
 mod or_map;
 mod resettable_counter;
 mod retire;

@@ -9,6 +9,7 @@
 //! To add a row, add a test to the file of its subject that calls [`table::assert_growth`].
 
 mod allocations;
+mod closures;
 mod comparisons;
 mod counters;
 mod gaps;

@@ -57,7 +57,8 @@ impl<S: Store> Kind for Causal<S> {
     }
 
     fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
-        self.change(replica, |store, writer| {
+        // A transaction would repair a wrong delta of the mutator. `transactions.rs` tests those.
+        self.change_unchecked(replica, |store, writer| {
             store.perform(writer, args).ok_or(())
         })
         .ok()
@@ -93,6 +94,8 @@ pub(crate) fn check_dots_agree<S: DotStore + Debug>(
     store.for_each_dot(&mut |dot| dots.insert(dot));
     let agree = store.dots() == dots
         && store.dots_within(known) == dots.intersection(known)
+        && store.part_within(known) == store.unknown_to(&dots.difference(known))
+        && dots.includes(&store.sample_dots())
         && store.unknown_to(known).dots() == dots.difference(known)
         && DotStore::is_empty(store) == dots.is_empty();
     if agree {
@@ -152,7 +155,7 @@ impl<S: Store> Store for OrMap<String, S> {
                 let change = |value: &mut S, writer: &mut Writer<'_>| {
                     value.perform(writer, change).ok_or(())
                 };
-                self.update(writer, key.to_owned(), change).ok()
+                self.update_unchecked(writer, key.to_owned(), change).ok()
             }
             None if key.is_empty() => Some(self.clear(writer)),
             None => Some(self.remove(writer, key)),

@@ -173,7 +173,22 @@ impl<S: Replicated> Gossip<S> {
         &self.state
     }
 
-    /// Changes the state. `change` returns the delta of the change. If it fails, it must not have changed the state.
+    /// Makes any number of changes, and sends all of them. If `change` fails, the state stays as it was.
+    ///
+    /// This copies and compares the whole state. For a single mutator, [`Gossip::update`] is cheaper.
+    pub fn transact<R, E>(&mut self, change: impl FnOnce(&mut S) -> Result<R, E>) -> Result<(), E> {
+        self.update(|state| {
+            let mut changed = state.clone();
+            change(&mut changed)?;
+
+            let delta = changed.difference(state);
+            state.join(&delta);
+            Ok(delta)
+        })
+    }
+
+    /// Runs **one** mutator, and sends the delta that it returns. If it fails, it must not have changed the state. For
+    /// several changes, use [`Gossip::transact`].
     pub fn update<E>(&mut self, change: impl FnOnce(&mut S) -> Result<S, E>) -> Result<(), E> {
         let delta = change(&mut self.state)?;
         if !delta.is_bottom() {

@@ -482,3 +482,18 @@ fn the_fingerprint_of_a_set_is_updated_by_new_and_by_redundant_deltas() {
         assert_eq!(gossip.hashed, Some((set.len(), set.fingerprint())));
     }
 }
+
+#[test]
+fn a_transaction_logs_all_of_its_changes_or_makes_none() {
+    let mut gossip = Fixture::with_defaults(2, 0).gossip;
+    for (outcome, len) in [(Err(()), 0), (Ok(()), 2)] {
+        let result = gossip.transact(|set| {
+            set.add(1_u64.into());
+            set.add(2_u64.into());
+            outcome
+        });
+
+        assert_eq!((result, gossip.state().len()), (outcome, len));
+        assert_eq!(gossip.log.since(0, None).as_ref(), Some(gossip.state()));
+    }
+}

@@ -104,7 +104,7 @@ impl CartNode {
     ) -> Result<Reply, RequestError> {
         let delta = self
             .cart
-            .change(cx, |cart, me| cart.change(me, change))
+            .change(cx, |cart, me| cart.change_unchecked(me, change))
             .map_err(RequestError::Cart)?;
         Ok(Reply::Changed(change_of(kind, &delta)))
     }

@@ -2,6 +2,8 @@
 //!
 //! The tests and the fuzz targets share this file, so that the tests keep checking what the fuzz targets found.
 
+use std::collections::BTreeMap;
+
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet,
@@ -37,7 +39,7 @@ pub enum Encoding {
 }
 
 /// The decoders that are fuzzed. The first byte of an input is an index into this list. New ones go to the end.
-static DECODERS: [Decoder; 21] = [
+static DECODERS: [Decoder; 22] = [
     Decoder::of::<VersionVector>(),
     Decoder::of::<GCounter>(),
     Decoder::of::<PnCounter>(),
@@ -68,6 +70,7 @@ static DECODERS: [Decoder; 21] = [
         },
     },
     Decoder::of::<Causal<OrMap<String, Nested<GCounter>>>>(),
+    Decoder::of::<BTreeMap<String, GCounter>>(),
 ];
 
 /// A unit for decimal amounts.

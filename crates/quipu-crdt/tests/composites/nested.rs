@@ -1,0 +1,174 @@
+//! The inner ids of [`Nested`] states: they are kept where that is safe, and never elsewhere.
+
+use fastrand::Rng;
+use quipu_crdt::{
+    GCounter, GSet, Lattice, MvRegister, Nested, OrMapState, Overflow, ReplicaId, wire,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::assert_round_trips;
+use crate::replica;
+
+/// A count of edits, and their unique numbers. The two disagree if an inner id was reused after a loss.
+type Edits = (GCounter, GSet<u32>);
+type Map = OrMapState<u8, Nested<Edits>>;
+type Counts = OrMapState<u8, Nested<GCounter>>;
+
+const NAMES: [&str; 3] = ["alice", "bob", "carol"];
+
+fn record((count, numbers): &mut Edits, id: ReplicaId, number: u32) -> Result<GCounter, Overflow> {
+    numbers.add(number);
+    count.increment(id, 1)
+}
+
+fn increment(counts: &mut Counts, name: &str) -> Counts {
+    counts
+        .edit(replica(name), 1, |count, id| count.increment(id, 1))
+        .expect("few edits")
+}
+
+fn recoded<T: DeserializeOwned>(state: &impl Serialize) -> T {
+    postcard::from_bytes(&postcard::to_allocvec(state).expect("encodes")).expect("decodes")
+}
+
+/// Reads the map and edits it as release 0.1.5 does.
+fn released_edit(map: &Map, by: ReplicaId, number: u32) -> Map {
+    #[derive(Clone, PartialEq, Serialize, Deserialize)]
+    struct Snapshot {
+        since: u64,
+        state: Edits,
+    }
+
+    let mut released: OrMapState<u8, MvRegister<Snapshot>> = recoded(map);
+    let delta = released.update(by, 1, |copies, writer| {
+        let own = copies.siblings().find(|(dot, _)| dot.replica == by);
+        let since = own.map_or(writer.next_dot()?.counter.get(), |(_, copy)| copy.since);
+        let origin = u128::from(by.incarnation) << 64 | u128::from(since);
+        let id = ReplicaId::new(by.node, xxh3_64(&origin.to_le_bytes()));
+
+        let mut state = Edits::default();
+        copies
+            .siblings()
+            .for_each(|(_, copy)| state.join(&copy.state));
+        assert_eq!(state, *map.get(&1).map(Nested::value).unwrap_or_default());
+        record(&mut state, id, number)?;
+        copies.set(writer, Snapshot { since, state })
+    });
+    recoded(&delta.expect("few edits"))
+}
+
+#[test]
+fn no_edit_is_lost_among_removals_late_deltas_and_release_0_1_5() {
+    for seed in 0..60 {
+        let mut rng = Rng::with_seed(seed);
+        let mut replicas = NAMES.map(|name| (replica(name), Map::new()));
+        let mut deltas = Vec::new();
+        let mut all = Edits::default();
+
+        for number in 0..40 {
+            let (id, map) = &mut replicas[rng.usize(..3)];
+            deltas.push(match rng.u8(..10) {
+                0..3 => map.remove(*id, &1),
+                3 => released_edit(map, *id, number),
+                _ => map
+                    .edit(*id, 1, |edits, id| record(edits, id, number))
+                    .unwrap(),
+            });
+            map.join(deltas.last().unwrap());
+            map.values().for_each(|edits| all.join(&edits.value()));
+
+            for delta in deltas.iter().rev().take(5).filter(|_| rng.bool()) {
+                map.join(delta);
+            }
+            assert!(
+                map.values().all(|edits| !edits.value().is_bottom()),
+                "seed {seed}"
+            );
+        }
+        assert_eq!(all.0.value(), all.1.len() as u128, "seed {seed}");
+    }
+}
+
+#[test]
+fn replicas_keep_their_ids_through_concurrent_edits_late_deltas_and_restarts() {
+    let mut rng = Rng::with_seed(1);
+    let mut maps = NAMES.map(|_| Counts::new());
+
+    for _life in 0..5 {
+        let mut deltas = Vec::new();
+        for _ in 0..100 {
+            let turn = rng.usize(..3);
+            deltas.push(increment(&mut maps[turn], NAMES[turn]));
+            for delta in deltas.iter().rev().take(8).filter(|_| rng.bool()) {
+                maps[turn].join(delta);
+            }
+            maps[turn] = wire::decode(&wire::encode(&maps[turn])).unwrap();
+        }
+
+        let mut all = deltas.iter().fold(Counts::new(), Lattice::joined);
+        let count = all.get(&1).unwrap().value().into_owned();
+        assert_eq!((count.value(), count.iter().count()), (100, 3));
+        assert!(deltas.iter().all(|delta| wire::encode(delta).len() < 250));
+
+        all.remove(replica("alice"), &1);
+        for map in &mut maps {
+            map.join(&all);
+        }
+    }
+}
+
+#[test]
+fn a_removal_that_has_seen_only_the_last_edit_leaves_nothing() {
+    let mut counts = Counts::new();
+    increment(&mut counts, "alice");
+    let mut at_carol = increment(&mut counts, "bob");
+
+    counts.join(&at_carol.remove(replica("carol"), &1));
+    assert_eq!(counts.store(), Counts::new().store());
+}
+
+#[test]
+fn a_claim_without_its_snapshot_is_hidden() {
+    let mut at_alice = Counts::new();
+    let mut at_bob = increment(&mut at_alice, "alice");
+    let late = increment(&mut at_alice, "alice");
+    at_alice.join(&increment(&mut at_bob, "bob"));
+
+    // Only the late delta removes Alice's first claim.
+    at_bob.join(&at_alice.remove(replica("alice"), &1));
+    assert!(at_bob.is_empty() && at_bob.get(&1).is_none());
+    assert_ne!(at_bob.store(), at_alice.store());
+    assert_round_trips(&at_bob);
+
+    assert_eq!(at_bob.joined(&late), at_alice);
+}
+
+#[test]
+fn an_edit_that_overwrites_the_state_ends_the_ids_of_the_others() {
+    let mut counts = Counts::new();
+    let mut at_carol = increment(&mut counts, "alice");
+    let overwrite = |count: &mut GCounter, _| Ok::<_, Overflow>(std::mem::take(count));
+    counts.edit(replica("bob"), 1, overwrite).unwrap();
+
+    increment(&mut counts, "alice");
+    counts.join(&increment(&mut at_carol, "carol"));
+    assert_eq!(counts.get(&1).unwrap().value().value(), 3);
+}
+
+#[test]
+fn a_released_replica_can_retire() {
+    let [alice, bob] = ["alice", "bob"].map(replica);
+    let mut counts = Counts::new();
+    increment(&mut counts, "alice");
+    increment(&mut counts, "bob");
+
+    counts
+        .modify(bob, 1, |count, writer| {
+            Ok::<_, Overflow>(count.release(writer, alice))
+        })
+        .unwrap();
+    assert_eq!(counts.retire(alice, &[]), Ok(()));
+    assert_eq!(counts.get(&1).unwrap().value().value(), 2);
+}
