@@ -2,7 +2,7 @@
 
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, DotFun, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
     ResettableCounter, RwSet, Text, VersionVector, WindowedCounter,
 };
 
@@ -57,6 +57,7 @@ constructors! {
     [T: Default] Nested<T>;
     [K, S] OrMap<K, S>;
     [T] OrSet<T>;
+    [K] PnCounterMap<K>;
     [T] RwSet<T>;
     [const PRECISION: u8, const KEY: u64] HyperLogLog<PRECISION, KEY>;
     [const WIDTH: u64, const WINDOW: u64, const LATENESS: u64] WindowedCounter<WIDTH, WINDOW, LATENESS>;

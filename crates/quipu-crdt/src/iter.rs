@@ -5,7 +5,7 @@ use core::hash::Hash;
 use core::iter::FusedIterator;
 
 use crate::{
-    Causal, Dot, DotFun, GCounter, OrMap, OrSet, PnCounter, ReplicaId, RwSet, VersionVector,
+    Causal, Dot, DotFun, GCounter, OrMap, OrSet, PnCounter, PnCounterMap, ReplicaId, RwSet, VersionVector,
 };
 
 /// The iterator of `for item in &collection`. It yields the same items as the collection's `iter`.
@@ -56,6 +56,7 @@ iterable! {
     ['a, K, S] &'a Causal<OrMap<K, S>> => (&'a K, &'a S);
     ['a, T: Clone + Ord + Hash] &'a OrSet<T> => &'a T;
     ['a, T: Clone + Ord + Hash] &'a Causal<OrSet<T>> => &'a T;
+    ['a, K: Clone + Ord] &'a PnCounterMap<K> => (&'a K, i128);
     ['a, T] &'a RwSet<T> => &'a T;
     ['a, T] &'a Causal<RwSet<T>> => &'a T;
 }

@@ -32,7 +32,8 @@
 //! | to keep | use |
 //! |---|---|
 //! | a count | [`PnCounter`], or [`GCounter`] if it only goes up |
-//! | a count that can be reset, or that is a value of a map | [`ResettableCounter`] |
+//! | counts by key | [`PnCounterMap`] |
+//! | a count that is reset often | [`ResettableCounter`] |
 //! | a stock that never goes below zero | [`BoundedCounter`] |
 //! | money and other decimals | [`AmountCounter`] of [`Amount`]s |
 //! | events in the last minute | [`WindowedCounter`] |
@@ -118,7 +119,7 @@
 //!   `composed.rs`: several states in one message, as tuples and as the structs of `lattice!`.
 //!   `causal/transaction.rs`: the delta and the rollback of a closure. `g_map.rs`: `BTreeMap` as a state.
 //! - `or_set.rs`, `rw_set.rs`, `mv_register.rs`, `ew_flag.rs`, `dw_flag.rs`, `resettable_counter.rs`: causal types.
-//!   `or_map.rs`, `nested.rs`, `cart.rs`, `document.rs`: types made of other types.
+//!   `or_map.rs`, `nested.rs`, `pn_counter_map.rs`, `cart.rs`, `document.rs`: types made of other types.
 //! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.
 //! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
 //!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
@@ -169,6 +170,7 @@ mod or_set;
 mod overflow;
 mod padded;
 mod pn_counter;
+mod pn_counter_map;
 mod product;
 mod ranges;
 mod replica_id;
@@ -218,6 +220,7 @@ pub use or_map::OrMap;
 pub use or_set::OrSet;
 pub use overflow::Overflow;
 pub use pn_counter::PnCounter;
+pub use pn_counter_map::PnCounterMap;
 pub use replica_id::{ParseReplicaIdError, ReplicaId};
 pub use resettable_counter::ResettableCounter;
 pub use retire::StillAlive;

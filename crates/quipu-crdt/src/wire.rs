@@ -45,7 +45,7 @@ use crate::legacy;
 use crate::padded::padded;
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
     ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
 };
 pub use named::Named;
@@ -108,6 +108,8 @@ pub enum Kind {
     Nested = 26,
     /// A `BTreeMap`, the grow-only map. The kinds of its values follow.
     GMap = 40,
+    /// [`PnCounterMap`]
+    PnCounterMap = 30,
 }
 
 impl Kind {
@@ -120,6 +122,7 @@ impl Kind {
             Self::Cart, Self::Text, Self::Document, Self::Parts, Self::End, Self::Named, Self::LwwRegister,
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version, Self::Nested,
             Self::GMap,
+            Self::PnCounterMap,
         ];
         all.into_iter()
             .find(|kind| *kind as u8 == number || legacy::kind_number(*kind) == Some(number))
@@ -350,6 +353,7 @@ encoded! {
     VersionVector for VersionVector;
     GCounter for GCounter;
     PnCounter for PnCounter;
+    PnCounterMap for PnCounterMap<K>, K: Clone Ord;
     BoundedCounter for BoundedCounter;
     GSet for GSet<T>, T: Ord;
     OrSet for OrSet<T>, T: Clone Ord Hash;
