@@ -1,8 +1,7 @@
 //! The classes without a causal context: counters, `HyperLogLog` and `VersionVector`.
 
-use js_sys::Date;
+use quipu_crdt::ReplicaId;
 use quipu_crdt::wire::{self, Kind};
-use quipu_crdt::{AddError, ReplicaId, WindowedCounter};
 use wasm_bindgen::prelude::*;
 
 use crate::failure::{Failure, signed, unsigned};
@@ -247,77 +246,6 @@ impl AmountCounter {
         format!("{sign}{whole}{point}{fraction} {code}")
     }
 }
-
-/// Implements the class of a counter of events in a sliding window. Events may be late by `$lateness`
-/// milliseconds.
-macro_rules! windowed {
-    ($class:ident, $lateness:literal) => {
-        replica!($class);
-
-        #[wasm_bindgen]
-        impl $class {
-            /// Counts `amount` events, by default 1, and returns the delta. They happened at `time` in
-            /// milliseconds, by default now.
-            ///
-            /// Throws if `time` is in the future by more than the lateness: one such event would close all
-            /// windows.
-            pub fn add(&mut self, amount: Option<f64>, time: Option<f64>) -> Change {
-                let amount = unsigned("amount", amount.unwrap_or(1.0))?;
-                let now = unsigned::<u64>("time", Date::now())?;
-                let time = time.map_or(Ok(now), |time| unsigned("time", time))?;
-                self.0.change(|counter, id| {
-                    Ok::<_, AddError>(counter.add(id, time, amount, now + $lateness)?.into_delta())
-                })
-            }
-
-            /// The number of events in the window that ends now.
-            #[wasm_bindgen(getter)]
-            pub fn value(&self) -> Result<f64, Failure> {
-                self.at(Date::now())
-            }
-
-            /// The number of events in the window that ends at `time`, in milliseconds.
-            ///
-            /// Throws if this window begins before the oldest events that are kept.
-            pub fn at(&self, time: f64) -> Result<f64, Failure> {
-                Ok(self.0.value(unsigned("time", time)?)? as f64)
-            }
-
-            /// The number of late events, which count in no window.
-            #[wasm_bindgen(getter)]
-            pub fn late(&self) -> f64 {
-                self.0.late() as f64
-            }
-        }
-    };
-}
-
-/// The number of events in the last minute, by seconds.
-///
-/// Events count by the time at which they happened. Those more than 10 one-second buckets before the
-/// newest event's bucket are late.
-#[wasm_bindgen]
-pub struct MinuteCounter(Replica<WindowedCounter<1000, 60, 10>>);
-
-windowed!(MinuteCounter, 10_000);
-
-/// The number of events in the last hour, by minutes.
-///
-/// Events count by the time at which they happened. Those more than 5 one-minute buckets before the
-/// newest event's bucket are late.
-#[wasm_bindgen]
-pub struct HourCounter(Replica<WindowedCounter<60_000, 60, 5>>);
-
-windowed!(HourCounter, 300_000);
-
-/// The number of events in the last 24 hours, by hours.
-///
-/// Events count by the time at which they happened. They are kept in one-hour buckets. Those more than one
-/// bucket before the newest event's bucket are late.
-#[wasm_bindgen]
-pub struct DayCounter(Replica<WindowedCounter<3_600_000, 24, 1>>);
-
-windowed!(DayCounter, 3_600_000);
 
 /// An estimate of the number of distinct elements. It has a standard error of 2.3 %, and takes 1.5 KB.
 #[wasm_bindgen]

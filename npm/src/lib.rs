@@ -18,7 +18,7 @@
 //! # Code map
 //! - `replica.rs`: what the classes share. The macro `replica!` gives each its constructor and the methods that
 //!   synchronise it; `causal!` adds those that forget old replicas. `failure.rs`: exceptions.
-//! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs` with `resettable.rs`, `cart.rs`, `document.rs`, `text.rs`:
+//! - `counters.rs` with `windows.rs`, `sets.rs`, `registers.rs`, `maps.rs` with `resettable.rs`, `cart.rs`, `document.rs`, `text.rs`:
 //!   the classes, by family.
 //! - `value.rs`: plain JavaScript values, to and from the values of documents.
 //! - `cache.rs`: the last value of a document, of which a change rebuilds only a part.
@@ -65,3 +65,5 @@ mod sets;
 mod text;
 #[cfg(feature = "document")]
 mod value;
+#[cfg(feature = "counters")]
+mod windows;

@@ -88,9 +88,72 @@ impl SetMap {
     }
 }
 
-/// Counts by key.
+/// Counts by key. The size depends on the numbers of keys and replicas, and not on the number of changes.
 ///
-/// A concurrent change of a value wins over the removal of its key.
+/// A removal subtracts the changes that this replica had seen; concurrent ones stay.
+#[wasm_bindgen]
+pub struct PnCounterMap(Replica<quipu_crdt::PnCounterMap<String>>);
+
+replica!(PnCounterMap);
+
+#[wasm_bindgen]
+impl PnCounterMap {
+    /// Adds `change`, which may be negative, to the count of a key, and returns the delta.
+    pub fn add(&mut self, key: String, change: f64) -> Change {
+        let change = signed("change", change)?;
+        self.0.change(|map, id| map.add(id, key, change))
+    }
+
+    /// Removes a key with the changes that are known here, and returns the delta. It takes space until `purge`.
+    pub fn delete(&mut self, key: &str) -> Change {
+        self.0.change(|map, id| map.remove(id, key))
+    }
+
+    /// Removes all keys that are known here and returns the delta.
+    pub fn clear(&mut self) -> Change {
+        self.0.change(quipu_crdt::PnCounterMap::clear)
+    }
+
+    /// Frees the space of all removed keys, and returns the delta. One replica does this for all.
+    ///
+    /// Call it when no change that is concurrent with their removal can still arrive, as for the keys of past days.
+    /// Such a change would still count, but **it would bring back its replica's removed changes** of that key.
+    pub fn purge(&mut self) -> Vec<u8> {
+        self.0.apply(|map, _| map.purge())
+    }
+
+    /// The count of a key, or 0. It is exact up to 2^53.
+    pub fn get(&self, key: &str) -> f64 {
+        self.0.get(key) as f64
+    }
+
+    /// True if the key is in the map, even with a count of 0.
+    pub fn has(&self, key: &str) -> bool {
+        self.0.contains_key(key)
+    }
+
+    /// The number of keys.
+    #[wasm_bindgen(getter)]
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The counts by their keys.
+    #[wasm_bindgen(getter, unchecked_return_type = "Record<string, number>")]
+    pub fn value(&self) -> JsValue {
+        record(
+            self.0
+                .iter()
+                .map(|(key, count)| (key.clone(), (count as f64).into())),
+        )
+    }
+}
+
+/// Counts by key. A concurrent change of a value wins over the removal of its key.
+///
+/// It keeps history: each change takes space until its key is removed.
+///
+/// @deprecated Use `PnCounterMap`, which merges in the same way and stays small.
 #[wasm_bindgen]
 pub struct CounterMap(Map<quipu_crdt::ResettableCounter>);
 

@@ -252,8 +252,12 @@ macro_rules! synchronised {
 }
 
 /// Implements the constructor of a class around a [`Replica`], and the methods of `synchronised!`.
+/// `$inner` names another type with the same methods.
 macro_rules! replica {
     ($class:ident) => {
+        replica!($class, Replica);
+    };
+    ($class:ident, $inner:ident) => {
         synchronised!($class);
 
         #[wasm_bindgen]
@@ -266,7 +270,7 @@ macro_rules! replica {
             /// under an old number without its newest changes corrupts the state of all.
             #[wasm_bindgen(constructor)]
             pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
-                Ok(Self(Replica::new(name.as_deref(), incarnation)?))
+                Ok(Self($inner::new(name.as_deref(), incarnation)?))
             }
         }
     };

@@ -59,6 +59,12 @@ export const types = {
     increment: (counter, amount) => counter.add(Number(amount)),
     decrement: (counter, amount) => counter.add(-Number(amount)),
   }],
+  "pn-counter-map": [quipu.PnCounterMap, {
+    add: (map, key, change) => map.add(key, Number(change)),
+    remove: (map, key) => map.delete(key),
+    clear: (map) => map.clear(),
+    purge: (map) => map.purge(),
+  }],
   "resettable-counter": [quipu.ResettableCounter, { ...sums, reset: (counter) => counter.reset() }],
   "rw-set": [quipu.RwSet, adds],
   "text": [quipu.Text, {
@@ -88,6 +94,7 @@ export const commands = {
   "or-map": ["add fruit apple", "add tools saw", "take fruit apple", "remove fruit", "clear"],
   "or-set": ["add milk", "add tea", "remove milk", "clear"],
   "pn-counter": ["increment 5", "decrement 7"],
+  "pn-counter-map": ["add home 1", "add home -5", "add cart 2", "remove home", "clear", "purge"],
   "resettable-counter": ["add 1", "add -5", "reset"],
   "rw-set": ["add milk", "remove milk", "add tea"],
   "text": ["insert 0 Hello", "insert 3 🧶é", "delete 1 3", "delete 0 1"],

@@ -17,7 +17,7 @@ const huge = / \d{16,}$/;
 const otherParameters = ["hyper-log-log", "windowed-counter"];
 
 test("every type of the library has a class", () => {
-  assert.deepEqual(recorded.map((name) => name.replace(".json", "")), Object.keys(types).sort());
+  assert.deepEqual(recorded.map((name) => name.replace(".json", "")).sort(), Object.keys(types).sort());
 });
 
 for (const type of Object.keys(types)) {

@@ -2,8 +2,8 @@
 
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, DotFun, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
-    ResettableCounter, RwSet, Text, VersionVector, WindowedCounter,
+    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    PnCounterMap, ResettableCounter, RwSet, Text, VersionVector, WindowedCounter,
 };
 
 /// The replicated state of a [`Cart`].

@@ -5,7 +5,8 @@ use core::hash::Hash;
 use core::iter::FusedIterator;
 
 use crate::{
-    Causal, Dot, DotFun, GCounter, OrMap, OrSet, PnCounter, PnCounterMap, ReplicaId, RwSet, VersionVector,
+    Causal, Dot, DotFun, GCounter, OrMap, OrSet, PnCounter, PnCounterMap, ReplicaId, RwSet,
+    VersionVector,
 };
 
 /// The iterator of `for item in &collection`. It yields the same items as the collection's `iter`.

@@ -282,6 +282,14 @@ impl<K: Ord, S> OrMap<K, S> {
         self.entries.visible().get(key)
     }
 
+    /// The stored key that equals `key`, and its value.
+    pub(crate) fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &S)>
+    where
+        K: Borrow<Q>,
+    {
+        self.entries.visible().get_key_value(key)
+    }
+
     /// True if the key is in the map.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where

@@ -19,9 +19,7 @@ use alloc::collections::BTreeMap;
 use core::borrow::Borrow;
 use core::num::NonZeroU64;
 
-use crate::{
-    Causal, Dot, DotFun, Lattice, OrMap, Overflow, ReplicaId, Version, Versioned,
-};
+use crate::{Causal, Dot, DotFun, Lattice, OrMap, Overflow, ReplicaId, Version, Versioned};
 
 /// Counts by key that go up and down, such as the views of pages. Keys can be removed.
 ///
@@ -61,7 +59,10 @@ use crate::{
 #[cfg_attr(
     feature = "serde",
     derive(serde::Serialize, serde::Deserialize),
-    serde(transparent, bound(deserialize = "K: serde::Deserialize<'de> + Clone + Ord"))
+    serde(
+        transparent,
+        bound(deserialize = "K: serde::Deserialize<'de> + Clone + Ord")
+    )
 )]
 pub struct PnCounterMap<K> {
     state: Causal<OrMap<K, DotFun<Entry>>>,
@@ -170,7 +171,9 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         let mut delta = Self::default();
         for entries in self.state.values() {
             if count(entries).is_none() {
-                entries.iter().for_each(|(dot, _)| delta.state.context.insert(dot));
+                entries
+                    .iter()
+                    .for_each(|(dot, _)| delta.state.context.insert(dot));
             }
         }
 
@@ -245,8 +248,9 @@ impl<K: Clone + Ord> PnCounterMap<K> {
 
     /// Adds the entries of a further key to a delta.
     fn insert_new(&mut self, key: K, entries: DotFun<Entry>) {
-        self.state.context.join(&entries.dots());
-        self.state.store.insert_new(key, entries);
+        let mut store = OrMap::default();
+        store.insert_new(key, entries);
+        self.state.join(&store.into());
     }
 }
 
@@ -271,7 +275,12 @@ fn contributions(entries: &DotFun<Entry>) -> BTreeMap<ReplicaId, Contribution> {
     for (dot, entry) in entries.iter() {
         if let Entry::Total { first, sums } = *entry {
             let removed = Sums::default();
-            let total = Contribution { dot, first, sums, removed };
+            let total = Contribution {
+                dot,
+                first,
+                sums,
+                removed,
+            };
             totals.insert(dot.replica, total);
         }
     }
@@ -294,7 +303,11 @@ fn contributions(entries: &DotFun<Entry>) -> BTreeMap<ReplicaId, Contribution> {
 
 impl Sums {
     fn plus(mut self, change: i64) -> Result<Self, Overflow> {
-        let sum = if change < 0 { &mut self.taken } else { &mut self.added };
+        let sum = if change < 0 {
+            &mut self.taken
+        } else {
+            &mut self.added
+        };
         *sum = sum.checked_add(change.unsigned_abs()).ok_or(Overflow)?;
         Ok(self)
     }
@@ -306,7 +319,9 @@ impl Sums {
 
 impl<K> Default for PnCounterMap<K> {
     fn default() -> Self {
-        Self { state: Causal::default() }
+        Self {
+            state: Causal::default(),
+        }
     }
 }
 
@@ -320,7 +335,9 @@ impl<K: Clone + Ord> Lattice for PnCounterMap<K> {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { state: self.state.difference(&known.state) }
+        Self {
+            state: self.state.difference(&known.state),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -336,7 +353,9 @@ impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
     }
 
     fn since(&self, version: &Version) -> Self {
-        Self { state: self.state.since(version) }
+        Self {
+            state: self.state.since(version),
+        }
     }
 
     fn has_gaps(&self) -> bool {

@@ -102,6 +102,17 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
+    /// The stored key that equals `key`, and its value.
+    pub(crate) fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &V)>
+    where
+        K: Borrow<Q>,
+    {
+        match self {
+            Self::Few(few) => search(few, key).ok().map(|at| both(&few[at])),
+            Self::Many(many) => many.get_key_value(key),
+        }
+    }
+
     /// The value of a key, as a mutable reference.
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         match self {

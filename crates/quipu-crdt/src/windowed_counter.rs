@@ -5,6 +5,10 @@
 //! So what k drops from a part, it also drops from the whole: `k(k(F) ⊔ k(G)) = k(F ⊔ G)`. The join of kept
 //! states is therefore as commutative, associative and idempotent as that of full ones. No replica counts
 //! into a bucket that it has dropped, because such an event is late. So no count restarts from zero.
+//!
+//! *Why wrong clocks are handled outside the join.* A join has no clock, so it cannot tell an event of a fast clock
+//! from the first event after a pause. A window for each replica would keep both, but could never drop the windows
+//! of replicas that have ended. `join_at` instead delays a part of its input, as a network may do anyway.
 
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
@@ -51,9 +55,9 @@ use crate::{GCounter, Lattice, Overflow, ReplicaId};
 /// The replica that receives an event decides whether it is late, based on the events that it knows.
 ///
 /// # Clocks that are wrong
-/// One event far in the future would close all windows permanently. So [`WindowedCounter::add`] has an
-/// argument for the latest acceptable time and rejects later events. A join cannot reject anything: check the
-/// [`watermark`](WindowedCounter::watermark) of states from replicas whose clocks you do not trust.
+/// One event far in the future would close the present window. So [`WindowedCounter::add`] has an argument for the
+/// latest acceptable time. **Receive the changes of other machines with [`WindowedCounter::join_at`],** which leaves
+/// such events out. A plain `join` has no clock, and trusts all times. A slow clock affects only its own events.
 ///
 /// # Cost
 /// There are at most `WINDOW + LATENESS` buckets with 32 bytes for each replica, regardless of the number of
@@ -146,6 +150,45 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
             self.drop_old_buckets();
         }
         Ok(Added::Counted(delta))
+    }
+
+    /// Joins `other` without the events that are [early](Self::split_off_early) at the local time `now`. Afterwards,
+    /// the window that ends at `now` can be read, and an event at `now` is not late.
+    ///
+    /// Returns the early events of both sides. They count if they are joined again when they are due, as the next
+    /// synchronization by version does while their sender still has them.
+    ///
+    /// ```
+    /// use quipu_crdt::{WindowedCounter, fresh_replica_id};
+    ///
+    /// let (alice, bob) = (fresh_replica_id!("alice"), fresh_replica_id!("bob"));
+    /// let mut at_alice = WindowedCounter::<10, 6, 2>::new();
+    /// let mut at_bob = at_alice.add(alice, 1000, 3, 1000)?.into_delta();
+    ///
+    /// // Bob's clock is an hour ahead.
+    /// let delta = at_bob.add(bob, 4600, 1, 4600)?.into_delta();
+    /// let early = at_alice.join_at(&delta, 1000);
+    /// assert_eq!(at_alice.value(1000), Ok(3));
+    /// assert_eq!(early, delta);
+    /// # Ok::<(), quipu_crdt::AddError>(())
+    /// ```
+    pub fn join_at(&mut self, other: &Self, now: u64) -> Self {
+        let mut due = other.clone();
+        let early = due.split_off_early(now).joined(&self.split_off_early(now));
+        self.join(&due);
+        early
+    }
+
+    /// Removes and returns the *early* events: those more than `LATENESS` buckets after the bucket of `now`.
+    ///
+    /// If the counter is a part of a larger state, call this on that part of a received delta, before the join.
+    pub fn split_off_early(&mut self, now: u64) -> Self {
+        let last_due = (now / WIDTH).saturating_add(LATENESS);
+        let mut early = Self::default();
+        if let Some(first_early) = last_due.checked_add(1) {
+            early.buckets = self.buckets.split_off(&first_early);
+        }
+        early
     }
 
     /// The number of events in the window that ends with the bucket of `time`.

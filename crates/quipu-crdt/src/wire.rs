@@ -45,8 +45,8 @@ use crate::legacy;
 use crate::padded::padded;
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
-    ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
+    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    PnCounterMap, ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
 };
 pub use named::Named;
 

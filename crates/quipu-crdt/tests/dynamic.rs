@@ -7,7 +7,8 @@ use quipu_crdt::dynamic::{AnyError, AnyState};
 use quipu_crdt::text::Offset;
 use quipu_crdt::wire::{self, DecodeError, Encoded, Named};
 use quipu_crdt::{
-    Cart, Causal, Document, Float, GCounter, Json, Lattice, OrSet, Text, Versioned, path,
+    Cart, Causal, Document, Float, GCounter, Json, Lattice, OrSet, PnCounterMap, Text, Versioned,
+    WindowedCounter, path,
 };
 use serde_json::{Value, json};
 
@@ -73,7 +74,7 @@ fn recorded_states() -> Vec<Vec<Vec<u8>>> {
 #[test]
 fn every_recorded_state_is_decoded_joined_and_synchronized() {
     let files = recorded_states();
-    assert_eq!(files.len(), 17);
+    assert_eq!(files.len(), 18);
     for states in files {
         let mut all = AnyState::decode(&states[0]).unwrap().empty();
         for bytes in states {
@@ -327,4 +328,41 @@ fn only_the_visible_characters_count_as_deleted_by_a_delta() {
         None
     );
     assert_eq!(parts.characters_deleted_by(&deletion), None);
+}
+
+#[test]
+fn counts_by_key_are_an_object_that_needs_revision_2() {
+    let mut map = PnCounterMap::<String>::new();
+    assert_eq!(any(&map).revision(), 2);
+
+    map.add(replica("ada"), "home".into(), -3).unwrap();
+    map.add(replica("ada"), "gone".into(), 1).unwrap();
+    map.remove(replica("ada"), "gone").unwrap();
+    let parts = named([("views", &any(&map))]);
+    assert_eq!(value(&parts), json!({"views": {"home": -3}}));
+    assert_eq!(parts.revision(), 2);
+}
+
+#[test]
+fn early_events_are_dropped_from_all_windows_and_other_parts_stay() {
+    const TIME: u64 = 7_200_000;
+
+    fn event<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>() -> AnyState {
+        let mut events = WindowedCounter::<WIDTH, WINDOW, LATENESS>::new();
+        any(&events
+            .add(replica("ada"), TIME, 1, TIME)
+            .unwrap()
+            .into_delta())
+    }
+
+    let title = text_state("ada", "milk");
+    let mut parts = named([
+        ("minute", &event::<1000, 60, 10>()),
+        ("hour", &event::<60_000, 60, 5>()),
+        ("day", &event::<3_600_000, 24, 1>()),
+        ("title", &title),
+    ]);
+    assert_eq!(parts.drop_early_events(TIME - 10_000), None);
+    assert_eq!(parts.drop_early_events(0), Some(TIME));
+    assert_eq!(parts, named([("title", &title)]));
 }

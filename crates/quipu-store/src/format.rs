@@ -145,6 +145,9 @@ pub(crate) const PACKED_KEYS: u8 = 8;
 /// The first format whose snapshots have the tombstones of counters, so that two snapshots merge exactly.
 pub const TOMBSTONES: u8 = 9;
 
+/// The first format whose states can hold a `PnCounterMap`.
+pub(crate) const COUNTER_MAPS: u8 = 9;
+
 /// The first format with ids of transactions, and whose snapshots have the milestones by which ids age.
 pub(crate) const TRANSACTION_IDS: u8 = 9;
 

@@ -71,6 +71,11 @@ const STATES = {
     (note) => (note.title.insert(4, " to Oslo"), note.likes.add(1)),
   ],
   PnCounter: [quipu.PnCounter, count, (counter) => counter.add(-7)],
+  PnCounterMap: [
+    quipu.PnCounterMap,
+    (map) => map.add("milk", 2),
+    (map) => (map.delete("milk"), map.add("tea", 3)),
+  ],
   RegisterMap: [quipu.RegisterMap, (map) => map.set("city", "Paris"), (map) => map.set("city", "Oslo")],
   ResettableCounter: [quipu.ResettableCounter, count, (counter) => (counter.reset(), counter.add(1))],
   RwSet: [quipu.RwSet, addTwo, replace("tea", "milk")],

@@ -7,12 +7,14 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::AnyError;
-use super::erased::{Class, Codec, Currency, Erased, Typed};
+use super::erased::{
+    Class, Codec, Currency, DayCounter, Erased, HourCounter, MinuteCounter, Typed,
+};
 use crate::wire::{self, DecodeError, Encoded, Kind, VERSION};
 use crate::{
     BoundedCounter, Cart, Causal, Document, Dot, DotStore, DwFlag, EwFlag, GCounter, GSet,
-    HyperLogLog, Json, LwwRegister, MvRegister, OrMap, OrSet, Order, PnCounter, ResettableCounter,
-    RwSet, Text, VersionVector, Versioned, WindowedCounter,
+    HyperLogLog, Json, LwwRegister, MvRegister, OrMap, OrSet, Order, PnCounter, PnCounterMap,
+    ResettableCounter, RwSet, Text, VersionVector, Versioned,
 };
 
 /// Decodes a state of one class. Returns `None` for bytes of another class.
@@ -35,9 +37,9 @@ const DECODERS: &[Decoder] = decoders! {
     "PnCounter": PnCounter => |counter, _| number(counter.value());
     "ResettableCounter": Causal<ResettableCounter> => |counter, _| number(counter.value());
     "BoundedCounter": BoundedCounter => |stock, _| number(stock.value());
-    "MinuteCounter": WindowedCounter<1000, 60, 10> => |events, now| events.value(now).map_or(Json::Null, number);
-    "HourCounter": WindowedCounter<60_000, 60, 5> => |events, now| events.value(now).map_or(Json::Null, number);
-    "DayCounter": WindowedCounter<3_600_000, 24, 1> => |events, now| events.value(now).map_or(Json::Null, number);
+    "MinuteCounter": MinuteCounter => |events, now| events.value(now).map_or(Json::Null, number);
+    "HourCounter": HourCounter => |events, now| events.value(now).map_or(Json::Null, number);
+    "DayCounter": DayCounter => |events, now| events.value(now).map_or(Json::Null, number);
     "HyperLogLog": HyperLogLog => |sketch, _| number(sketch.value());
     "VersionVector": VersionVector => |versions, _| version_vector(versions);
     "GSet": GSet<String> => |set, _| strings(set.iter().collect());
@@ -49,6 +51,7 @@ const DECODERS: &[Decoder] = decoders! {
     "LwwRegister": LwwRegister<String> => |register, _| register.value().cloned().map_or(Json::Null, Json::Text);
     "SetMap": Map<OrSet<String>> => |map, _| object(map, |set| strings(set.value()));
     "CounterMap": Map<ResettableCounter> => |map, _| object(map, |counter| number(counter.value()));
+    "PnCounterMap": PnCounterMap<String> => |map, _| counts(map);
     "RegisterMap": Map<MvRegister<String>> => |map, _| object(map, |register| strings(register.value()));
 };
 
@@ -224,6 +227,14 @@ fn cart(cart: &Cart<String>) -> Json {
         ("lines", lines.collect()),
         ("orders", orders.iter().map(order).collect()),
     ])
+}
+
+fn counts(map: &PnCounterMap<String>) -> Json {
+    Json::Object(
+        map.iter()
+            .map(|(key, count)| (key.clone(), number(count)))
+            .collect(),
+    )
 }
 
 fn version_vector(versions: &VersionVector) -> Json {

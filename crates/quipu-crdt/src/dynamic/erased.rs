@@ -7,7 +7,11 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use crate::wire::DecodeError;
-use crate::{Cart, Causal, Document, Json, Lattice, Versioned};
+use crate::{Cart, Causal, Document, Json, Lattice, PnCounterMap, Versioned, WindowedCounter};
+
+pub(super) type MinuteCounter = WindowedCounter<1000, 60, 10>;
+pub(super) type HourCounter = WindowedCounter<60_000, 60, 5>;
+pub(super) type DayCounter = WindowedCounter<3_600_000, 24, 1>;
 
 /// The identity of a type. States can be joined if their classes are equal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +45,8 @@ pub(super) trait Erased: Any + Send + Sync {
     fn value(&self, now_ms: u64) -> Json;
     /// Drops the content of deleted characters. Does nothing unless the state is a text.
     fn drop_deleted_text(&mut self);
+    /// See [`AnyState::drop_early_events`](super::AnyState::drop_early_events).
+    fn drop_early_events(&mut self, now_ms: u64) -> Option<u64>;
     fn as_text(&self) -> Option<&crate::Text>;
     /// See [`AnyState::revision`](super::AnyState::revision).
     fn revision(&self) -> u8;
@@ -147,12 +153,29 @@ impl<C: Codec> Erased for Typed<C> {
         }
     }
 
+    fn drop_early_events(&mut self, now_ms: u64) -> Option<u64> {
+        let state: &mut dyn Any = &mut self.state;
+        if let Some(events) = state.downcast_mut::<MinuteCounter>() {
+            events.split_off_early(now_ms).watermark()
+        } else if let Some(events) = state.downcast_mut::<HourCounter>() {
+            events.split_off_early(now_ms).watermark()
+        } else if let Some(events) = state.downcast_mut::<DayCounter>() {
+            events.split_off_early(now_ms).watermark()
+        } else {
+            None
+        }
+    }
+
     fn as_text(&self) -> Option<&crate::Text> {
         (&self.state as &dyn Any).downcast_ref()
     }
 
     fn revision(&self) -> u8 {
         let state: &dyn Any = &self.state;
+        if state.is::<PnCounterMap<String>>() {
+            return 2;
+        }
+
         let cart = state.downcast_ref::<Causal<Cart<String>>>();
         let document = state.downcast_ref::<Causal<Document>>();
         u8::from(

@@ -130,6 +130,23 @@ impl AnyState {
         }
     }
 
+    /// Drops the events of windowed counters that are [early](crate::WindowedCounter::split_off_early) at `now_ms`,
+    /// and returns the start of the newest dropped bucket. A server does this to a client's delta before it joins and
+    /// replicates it, so that one fast clock closes no window.
+    pub fn drop_early_events(&mut self, now_ms: u64) -> Option<u64> {
+        match &mut self.0 {
+            Shape::Single(state) => state.drop_early_events(now_ms),
+            Shape::Named(parts) => {
+                let newest = parts
+                    .values_mut()
+                    .filter_map(|part| part.drop_early_events(now_ms))
+                    .max();
+                parts.retain(|_, part| !part.is_bottom());
+                newest
+            }
+        }
+    }
+
     /// Checks that another state can be joined to this one.
     ///
     /// # Errors
@@ -305,6 +322,7 @@ impl AnyState {
     /// |---|---|---|
     /// | 0 | all releases with `AnyState` | |
     /// | 1 | 0.1.5 and later | `Cart::decrement`; `Document::move_item`, `remove_item` and `set_timed` |
+    /// | 2 | 0.1.6 and later | `PnCounterMap` |
     pub fn revision(&self) -> u8 {
         match &self.0 {
             Shape::Single(state) => state.revision(),

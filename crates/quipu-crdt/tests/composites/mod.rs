@@ -9,6 +9,7 @@ mod flags;
 mod lists;
 mod nested;
 mod or_map;
+mod pn_counter_map;
 mod resettable_counter;
 mod retire;
 mod structs;

@@ -86,6 +86,7 @@ macro_rules! tests {
 
 mod cart;
 mod composed;
+mod counter_map;
 mod counters;
 mod decoding;
 mod document;

@@ -140,3 +140,42 @@ fn counting_nothing_changes_nothing() {
     assert!(counter.is_bottom());
     assert_eq!((counter.watermark(), counter.value(5)), (None, Ok(0)));
 }
+
+/// The delta of the first event of a replica whose clock shows `time`.
+fn event(name: &str, time: u64) -> Small {
+    let added = Small::new().add(replica(name), time, 1, time);
+    added.expect("is not ahead of its own clock").into_delta()
+}
+
+#[test]
+fn no_other_clock_disturbs_the_present_window() {
+    for time in (0..300).chain([1 << 40, u64::MAX]) {
+        let mut here = event("n0", 85);
+        let early = here.join_at(&event("n1", time), 105);
+        assert_eq!(early.is_bottom(), time < 120, "{time}");
+
+        let added = here.add(replica("n0"), 105, 1, 105);
+        assert!(matches!(added, Ok(Added::Counted(_))), "{time}");
+        let theirs = u128::from((80..110).contains(&time));
+        assert_eq!(here.value(105), Ok(2 + theirs), "{time}");
+    }
+}
+
+#[test]
+fn early_events_are_only_delayed() {
+    let theirs = event("n1", 110).joined(&event("n1", 130));
+    for now in (0..200).chain([u64::MAX]) {
+        let mut here = event("n0", 100);
+        let early = here.join_at(&theirs, now);
+
+        assert!(here.join_at(&early, 130).is_bottom());
+        assert_eq!(here, event("n0", 100).joined(&theirs), "{now}");
+    }
+}
+
+#[test]
+fn a_counter_that_has_joined_the_future_recovers() {
+    let mut here = event("n1", 5000);
+    assert_eq!(here.join_at(&event("n0", 100), 100), event("n1", 5000));
+    assert_eq!(here.value(100), Ok(1));
+}

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet,
-    HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
+    HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
     ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter,
 };
 
@@ -39,7 +39,7 @@ pub enum Encoding {
 }
 
 /// The decoders that are fuzzed. The first byte of an input is an index into this list. New ones go to the end.
-static DECODERS: [Decoder; 22] = [
+static DECODERS: [Decoder; 23] = [
     Decoder::of::<VersionVector>(),
     Decoder::of::<GCounter>(),
     Decoder::of::<PnCounter>(),
@@ -71,6 +71,7 @@ static DECODERS: [Decoder; 22] = [
     },
     Decoder::of::<Causal<OrMap<String, Nested<GCounter>>>>(),
     Decoder::of::<BTreeMap<String, GCounter>>(),
+    Decoder::of::<PnCounterMap<String>>(),
 ];
 
 /// A unit for decimal amounts.

@@ -10,8 +10,8 @@ use quipu_crdt::text::{Bias, Offset};
 use quipu_crdt::{
     Amount, AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DwFlag,
     EwFlag, Float, GCounter, GSet, Hlc, HybridClock, HyperLogLog, Json, Lattice, LwwRegister,
-    MvRegister, NodeName, OrMap, OrSet, PnCounter, ReadContext, ReplicaId, ResettableCounter,
-    RwSet, Text, Unit, VersionVector, WindowedCounter, path,
+    MvRegister, NodeName, OrMap, OrSet, PnCounter, PnCounterMap, ReadContext, ReplicaId,
+    ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter, path,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -127,6 +127,15 @@ fn counters_round_trip() {
                     JS_INTEGER_LIMIT + 1,
                 )
                 .unwrap();
+        }),
+        0,
+    );
+    check_state(
+        "PnCounterMap",
+        &changed_by_two_replicas(|state: &mut PnCounterMap<u64>, by| {
+            state.add(by, 7, i64::MAX).unwrap();
+            state.remove(by, &7).unwrap();
+            state.add(by, 7, i64::MIN).unwrap();
         }),
         0,
     );

@@ -5,8 +5,8 @@
 use fastrand::Rng;
 use quipu_crdt::text::Offset;
 use quipu_crdt::{
-    Cart, Causal, Document, GCounter, Json, Lattice, MvRegister, OrSet, ResettableCounter, RwSet,
-    Step, Text, wire,
+    Cart, Causal, Document, GCounter, Json, Lattice, MvRegister, OrSet, PnCounterMap,
+    ResettableCounter, RwSet, Step, Text, WindowedCounter, wire,
 };
 
 use super::MeasuredState;
@@ -128,6 +128,52 @@ fn a_decrement_is_refused_until_all_sites_can_read_it() {
 
     paris.upgrade_format(8);
     assert_eq!(state(&mut paris, "JOIN", &[&lowered]), CHANGED);
+}
+
+#[test]
+fn counts_by_key_are_refused_until_all_sites_can_read_them() {
+    let mut views = PnCounterMap::<String>::new();
+    let delta = wire::encode(&views.add(id("ada", 1), "home".into(), 3).unwrap());
+
+    let mut paris = old_store("paris");
+    paris.upgrade_format(8);
+    let refusal = state(&mut paris, "JOIN", &[&delta]);
+    assert!(matches!(refusal, Reply::Error(it) if it.contains("older")));
+
+    paris.upgrade_format(9);
+    assert_eq!(state(&mut paris, "JOIN", &[&delta]), CHANGED);
+    assert_eq!(state(&mut paris, "GET", &[]), bulk(r#"{"home":3}"#));
+}
+
+#[test]
+fn a_fast_clock_closes_no_window() {
+    const NOW: u64 = 1_000_000;
+    let events = |name: &str, times: &[u64]| {
+        let mut counter = WindowedCounter::<1000, 60, 10>::new();
+        for time in times {
+            counter
+                .add(id(name, 1), *time, 1, *time)
+                .unwrap()
+                .into_delta();
+        }
+        wire::encode(&counter)
+    };
+    let mut paris = store_at("paris", 1, NOW);
+
+    // The first refusal is for a missing key.
+    for (name, lead) in [("ada", 3_600_000), ("bob", 11_000), ("eve", 1 << 35)] {
+        let refusal = state(&mut paris, "JOIN", &[&events("fast", &[NOW + lead])]);
+        assert!(matches!(refusal, Reply::Error(it) if it.contains("clock")));
+        assert_eq!(state(&mut paris, "JOIN", &[&events(name, &[NOW])]), CHANGED);
+    }
+
+    let partly_due = events("fast", &[NOW, NOW + 15_000]);
+    assert_eq!(state(&mut paris, "JOIN", &[&partly_due]), CHANGED);
+    assert_eq!(state(&mut paris, "GET", &[]), bulk("4"));
+
+    paris.set_time(NOW + 15_000);
+    assert_eq!(state(&mut paris, "JOIN", &[&partly_due]), CHANGED);
+    assert_eq!(state(&mut paris, "GET", &[]), bulk("5"));
 }
 
 #[test]

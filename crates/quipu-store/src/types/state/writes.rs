@@ -9,7 +9,7 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
-use crate::format::{REVISED_STATES, SETTLEMENTS, STATES};
+use crate::format::{COUNTER_MAPS, REVISED_STATES, SETTLEMENTS, STATES};
 use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
@@ -31,13 +31,14 @@ pub(super) fn join_state(
 ) -> Result<bool> {
     require_format(store)?;
     let current = store.part(key)?.and_then(Generations::visible);
-    let delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
+    let mut delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
     require_revision(store, &delta)?;
 
     let Some(current) = current else {
         if delta.is_bottom() && !creates {
             return Ok(false);
         }
+        drop_early_events(store, &mut delta)?;
         let state = encode_for_readers(delta);
         if state.len() > limit {
             return Err(too_large(state.len(), limit));
@@ -54,6 +55,7 @@ pub(super) fn join_state(
     else {
         return Ok(false);
     };
+    drop_early_events(store, &mut changes)?;
     changes.drop_deleted_text();
     let encoded = changes.encode();
     if let Some(size) = current.excess(&changes, encoded.len(), limit, store.now()) {
@@ -113,10 +115,29 @@ fn require_format(store: &Store) -> Result {
 
 /// Fails if some site cannot decode this state yet. That site would skip the change, and differ for ever.
 fn require_revision(store: &Store, state: &AnyState) -> Result {
-    if state.revision() == 0 {
-        return Ok(());
+    match state.revision() {
+        0 => Ok(()),
+        1 => store.require(REVISED_STATES, "decrement, move, deleteItem or setTimed"),
+        _ => store.require(COUNTER_MAPS, "PnCounterMap"),
     }
-    store.require(REVISED_STATES, "decrement, move, deleteItem or setTimed")
+}
+
+/// Drops the events of a fast clock, which would close the present window of a counter for all readers. Only the site
+/// that receives a delta does this, so all sites join the same changes.
+///
+/// Fails if nothing else is left. Other changes are accepted, so that a wrong clock does not block the edits of a text.
+fn drop_early_events(store: &Store, changes: &mut AnyState) -> Result {
+    let now = store.now().saturating_add(store.lag());
+    match changes.drop_early_events(now) {
+        Some(time) if changes.is_bottom() => {
+            let seconds = time.saturating_sub(now) / 1000;
+            let message = format!(
+                "ERR the events are {seconds} s in the future: correct the clock of the device or of this site"
+            );
+            Err(message.into())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn write(store: &mut Store, key: &[u8], change: StateChange<'_>) {
