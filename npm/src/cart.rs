@@ -32,6 +32,8 @@ export interface CartOrder {
 ///
 /// No addition is lost: a product that is removed here and added elsewhere at the same time stays, with the
 /// quantity that was added.
+///
+/// A line keeps history: its additions and decrements take space until it is set, removed or ordered.
 #[wasm_bindgen]
 pub struct Cart(Replica<Causal<quipu_crdt::Cart<String>>>);
 

@@ -25,6 +25,8 @@ export type Json = null | boolean | number | string | Json[] | { [key: string]: 
 ///
 /// The root is an object. Changes at different paths are merged. If one path is set to two values at the
 /// same time, `get` returns the same one at all replicas, and `conflicts` returns both.
+///
+/// A counter keeps history: its increments take space until it is replaced. Keep busy counts in a `PnCounterMap`.
 #[wasm_bindgen]
 pub struct Document(Replica<Causal<quipu_crdt::Document>, RefCell<Cache>>);
 

@@ -10,6 +10,8 @@ use crate::failure::{Failure, signed};
 use crate::replica::{Change, Replica};
 
 /// A count that can be reset. A reset removes the changes that this replica had seen; concurrent ones stay.
+///
+/// It keeps history: changes of different amounts take space until the next reset. A `PnCounterMap` stays small.
 #[wasm_bindgen]
 pub struct ResettableCounter(Replica<Causal<quipu_crdt::ResettableCounter>>);
 

@@ -29,6 +29,8 @@ const MAX_INSERTED_BYTES: usize = 1 << 28;
 
 /// A text that several people edit at once. Concurrent insertions at one position do not interleave.
 /// Positions count UTF-16 units, as in JavaScript's strings.
+///
+/// It keeps history: the id of each deleted character stays.
 #[wasm_bindgen]
 pub struct Text(Replica<quipu_crdt::Text>, Editing);
 

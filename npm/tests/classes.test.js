@@ -276,3 +276,12 @@ test("forget refuses what would damage the state, and says what it needs", () =>
   assert.throws(() => set.forget("old@1", [new quipu.Text("other").version()]), Error);
   assert.deepEqual(set.encode(), before);
 });
+
+test("a key of a PnCounterMap stays at a count of 0, and goes with a removal", () => {
+  const views = new quipu.PnCounterMap();
+  for (const [key, change] of [["home", 2], ["home", -2], ["cart", 5], ["help", -1]]) views.add(key, change);
+  views.delete("cart");
+
+  assert.deepEqual([views.value, views.size], [{ help: -1, home: 0 }, 2]);
+  assert.deepEqual([views.has("home"), views.has("cart"), views.get("cart"), views.get("help")], [true, false, 0, -1]);
+});

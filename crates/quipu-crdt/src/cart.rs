@@ -62,6 +62,8 @@ use crate::{
 /// because each may also have some that the others lack, and then [close](Causal::close) all but one.
 ///
 /// # Cost
+/// A line keeps history until it is set, removed or ordered.
+///
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
 /// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
 /// O(c log c) for its c changes. Prices and stock are left out: see [`Amount`](crate::Amount) and

@@ -73,6 +73,9 @@ use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 /// should be the newest value. [`Document::view`] reads only a part.
 ///
 /// # Cost
+/// **A counter keeps history:** its increments take space until it is replaced or removed. Keep busy counts in a
+/// [`PnCounterMap`](crate::PnCounterMap) beside the document.
+///
 /// For a location at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
 /// a list, finding an index or iterating takes O(n), and up to O(n log n) once items have moved. A list of n items
 /// takes O(n) memory, in whatever order it was filled. Removed values take no memory.

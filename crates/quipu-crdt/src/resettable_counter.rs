@@ -20,8 +20,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 
 /// A counter that goes up and down and can be reset. The state is `Causal<ResettableCounter>`.
 ///
-/// A *step* is one increment or decrement. A reset removes the steps that its author had seen, and no others. Use this
-/// type for the counters of an [`OrMap`](crate::OrMap), where removing a key is a reset.
+/// A *step* is one increment or decrement. A reset removes the steps that its author had seen, and no others. In an
+/// [`OrMap`](crate::OrMap), removing a key is a reset. **The counter keeps history** until then, so use a
+/// [`PnCounterMap`](crate::PnCounterMap) for counts by key.
 ///
 /// ```
 /// use quipu_crdt::{Causal, Lattice, ResettableCounter, fresh_replica_id};

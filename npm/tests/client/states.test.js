@@ -5,7 +5,7 @@ import { readdirSync, rmSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { after, describe, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { Cart, GSet, Text } from "quipu-crdt";
+import { Cart, GSet, MinuteCounter, PnCounterMap, Text } from "quipu-crdt";
 import { Site, TOKEN_SECRET } from "../../../examples/launcher/site.js";
 import { device, eventually, network, newStorage, redis, tokenFor } from "./support.js";
 
@@ -47,6 +47,42 @@ describe("states", { concurrency: true }, () => {
     await second.close();
     link.cut();
     assert.equal((await device(t, link, { storage }).open("cart", Cart)).saved, true);
+  });
+
+  test("counts by key merge between sites, and a removal spares an offline increment", async (t) => {
+    const link = await network(t, paris);
+    const schema = { views: PnCounterMap };
+    const [ours, theirs] = [await device(t, link).open("views", schema), await device(t, tokyo).open("views", schema)];
+    ours.views.add("home", 7);
+    await eventually(() => theirs.views.get("home"), 7);
+
+    link.cut();
+    ours.views.add("home", 1);
+    theirs.views.delete("home");
+    link.isDown = false;
+
+    const merged = { views: { home: 1 } };
+    await eventually(async () => [ours.value, theirs.value, await stored(paris, "views")], [merged, merged, merged]);
+  });
+
+  test("the server refuses the events of a fast clock, and the others keep counting", async (t) => {
+    const client = device(t, paris);
+    const events = await client.open("events", MinuteCounter);
+    events.add(3);
+    await client.sync();
+
+    const inAnHour = Date.now() + 3_600_000;
+    const clock = t.mock.method(Date, "now", () => inAnHour);
+    const delta = Buffer.from(new MinuteCounter().add(1)).toString("base64");
+    clock.mock.restore();
+
+    const headers = { authorization: `Bearer ${tokenFor()}` };
+    const reply = await fetch(`${paris.url}/v1/states/events`, { method: "POST", headers, body: JSON.stringify({ delta }) });
+    assert.equal(reply.status, 400);
+    assert.match(await reply.text(), /correct the clock/);
+
+    events.add(2);
+    await eventually(async () => [events.value, await stored(tokyo, "events")], [5, 5]);
   });
 
   test("saved is true only after the server has confirmed the last change", async (t) => {

@@ -104,6 +104,8 @@ use whole::Whole;
 /// compared, so two equal texts may have different encodings.
 ///
 /// # Cost
+/// A text keeps history: the id of each deleted character stays.
+///
 /// Characters that were typed one after another make up a run. Typical prose has ten or more characters for each
 /// run. For r runs, an edit takes O(log r). Joining n runs of another replica takes O(n log r), plus a scan of the
 /// runs that were inserted concurrently at the same positions. Comparing whole states takes O(r log r).

@@ -1,6 +1,8 @@
-//! Types that release a41cb8c added: versions, and composed states.
+//! Types that the first release lacks: versions, composed states, and counts by key.
 
-use quipu_crdt::{Causal, GCounter, Lattice, OrSet, ReplicaId, Text, Version, lattice};
+use quipu_crdt::{
+    Causal, GCounter, Lattice, OrSet, PnCounterMap, ReplicaId, Text, Version, lattice,
+};
 use serde::{Deserialize, Serialize};
 
 use super::samples::{Kind, Plain, Wired};
@@ -105,8 +107,23 @@ impl Subject for StateWithVersion {
     }
 }
 
-pub(crate) fn kinds() -> [Kind; 3] {
+impl Subject for PnCounterMap<String> {
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let delta = match rng.below(4) {
+            0 => self.remove(by, &rng.word()),
+            _ => self.add(by, rng.word(), rng.step()),
+        };
+        delta.unwrap_or_default()
+    }
+
+    fn show(&self) -> String {
+        format!("{:?}", self.iter().collect::<Vec<_>>())
+    }
+}
+
+pub(crate) fn kinds() -> [Kind; 4] {
     [
+        Kind::of::<PnCounterMap<String>, Wired>("PnCounterMap"),
         Kind::of::<Shop, Wired>("lattice!"),
         Kind::of::<(GCounter, Causal<OrSet<String>>), Wired>("a pair"),
         Kind::of::<StateWithVersion, Plain>("Version"),
