@@ -1,11 +1,12 @@
 // Lists of replacements in CodeMirror's form: ascending, not overlapping, and with all places in the old text.
 
 /** @import { Replacement } from "./types.js" */
+/** @typedef {{ at: number, remove: number, insert: string }} Edit */
 
 /**
  * Converts edits that apply one after another.
  *
- * @param {{ at: number, remove: number, insert: string }[]} edits
+ * @param {Edit[]} edits
  * @returns {Replacement[]}
  */
 export function fromEdits(edits) {
@@ -54,6 +55,22 @@ export function compose(first, second) {
     if (from < end - shift || insert || rest) result.push({ from, to: end - shift, insert: insert + rest });
   }
   return result;
+}
+
+/**
+ * Returns the new text.
+ *
+ * @param {string} text
+ * @param {Replacement[]} changes
+ */
+export function applyChanges(text, changes) {
+  let result = "";
+  let end = 0;
+  for (const change of changes) {
+    result += text.slice(end, change.from) + change.insert;
+    end = change.to;
+  }
+  return result + text.slice(end);
 }
 
 /**

@@ -6,9 +6,12 @@ export class Layout {
    */
   constructor(text, isMultiline) {
     const hidden = isMultiline ? /\r(?=\n)/g : /[\r\n]/g;
+    // Each keystroke builds a layout. Searching for one character is much faster than matching the patterns.
+    const isUnchanged = isMultiline && !text.includes("\r");
+
     /** The places of the characters that the field leaves out, ascending. */
-    this.hidden = Array.from(text.matchAll(hidden), (match) => match.index);
-    this.shown = text.replace(hidden, "").replace(/\r/g, "\n");
+    this.hidden = isUnchanged ? [] : Array.from(text.matchAll(hidden), (match) => match.index);
+    this.shown = isUnchanged ? text : text.replace(hidden, "").replace(/\r/g, "\n");
   }
 
   /** @param {number} place a place in the text */

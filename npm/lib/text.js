@@ -1,9 +1,9 @@
 // The methods of `Text` for editors. `types.d.ts` documents them, and `wrappers.js` generates the others.
-import { fromEdits } from "./changes.js";
 import * as check from "./checks.js";
+import { EditLog } from "./edit-log.js";
 import { Binding, siblings } from "./field.js";
 import { announce, unwrapped, watch } from "./observable.js";
-import { Replica, core, merge, publish, shareHistory } from "./replica.js";
+import { Replica, cached, core, merge, publish, shareHistory } from "./replica.js";
 import { splitsPair, widen } from "./surrogates.js";
 
 /** @import { Change, Replacement, TextChange, TextSelection } from "./types.js" */
@@ -25,8 +25,12 @@ export class Editable extends Replica {
     super(object);
     /** @type {Editable[]} */
     this[siblings] = [this];
-    /** @type {{ isWatched: boolean, bindings: Set<Link> }} */
-    this[editor] = Object.seal({ isWatched: false, bindings: new Set() });
+    /** @type {{ log: EditLog | undefined, bindings: Set<Link> }} */
+    this[editor] = Object.seal({ log: undefined, bindings: new Set() });
+  }
+
+  get value() {
+    return this[editor].log?.read(this[core]) ?? this[cached]("value");
   }
 
   get canUndo() {
@@ -40,6 +44,7 @@ export class Editable extends Replica {
   /** @param {unknown} delta */
   apply(delta) {
     const bytes = check.bytes("delta", delta);
+    this[watch]();
     const edits = this[core].apply(bytes);
     this[publish]({ delta: bytes, local: false, origin: undefined });
     return edits;
@@ -112,23 +117,28 @@ export class Editable extends Replica {
     this[siblings] = texts;
   }
 
-  /** Edits are computed only for a text that has ever had a listener or a field. */
+  /** Edits are computed only for a text that has ever had a listener, a field or a call of `apply`. */
   [watch]() {
-    this[editor].isWatched = true;
-    this[core].collectEdits();
+    if (this[editor].log) return;
+    this[editor].log = new EditLog();
+    this[core].reportEdits(this[editor].log);
   }
 
   /** @param {Uint8Array} delta */
   [merge](delta) {
-    if (this[editor].isWatched) this[core].apply(delta);
-    else super[merge](delta);
+    this[core].merge(delta);
   }
 
   /** @param {Change} change */
   [announce](change) {
-    if (!this[editor].isWatched) return super[announce](change);
-    const described = { ...change, changes: fromEdits(this[core].takeEdits()) };
-    super[announce](described);
+    const log = this[editor].log;
+
+    // Each operation creates its own object. Copying it with `...` would take longer than the edit.
+    const described = /** @type {TextChange} */ (change);
+    if (log) described.changes = log.takeChanges();
+
+    // V8 does not optimize `super[announce]`.
+    Replica.prototype[announce].call(this, described);
     for (const binding of this[editor].bindings) binding.update(described);
   }
 }
@@ -143,8 +153,11 @@ export class Editable extends Replica {
  */
 function replace(text, changes, ends) {
   /** @type {(list: Replacement[], selection: number[]) => Uint8Array} */
-  const edit = (list, selection) =>
-    text[core].edit(list.flatMap((change) => [change.from, change.to]), list.map((change) => change.insert), selection);
+  const edit = (list, selection) => {
+    const places = [];
+    for (const change of list) places.push(change.from, change.to);
+    return text[core].edit(places, list.map((change) => change.insert), selection);
+  };
 
   try {
     return edit(changes, ends);

@@ -24,8 +24,30 @@ export interface Edit {
 }
 ";
 
+#[wasm_bindgen]
+extern "C" {
+    /// The class of `lib/edit-log.js`. Building an edit's object in Rust would take many calls to JavaScript.
+    pub type EditLog;
+
+    #[wasm_bindgen(method, js_name = addInsertion)]
+    fn add_text(this: &EditLog, at: usize, text: &str);
+
+    #[wasm_bindgen(method, js_name = addInsertion)]
+    fn add_character(this: &EditLog, at: usize, character: char);
+
+    #[wasm_bindgen(method, js_name = addDeletion)]
+    fn add_deletion(this: &EditLog, at: usize, len: usize);
+
+    #[wasm_bindgen(method, js_name = currentEdits)]
+    fn current_edits(this: &EditLog) -> Array;
+}
+
 /// The longest string that can be inserted at once, in bytes.
 const MAX_INSERTED_BYTES: usize = 1 << 28;
+
+/// The largest number of replacements whose offsets are looked up one by one. A lookup may scan a long run, so more
+/// offsets are checked in one pass over the text.
+const MAX_LOOKED_UP: usize = 16;
 
 /// A text that several people edit at once. Concurrent insertions at one position do not interleave.
 /// Positions count UTF-16 units, as in JavaScript's strings.
@@ -40,8 +62,8 @@ struct Editing {
     history: Rc<RefCell<History<u32>>>,
     /// The key of this text in the history.
     key: u32,
-    /// The edits that JavaScript has not taken yet, or `None` while no listener needs them.
-    edits: Option<Vec<Edit>>,
+    /// The receiver of all edits, or `None` while no listener needs them.
+    log: Option<EditLog>,
 }
 
 synchronised!(Text);
@@ -64,7 +86,7 @@ impl Text {
             Editing {
                 history,
                 key: 0,
-                edits: None,
+                log: None,
             },
         ))
     }
@@ -110,14 +132,9 @@ impl Text {
     /// Merges a delta, like `join`, and returns the edits that bring an editor up to date. Apply them in order.
     #[wasm_bindgen(unchecked_return_type = "Edit[]")]
     pub fn apply(&mut self, delta: &[u8]) -> Result<Array, Failure> {
-        let delta = wire::decode(delta)?;
-        if self.0.includes(&delta) {
-            return Ok(Array::new());
-        }
-        let edits = self.0.state_mut().apply(&delta, OffsetUnit::Utf16);
-        let list = edits.iter().map(edit_to_js).collect();
-        self.1.queue_edits(edits);
-        Ok(list)
+        self.merge(delta)?;
+        let log = self.1.log.as_ref().expect("`lib/text.js` has set the log");
+        Ok(log.current_edits())
     }
 
     /// A position that moves with the text, such as a cursor, as bytes for all replicas. Text that is inserted
@@ -225,23 +242,25 @@ impl Text {
             .collect()
     }
 
-    /// Starts to collect the edits of all changes for `takeEdits`.
-    #[wasm_bindgen(skip_typescript, js_name = collectEdits)]
-    pub fn collect_edits(&mut self) {
-        self.1.edits.get_or_insert_default();
+    /// Reports the edits of all later changes to `log`.
+    #[wasm_bindgen(skip_typescript, js_name = reportEdits)]
+    pub fn report_edits(&mut self, log: EditLog) {
+        self.1.log = Some(log);
     }
 
-    /// The edits since the last call.
-    #[wasm_bindgen(skip_typescript, js_name = takeEdits)]
-    pub fn take_edits(&mut self) -> Array {
-        self.1
-            .edits
-            .as_mut()
-            .map(std::mem::take)
-            .iter()
-            .flatten()
-            .map(edit_to_js)
-            .collect()
+    /// Merges a delta, like `join`, and reports its edits.
+    #[wasm_bindgen(skip_typescript)]
+    pub fn merge(&mut self, delta: &[u8]) -> Result<(), Failure> {
+        if self.1.log.is_none() {
+            return self.0.join(delta).map(drop);
+        }
+
+        let delta = wire::decode(delta)?;
+        if !self.0.includes(&delta) {
+            let edits = self.0.state_mut().apply(&delta, OffsetUnit::Utf16);
+            self.1.report_all(&edits);
+        }
+        Ok(())
     }
 
     /// Records this text's edits in the history of another text, under `key`. A history belongs to one replica,
@@ -278,7 +297,7 @@ impl Text {
             return Ok(JsValue::UNDEFINED);
         };
         let delta = Uint8Array::from(self.0.apply(|_, _| reverted.delta).as_slice());
-        self.1.queue_edits(reverted.edits);
+        self.1.report_all(&reverted.edits);
         let (anchor, head) = reverted.selection;
         Ok(object([
             ("delta", delta.into()),
@@ -326,7 +345,7 @@ impl Text {
         // A single insertion or deletion checks its own arguments. Several are checked first, so that none fails
         // after another has been applied.
         if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
-            check_replacements(&text.to_string(), replacements)?;
+            check_replacements(text, replacements)?;
         }
 
         // Apply them in ascending order, because finding an offset in a long non-ASCII run scans it from its start.
@@ -336,19 +355,12 @@ impl Text {
             let (from, to) = (from + inserted - removed, to + inserted - removed);
             if !insert.is_empty() || from == to {
                 add(text.insert(id, Offset::Utf16(to), insert)?);
-                self.1
-                    .queue_edits((!insert.is_empty()).then(|| Edit::Insert {
-                        at: to,
-                        text: insert.into(),
-                    }));
+                self.1.report_insertion(to, insert);
                 inserted += utf16_len(insert);
             }
             if from != to {
                 add(text.delete(id, Offset::Utf16(from)..Offset::Utf16(to))?);
-                self.1.queue_edits([Edit::Delete {
-                    at: from,
-                    len: to - from,
-                }]);
+                self.1.report_deletion(from, to - from);
                 removed += to - from;
             }
         }
@@ -362,33 +374,61 @@ impl Text {
 }
 
 impl Editing {
-    /// Keeps edits for `takeEdits`, if `collectEdits` was called.
-    fn queue_edits(&mut self, edits: impl IntoIterator<Item = Edit>) {
-        if let Some(log) = &mut self.edits {
-            log.extend(edits);
+    fn report_insertion(&self, at: usize, text: &str) {
+        let Some(log) = &self.log else { return };
+
+        let mut chars = text.chars();
+        match (chars.next(), chars.next()) {
+            (None, _) => {}
+            // A keystroke is passed as a number, which saves a call of `TextDecoder`.
+            (Some(character), None) => log.add_character(at, character),
+            _ => log.add_text(at, text),
+        }
+    }
+
+    fn report_deletion(&self, at: usize, len: usize) {
+        if let Some(log) = &self.log {
+            log.add_deletion(at, len);
+        }
+    }
+
+    fn report_all(&self, edits: &[Edit]) {
+        for edit in edits {
+            match edit {
+                Edit::Insert { at, text } => self.report_insertion(*at, text),
+                Edit::Delete { at, len } => self.report_deletion(*at, *len),
+            }
         }
     }
 }
 
 /// Checks that ascending replacements within `text` split no character and are not too long.
-fn check_replacements(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> {
-    let mut chars = text.chars();
-    let mut offset = 0;
-    for replacement in replacements {
-        if replacement.insert.len() > MAX_INSERTED_BYTES {
-            return Err(TextError::TooLong {
-                bytes: replacement.insert.len(),
-            });
+fn check_replacements(
+    text: &quipu_crdt::Text,
+    replacements: &[Replacement<'_>],
+) -> Result<(), TextError> {
+    let mut lengths = replacements.iter().map(|each| each.insert.len());
+    if let Some(bytes) = lengths.find(|bytes| *bytes > MAX_INSERTED_BYTES) {
+        return Err(TextError::TooLong { bytes });
+    }
+
+    let mut offsets = replacements.iter().flat_map(|each| [each.from, each.to]);
+    if replacements.len() <= MAX_LOOKED_UP {
+        // Only an offset between two characters has an anchor.
+        return offsets.try_for_each(|at| text.anchor(Offset::Utf16(at), Bias::Right).map(drop));
+    }
+
+    let content = text.to_string();
+    let mut chars = content.chars();
+    let mut scanned = 0;
+    for at in offsets {
+        while scanned < at {
+            scanned += chars.next().map_or(1, char::len_utf16);
         }
-        for at in [replacement.from, replacement.to] {
-            while offset < at {
-                offset += chars.next().map_or(1, char::len_utf16);
-            }
-            if offset > at {
-                return Err(TextError::InsideCharacter {
-                    offset: Offset::Utf16(at),
-                });
-            }
+        if scanned > at {
+            return Err(TextError::InsideCharacter {
+                offset: Offset::Utf16(at),
+            });
         }
     }
     Ok(())
@@ -416,17 +456,4 @@ fn direction(redo: bool) -> Direction {
     } else {
         Direction::Undo
     }
-}
-
-/// Converts an edit to the TypeScript type `Edit`.
-fn edit_to_js(edit: &Edit) -> JsValue {
-    let (at, remove, insert) = match edit {
-        Edit::Insert { at, text } => (*at, 0, text.as_str()),
-        Edit::Delete { at, len } => (*at, *len, ""),
-    };
-    object([
-        ("at", at.into()),
-        ("remove", remove.into()),
-        ("insert", insert.into()),
-    ])
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Parts, Text } from "quipu-crdt";
 import { rebase } from "../lib/changes.js";
+import { EditLog } from "../lib/edit-log.js";
 import { generator } from "./random.js";
 
 /** Two replicas of a text that a third one wrote. */
@@ -171,5 +172,60 @@ test("an edit within a surrogate pair is widened, if its result has whole charac
     text.insert(0, "👍👎");
     text.edit(changes, { selection: { anchor: 1, head: 3 } });
     assert.deepEqual([text.value, copy.value], [expected, expected]);
+  }
+});
+
+test("the value of a text with a listener is right, however many edits lie between two reads", () => {
+  const tokens = ["a", "tea", "é", "🧶", "\ufeff", "\ud83d"];
+  for (let seed = 1; seed <= 5; seed++) {
+    const random = generator(seed);
+    const [alice, bob] = pair("a cold tea");
+    // The application owns the objects that it gets.
+    alice.observe(({ changes }) => changes.forEach((change) => (change.insert = "modified")));
+    const receive = (/** @type {Uint8Array} */ delta) => alice.apply(delta).forEach((edit) => (edit.insert = "modified"));
+
+    for (const count of [0, 1, 1, 2, 5, 30, 100, 1, 0]) {
+      for (let step = 0; step < count; step++) {
+        const characters = [...bob.value];
+        const start = random(characters.length + 1);
+        const [from, to] = [start, start + random(3)].map((end) => characters.slice(0, end).join("").length);
+        const changes = [{ from, to, insert: tokens[random(tokens.length)] }];
+
+        if (random(2)) bob.join(alice.edit(changes));
+        else receive(bob.edit(changes));
+        if (random(8) === 0) bob.join(alice.undo() ?? alice.encode());
+      }
+      assert.equal(alice.value, bob.value, `seed ${seed}`);
+    }
+  }
+});
+
+test("a value is derived from the previous one, until too many edits are unread", () => {
+  const log = new EditLog();
+  log.read({ value: "tea" });
+  log.add(0, 1, "s");
+  assert.equal(log.read({ value: "read again" }), "sea");
+
+  for (let count = 0; count < 100; count++) log.add(0, 0, "x");
+  assert.equal(log.read({ value: "read again" }), "read again");
+});
+
+test("an empty text receives a whole text as one edit", () => {
+  const [alice] = pair("a cold tea");
+  alice.edit([{ from: 2, to: 6, insert: "hot" }]);
+  assert.deepEqual(new Text().apply(alice.encode()), [{ at: 0, remove: 0, insert: "a hot tea" }]);
+
+  alice.delete(0, alice.length);
+  assert.deepEqual(new Text().apply(alice.encode()), []);
+});
+
+test("no replacement is made if the last of few or of many splits a character", () => {
+  for (const count of [0, 1, 40]) {
+    const content = `${"a".repeat(count)}🧶`;
+    const [text] = pair(content);
+    const valid = Array.from({ length: count }, (_, from) => ({ from, insert: "x" }));
+
+    assert.throws(() => text.edit([...valid, { from: count + 1, to: count + 2, insert: "x" }]), /inside a character/);
+    assert.equal(Text.load(text.encode()).value, content);
   }
 });

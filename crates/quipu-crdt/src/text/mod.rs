@@ -297,7 +297,10 @@ impl Text {
     fn join_logged(&mut self, delta: &Self, log: &mut Log) {
         match &delta.repr {
             Repr::Delta(change) => self.sequence_mut().join_change(change, log),
-            Repr::Full(other) if self.is_bottom() && log.unit.is_none() => {
+            Repr::Full(other) if self.is_bottom() => {
+                if log.unit.is_some() {
+                    log.record_rewrite("", &other.slices().collect::<String>());
+                }
                 self.repr = Repr::Full(other.clone());
             }
             Repr::Full(other) => self.sequence_mut().join_sequence(other, log),

@@ -152,8 +152,12 @@ impl Sequence {
         let found = self.find(unit, count);
         let span = self.tree.span(found.leaf, found.index);
         let within = count - found.start.in_unit(unit);
-        let offset = if span.is_ascii() || unit == OffsetUnit::Chars {
+        let units = span.measure().in_unit(unit);
+        let offset = if units == span.chars as usize {
+            // Each character is one unit. In UTF-16, that holds for most scripts.
             super::span::narrow(within)
+        } else if within == units {
+            span.chars
         } else {
             self.chars_before(span, unit, within)
                 .ok_or(TextError::InsideCharacter { offset: at })?

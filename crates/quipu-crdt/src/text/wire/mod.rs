@@ -48,6 +48,9 @@ use crate::encoding;
 /// The largest text of a delta encoding, in bytes.
 const DELTA_MAX_BYTES: usize = 256;
 
+/// The initial capacity of an encoding, which holds the delta of a keystroke without reallocation.
+const KEYSTROKE_BYTES: usize = 64;
+
 impl Serialize for Text {
     /// Human-readable formats get
     /// `{"runs": [{"id": ["n0@1f", 1], "text": "abc"}], "deleted": [["n0@1f", 2, 3]]}`. A run may also have
@@ -59,7 +62,7 @@ impl Serialize for Text {
             return readable::ReadableText::of(&self.to_sequence()).serialize(serializer);
         }
 
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(KEYSTROKE_BYTES);
         match self.as_delta() {
             Some(change) => delta::write(&change, &mut bytes),
             None => full::write(&self.to_sequence(), columns::write, &mut bytes),
