@@ -1,4 +1,13 @@
 //! The top level of a data directory: the directories of its ranges, and the markers beside them.
+//!
+//! A sharded server has a directory for each range, `range-K-of-N`. These entries can lie beside them:
+//!
+//! | entry | meaning |
+//! |---|---|
+//! | `assigned` | The ranges follow the layout, and no longer `--hold`. The file is empty. |
+//! | `held-N` | The ranges of process N after moves, up to 0.1.4. They are entered into the layout, and the file is removed once the server writes format 8. |
+//! | `split-to-N.unfinished`, `split-to-N` | The new ranges of an interrupted split. |
+//! | `range-K-of-N.released` | A range that is being deleted. |
 
 use std::path::Path;
 use std::{fs, io};
