@@ -111,7 +111,7 @@ fn the_doctor_reports_unusable_credentials_behind_an_established_connection() {
     fs::write(&credentials, SEED).unwrap();
     let options = format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk");
     let paris = Site::start_in(dir, "paris", &options);
-    paris.until_member();
+    paris.client().until("SET ready 1", |reply| reply == "+OK");
     paris.client().until("INFO routes", |routes| {
         routes.contains("to=NATS,address=shared-log,status=ok")
     });
