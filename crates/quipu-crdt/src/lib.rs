@@ -87,12 +87,13 @@
 //! changes [`since`](Versioned::since) that version. The module [`wire`] encodes states and deltas as bytes.
 //! All types also implement serde's traits.
 //!
-//! The directory `examples` has three programs: a cart on three phones that exchange files, a counter
-//! service that survives `kill -9`, and two editors on one text.
+//! The directory `examples` has three programs: a cart on three phones that exchange files, a service with
+//! counts and carts that survives `kill -9` and a wiped disk, and two editors on one text.
 //!
 //! # The one rule
 //! Each replica has its own [`ReplicaId`], and **a replica that may have lost its newest changes must return
-//! under a new incarnation**. No data type can check this.
+//! under a new incarnation**. No data type can check this. A program that calls [`fresh_replica_id!`] at each start
+//! keeps the rule.
 //!
 //! # Guarantees
 //! - A join never fails. It is commutative, associative and idempotent.

@@ -15,10 +15,11 @@ use crate::dirs;
 /// The text that marks a program on a page.
 const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 
-/// The pages with a program, and a text that its output must contain.
-const PROGRAMS: [(&str, &str); 2] = [
-    ("README.md", "alice sees 3, bob sees 3"),
-    ("docs/library/rust.md", "ask alice@"),
+/// The programs: the page, the position among its programs, and a text that the output must contain.
+const PROGRAMS: [(&str, usize, &str); 3] = [
+    ("README.md", 0, "alice sees 3, bob sees 3"),
+    ("docs/library/rust.md", 0, "1 milk"),
+    ("docs/library/rust.md", 1, "2 tea, 5 views"),
 ];
 
 /// Arguments of `quipu` that a build without the server must refuse.
@@ -76,10 +77,10 @@ pub(crate) fn check_with_cargo(root: &Path) -> Result<()> {
 
 /// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
 fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Result<()> {
-    for (page, expected) in PROGRAMS {
+    for (page, position, expected) in PROGRAMS {
         let text = read(root, page)?;
-        let program = program_in(&text).with_context(|| {
-            format!("{page} has no program that begins with `use quipu_crdt::`")
+        let program = program_in(&text, position).with_context(|| {
+            format!("{page} has too few programs that begin with `use quipu_crdt::`")
         })?;
 
         let directory = root.join("target/readme");
@@ -145,9 +146,10 @@ fn read(root: &Path, page: &str) -> Result<String> {
     fs::read_to_string(root.join(page)).with_context(|| format!("cannot read {page}"))
 }
 
-/// Returns the first code block that begins with [`PROGRAM_START`], without its fences.
-fn program_in(page: &str) -> Option<&str> {
-    let from = page.find(PROGRAM_START)? + "```rust\n".len();
+/// Returns one of the code blocks that begin with [`PROGRAM_START`], without its fences.
+fn program_in(page: &str, position: usize) -> Option<&str> {
+    let (fence, _) = page.match_indices(PROGRAM_START).nth(position)?;
+    let from = fence + "```rust\n".len();
     let length = page[from..].find("```")?;
     Some(&page[from..from + length])
 }
@@ -168,10 +170,10 @@ mod tests {
     fn the_program_is_the_text_between_the_fences() {
         let readme = "text\n```rust\nuse other::X;\n```\n```rust\nuse quipu_crdt::Y;\nfn main() {}\n```\nmore";
         assert_eq!(
-            program_in(readme),
+            program_in(readme, 0),
             Some("use quipu_crdt::Y;\nfn main() {}\n")
         );
-        assert_eq!(program_in("no program"), None);
+        assert_eq!(program_in(readme, 1), None);
     }
 
     #[test]

@@ -1,9 +1,10 @@
-//! Rules about the source tree that no compiler checks: sizes, forbidden words, links, crate docs and lock files.
+//! Rules about the source tree that no compiler checks: sizes, forbidden words, links, examples, crate docs and lock files.
 //!
 //! `cargo xtask test` runs them as a test; `cargo xtask tidy` runs only them. A violation is reported with file and line.
 //! Rules that rustfmt and clippy check are not repeated here.
 
 mod links;
+mod replica_ids;
 mod rules;
 
 use std::fs;
@@ -53,6 +54,7 @@ fn check_file(root: &Path, path: &Path) -> Result<Vec<String>> {
     let extension = path.extension().unwrap_or_default();
 
     let mut found = rules::check_text(&text);
+    found.extend(replica_ids::check(&name, &text));
     if extension == "rs" {
         found.extend(rules::check_length(&text));
     }
