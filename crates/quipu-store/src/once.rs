@@ -12,7 +12,9 @@ use crate::store::Store;
 use crate::store::transaction::OnceStage;
 use crate::types::transaction::IdHash;
 use crate::types::transaction::commands::id_hash;
-pub use crate::types::transaction::writes::{correct_duplicates, review_duplicates};
+pub use crate::types::transaction::writes::{
+    correct_all_duplicates, correct_duplicates, review_duplicates,
+};
 
 /// The option of `QUIPU.ONCE` that makes its transaction a decision.
 pub const DECIDE: &[u8] = b"DECIDE";

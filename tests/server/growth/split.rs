@@ -112,6 +112,41 @@ fn a_split_continues_from_each_state_that_a_kill_can_leave() {
     ledger.check(ann.port);
 }
 
+#[test]
+#[ignore = "needs nats-server"]
+fn a_split_corrects_a_transaction_that_two_sites_have_run() {
+    let nats = Nats::start();
+    let mut ann = Machine::start("--site ann");
+    let mut bob = Machine::start(&format!("--site bob --peer 127.0.0.1:{}", ann.port));
+    Ledger::open(ann.port).check(bob.port);
+
+    // `foo` and `bar` go to different ranges.
+    let count = |machine: &Machine| {
+        let mut client = machine.client(0);
+        client.expect(&[
+            ("MULTI", "+OK"),
+            ("QUIPU.ONCE bar event", "+QUEUED"),
+            ("INCRBY foo 5", "+QUEUED"),
+        ]);
+        client.call("EXEC");
+        client.expect(&[("GET foo", "\"5\"")]);
+    };
+    bob.stop();
+    count(&ann);
+    ann.stop();
+    bob.restart_with("--site bob");
+    count(&bob);
+    bob.stop();
+
+    let sharded = format!("--ranges 2 {}", nats.option());
+    let mut sites = [ann, bob];
+    check_concurrently(&sites[..], |machine| split(machine, &sharded));
+    for (site, name) in sites.iter_mut().zip(["ann", "bob"]) {
+        site.restart_with(&format!("--site {name} {sharded}"));
+        assert_eq!(cluster_call(site.port, "GET foo"), "\"5\"");
+    }
+}
+
 /// Starts two linked sites, and stops them so that bob lacks a round, and a value that exceeds a message of NATS.
 fn unequal_sites() -> ([Machine; 2], Ledger) {
     let mut ann = Machine::start("--site ann");

@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod damaged_snapshot;
+mod split;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{

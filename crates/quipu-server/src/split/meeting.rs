@@ -172,6 +172,9 @@ impl Meeting<'_> {
             if self.is_retired(&own).await? {
                 return self.commit();
             }
+            if self.correct_duplicates()? {
+                continue;
+            }
 
             // A report lets the others retire the range.
             check_space(self.directories)?;
@@ -254,6 +257,27 @@ impl Meeting<'_> {
                 None => tokio::time::sleep(INTERVAL).await,
             }
         }
+    }
+
+    /// Corrects the transactions that several sites have run. Returns true if that has changed a version.
+    fn correct_duplicates(&mut self) -> Result<bool, SplitError> {
+        let mut is_changed = false;
+        for directory in self.directories.iter_mut() {
+            for parent in &mut directory.parents {
+                if !parent.data.correct_duplicates() {
+                    continue;
+                }
+
+                is_changed = true;
+                self.supplied.retain(|(sender, (_, range))| {
+                    (*sender, *range) != (directory.id, parent.number)
+                });
+                if self.has_committed {
+                    parent.data.sync().map_err(unusable(&parent.path))?;
+                }
+            }
+        }
+        Ok(is_changed)
     }
 
     /// Makes the versions of the local directories durable. This is their first change.

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::OnceLock;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Frame, Rope, Store, Version, carry_parking};
+use quipu_store::{Cursor, Frame, Rope, Store, Version, carry_parking, once};
 
 use super::open::read_records;
 use super::verify::site_name;
@@ -24,11 +24,12 @@ pub struct SplitParent<F: Files> {
     content: Opened,
     writer: WalWriter<F>,
     is_torn: bool,
-    /// The frames of other members that are applied, but not in the WAL yet.
+    /// The corrections and the frames of other members that are applied, but not in the WAL yet.
     pending: Vec<Frame>,
-    /// The records of the changes that the store has made by itself, such as the removal of leftovers. The children
-    /// replicate them.
-    own_records: Rope,
+    /// The changes that the store has made by itself, such as the removal of leftovers. The children replicate them.
+    own_frames: Vec<Frame>,
+    /// The number of the store's own changes that all members must get: those up to its latest correction.
+    shared_changes: u64,
     /// A chunk of a snapshot with only the reserved key, once a child was written.
     reserved: OnceLock<Rope>,
 }
@@ -58,7 +59,8 @@ impl<F: Files> SplitParent<F> {
             writer: WalWriter::new(files, found.tail),
             is_torn: found.is_torn,
             pending: Vec::new(),
-            own_records: Rope::default(),
+            own_frames: Vec::new(),
+            shared_changes: 0,
             reserved: OnceLock::new(),
         })
     }
@@ -68,12 +70,35 @@ impl<F: Files> SplitParent<F> {
         let Opened { store, waiting, .. } = &mut self.content;
         for frame in waiting.receive(store, frame).map_err(io::Error::other)? {
             if frame.incarnation == store.id() {
-                append_record(&mut self.own_records, &frame.bytes);
+                self.own_frames.push(frame);
             } else {
                 self.pending.push(frame);
             }
         }
         Ok(())
+    }
+
+    /// Corrects the transactions that several sites have run, if this is the first member. No child could do so, because
+    /// an id and its counters can go to different children. Returns true if the other members need new frames.
+    ///
+    /// Call it before each report of the [version](Self::version). No file changes before [`Self::sync`].
+    pub fn correct_duplicates(&mut self) -> bool {
+        let store = &mut self.content.store;
+        let me = store.id();
+        if !store.keys.has_contested_ids() || members::names(store).first() != Some(&me.node) {
+            return false;
+        }
+
+        // Only a running site can verify its clock.
+        store.set_time(store.now().max(store.latest_write()));
+        if !once::correct_all_duplicates(store) {
+            return false;
+        }
+
+        self.pending.append(&mut self.own_frames);
+        self.pending.extend(store.take_frames());
+        self.shared_changes = store.version().of(me);
+        true
     }
 
     /// Makes the WAL durable, so that the directory has the same [version](Self::version) after any crash.
@@ -94,9 +119,7 @@ impl<F: Files> SplitParent<F> {
     /// Ends all changes of the store, so that its keys keep their cells.
     pub fn seal(&mut self) {
         let store = &mut self.content.store;
-        for frame in store.take_frames() {
-            append_record(&mut self.own_records, &frame.bytes);
-        }
+        self.own_frames.extend(store.take_frames());
         // Every later flush has seen these frames, which have the keys of all children.
         store.recent.forget(|_, _| true, false);
         // All members have all removals, and each child would get a copy of every tombstone.
@@ -115,7 +138,10 @@ impl<F: Files> SplitParent<F> {
             "a child must not link to its parent"
         );
 
-        let mut records = self.own_records.clone();
+        let mut records = Rope::default();
+        for frame in &self.own_frames {
+            append_record(&mut records, &frame.bytes);
+        }
         for record in self.content.log.checkpoint() {
             append_record(
                 &mut records,
@@ -185,10 +211,12 @@ impl<F: Files> SplitParent<F> {
     /// Returns the changes that the directory has.
     pub fn version(&self) -> Version {
         let me = self.store().id();
+        let own = (self.shared_changes > 0).then_some((me, self.shared_changes));
         self.store()
             .version()
             .iter()
             .filter(|(author, _)| *author != me)
+            .chain(own)
             .collect()
     }
 

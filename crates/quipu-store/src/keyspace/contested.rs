@@ -47,6 +47,10 @@ impl ContestedIds {
         std::mem::take(&mut self.unchecked)
     }
 
+    pub(crate) fn all(&self) -> Vec<ContestedId> {
+        self.all.keys().copied().collect()
+    }
+
     /// Returns the next `max` ids, and begins again after the last one.
     pub(crate) fn next_batch(&mut self, max: usize) -> Vec<ContestedId> {
         let mut ids = self.all.range(self.next..).map(|(id, _)| *id);

@@ -50,6 +50,19 @@ pub fn correct_duplicates(store: &mut Store, is_leader: bool) {
     }
 }
 
+/// Corrects all counters whatever their homes, for a cluster that is stopped. Returns true if that has changed any.
+pub fn correct_all_duplicates(store: &mut Store) -> bool {
+    let mut is_changed = false;
+    for contested in store.keys.contested_mut().all() {
+        if let Some((key, record)) = store.keys.contested_record(contested) {
+            let surplus = surplus(store, &record);
+            subtract(store, &key, contested, &surplus);
+            is_changed |= !surplus.is_empty();
+        }
+    }
+    is_changed
+}
+
 /// Examines some contested ids. Corrects them after removals and for an absent home, and settles those that are
 /// stable. `others` are the other members, and `known_by_all` must be causally stable. Call it at each tick.
 pub fn review_duplicates(
