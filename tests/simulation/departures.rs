@@ -13,6 +13,7 @@ use crate::failover::USUAL;
 use crate::faults::Fault::*;
 use crate::profile::{Profile, Scenario};
 use crate::run::ensure;
+use crate::scenarios::expect;
 use crate::search::{sample, search};
 use crate::workloads::Workload;
 
@@ -74,6 +75,28 @@ fn changes() {
         ..LEAVING
     };
     search(SEEDS, &[LEAVING, on_shared_log(&LEAVING), homes]);
+}
+
+#[test]
+fn changes_survive_a_blackout_right_after_their_site_has_left() {
+    let profile = Profile {
+        durabilities: &[Durability::Written],
+        ..LEAVING
+    };
+    play(&profile, |cluster| {
+        cluster.await_links()?;
+        cluster.converge()?;
+        cluster.run(2000)?;
+        cluster.call_and_commit(2, "INCR n");
+        assert_eq!(leave(cluster, &[2])?, [Ok(())]);
+
+        for at in [0, 1] {
+            cluster.crash(at, true, None);
+            cluster.start(at);
+        }
+        cluster.recover()?;
+        expect(cluster, &[("GET n", "1")])
+    });
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn every_retried_transaction_counts_once() {
     });
 }
 
-/// In these runs, steady writes hide a peer's gap, or a received snapshot does not fit on the disk.
+/// Further combinations of features and faults, each of which has found a bug.
 #[test]
 #[ignore = "slow: long simulation"]
 fn rare_runs() {

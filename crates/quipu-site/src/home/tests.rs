@@ -283,6 +283,21 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
     );
 }
 
+/// The previous home may have run the request, and its result may still arrive.
+#[test]
+fn a_sent_request_does_not_run_again_after_a_forced_move() {
+    let mut pair = Pair::new();
+    let number = pair.submit(task("INCR n"));
+    let [paris, tokyo] = &mut pair.sites;
+    paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
+    assert!(paris.store.has(b"n"));
+
+    tokyo.store.set_home(b"", "tokyo", FORCED);
+    let effects = tokyo.step(Input::Tick);
+    assert!(!tokyo.store.has(b"n"));
+    assert!(effects.contains(&Effect::Answer(number, Outcome::Unknown)));
+}
+
 /// The first request that a new home runs moves the home away again. The second request must then wait for the other
 /// site.
 #[test]

@@ -4,8 +4,8 @@ use quipu_store::{Database, FORMAT, RESERVED};
 use serde_bytes::Bytes;
 
 use super::*;
-use crate::protocol::{RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, SnapshotPart};
-use crate::testing::{TestSite, call, store};
+use crate::protocol::{CatchUp, RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, SnapshotPart};
+use crate::testing::{TestSite, call, store, write};
 use crate::{Input, Message, Settings, Wal};
 
 /// The format of a release that cannot resume a transfer.
@@ -256,4 +256,23 @@ fn a_site_whose_wal_cannot_be_read_sends_all_content_once_and_goes_on() {
         });
         assert_eq!(messages.len(), 1);
     }
+}
+
+/// The peer's latest frame always ends the WAL, so its heartbeats never confirm all of that.
+#[test]
+fn a_peer_that_keeps_writing_is_offered_a_snapshot_for_its_gap() {
+    let mut paris = TestSite::new("paris");
+    paris.step(Input::Tick);
+    let id = paris.link_to("tokyo", 1);
+    let mut tokyo = Store::restore(id, 7, &paris.store.snapshot_head()).unwrap();
+    // The frame of this change is not in the WAL.
+    write(&mut paris.store, "SET trimmed 1");
+
+    let is_offer = |message: &Vec<u8>| matches!(Message::decode(message), Some(Message::DeltaHeartbeat(it)) if it.status.offer == Some(CatchUp::Snapshot));
+    assert!((100..5000).step_by(100).any(|time| {
+        let reported = tokyo.version();
+        paris.at(time).receive_heartbeat(id, &reported, time);
+        paris.learn(write(&mut tokyo, "INCR n"));
+        paris.send("tokyo", 1 << 20).iter().any(is_offer)
+    }));
 }
