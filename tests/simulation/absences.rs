@@ -5,6 +5,7 @@ use quipu_site::{Rejection, Site};
 use quipu_store::{RETURN_WINDOW_MS, Standing, TOMBSTONES};
 
 use crate::cluster::Cluster;
+use crate::cluster::disk::Disk;
 use crate::faults::Fault;
 use crate::profile::{NEVER, Profile};
 use crate::run::ensure;
@@ -60,7 +61,7 @@ fn a_site_that_was_forgotten_too_long_ago_is_refused_and_keeps_its_data() {
         diverge(cluster)?;
         forget(cluster)?;
         cluster.skipped += RETURN_WINDOW_MS;
-        await_standing(cluster, Standing::Expelled)?;
+        await_standing(cluster, Some(Standing::Expelled))?;
         overwrite(cluster, 0)?;
 
         cluster.heal();
@@ -93,6 +94,75 @@ fn a_site_that_was_forgotten_too_long_ago_is_refused_and_keeps_its_data() {
 
 #[test]
 #[ignore = "slow: long simulation"]
+fn the_old_directory_stays_refused_after_a_new_site_has_taken_its_name() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        forget(cluster)?;
+        if cluster.rng.bool() {
+            cluster.skipped += RETURN_WINDOW_MS;
+            await_standing(cluster, Some(Standing::Expelled))?;
+        }
+
+        let old = reuse_name(cluster)?;
+        cluster.skipped += RETURN_WINDOW_MS;
+        await_standing(cluster, None)?;
+        overwrite(cluster, 0)?;
+
+        let new = swap_disk(cluster, old);
+        for _ in 0..3 {
+            cluster.run(10_000)?;
+            assert_eq!(read(cluster, 0, "GET n"), None);
+            assert_eq!(read(cluster, ABSENT, "GET own").as_deref(), Some("1"));
+            cluster.crash(ABSENT, false, Some(1));
+        }
+
+        swap_disk(cluster, new);
+        cluster.await_links()?;
+        cluster.call_and_commit(ABSENT, "INCRBY n 5");
+        expect(cluster, &[("GET n", "5")])
+    };
+    search(
+        18,
+        &CLUSTERS.map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn the_old_directory_can_return_in_time_after_a_new_site_has_taken_its_name() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        forget(cluster)?;
+        if !cluster.profile.uses_shared_log && !cluster.profile.elects {
+            drop_own_frames(cluster)?;
+        }
+
+        let old = reuse_name(cluster)?;
+        cluster.skipped += RETURN_WINDOW_MS - HOUR;
+        overwrite(cluster, 0)?;
+        swap_disk(cluster, old);
+        expect(cluster, &[("GET n", "1")])?;
+
+        cluster.run(1000)?;
+        cluster.skipped += 2 * HOUR;
+        await_standing(cluster, None)?;
+        cluster.call_and_commit(ABSENT, "INCR n");
+        expect(cluster, &[("GET n", "2")])
+    };
+    search(
+        6,
+        &CLUSTERS.map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
 fn a_renamed_copy_of_a_refused_site_is_refused_too() {
     let scenario = |cluster: &mut Cluster| {
         diverge(cluster)?;
@@ -100,7 +170,7 @@ fn a_renamed_copy_of_a_refused_site_is_refused_too() {
         let new = cluster.add_machine(Voter);
         cluster.machines[new].disk = cluster.machines[ABSENT].disk.copy();
         cluster.skipped += RETURN_WINDOW_MS;
-        await_standing(cluster, Standing::Expelled)?;
+        await_standing(cluster, Some(Standing::Expelled))?;
 
         cluster.start(new);
         cluster.heal();
@@ -128,11 +198,7 @@ fn the_thirty_days_begin_when_a_site_is_forgotten() {
         cluster.run(15_000)?;
 
         if !cluster.profile.uses_shared_log && !cluster.profile.elects {
-            // Both sides then drop their frames, so only the tombstones are left.
-            for other in ["s0", "s1"] {
-                assert_eq!(cluster.site(ABSENT).forget(other), Ok(true));
-            }
-            overwrite(cluster, ABSENT)?;
+            drop_own_frames(cluster)?;
         }
         overwrite(cluster, 0)?;
         cluster.heal();
@@ -152,11 +218,11 @@ fn no_metadata_waits_for_a_site_that_has_left_in_order() {
     let scenario = |cluster: &mut Cluster| {
         count(cluster)?;
         cluster.inject(Fault::Depart, ABSENT);
-        await_standing(cluster, Standing::Left)?;
+        await_standing(cluster, Some(Standing::Left))?;
 
         cluster.call_and_commit(0, "DEL n");
         assert!(cluster.site(0).inspect().tombstone_bytes() > 0);
-        await_standing(cluster, Standing::Left)
+        await_standing(cluster, Some(Standing::Left))
     };
     search(
         2,
@@ -203,6 +269,35 @@ fn a_minority_that_cannot_merge_exactly_refuses_writes_and_loses_none() {
         ..profile
     };
     search(8, &[profile, old_format]);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_site_without_room_for_frames_returns_to_the_shared_log() {
+    let profile = Profile {
+        disk: SMALL_DISK,
+        scenario: |cluster| {
+            let key = "k".repeat(10_000);
+            cluster.call_and_commit(ABSENT, &format!("SET {key} v"));
+            diverge(cluster)?;
+
+            // Commands that add no data may use the reserve.
+            cluster.run_until_goal(|cluster| {
+                cluster.call_and_commit(ABSENT, &format!("EXPIRE {key} 100000"));
+                let space = cluster.host(ABSENT).space_status();
+                ensure(space.free < space.capacity / 4, || {
+                    "the reserve lasts".to_owned()
+                })
+            })?;
+            cluster.run(2000)?;
+            assert!(!cluster.host(ABSENT).accepts_frames());
+
+            cluster.heal();
+            expect(cluster, &[("GET n", "1")])
+        },
+        ..SHARED_LOG
+    };
+    search(3, &[profile]);
 }
 
 #[test]
@@ -265,17 +360,49 @@ fn forget(cluster: &mut Cluster) -> Result<(), String> {
     cluster.run(1000)
 }
 
+/// Lets the absent site drop its frames. If the others do so too, only the tombstones are left.
+fn drop_own_frames(cluster: &mut Cluster) -> Result<(), String> {
+    for other in ["s0", "s1"] {
+        assert_eq!(cluster.site(ABSENT).forget(other), Ok(true));
+    }
+    overwrite(cluster, ABSENT)
+}
+
+/// Lets a new site join under the name of the absent one, and returns the old disk.
+fn reuse_name(cluster: &mut Cluster) -> Result<Disk, String> {
+    let empty = cluster.empty_disk();
+    let old = swap_disk(cluster, empty);
+    cluster.heal();
+    cluster.await_links()?;
+    cluster.run(3000)?;
+    check_members(cluster, 3)?;
+    Ok(old)
+}
+
+/// Restarts the absent site with another disk, and returns the previous one.
+fn swap_disk(cluster: &mut Cluster, disk: Disk) -> Disk {
+    cluster.crash(ABSENT, false, None);
+    let previous = std::mem::replace(&mut cluster.machines[ABSENT].disk, disk);
+    cluster.start(ABSENT);
+    previous
+}
+
 /// Waits until the other sites know the standing of the absent one, and keep nothing for its return.
-fn await_standing(cluster: &mut Cluster, standing: Standing) -> Result<(), String> {
+fn await_standing(cluster: &mut Cluster, standing: Option<Standing>) -> Result<(), String> {
     let state = |site: &Site| {
         let store = site.inspect();
-        let waits = store.former_members_may_return(&["s0".into(), "s1".into()]);
+        let members: Vec<_> = site
+            .members()
+            .keys()
+            .map(|name| name.as_str().into())
+            .collect();
+        let waits = store.former_members_may_return(&members);
         (store.standing(NAME.into()), waits, store.tombstone_bytes())
     };
     cluster.run_until_goal(|cluster| {
         (0..ABSENT).try_for_each(|at| {
             let state = state(cluster.site(at));
-            ensure(state == (Some(standing), false, 0), || {
+            ensure(state == (standing, false, 0), || {
                 format!("s{at} stays at {state:?}")
             })
         })

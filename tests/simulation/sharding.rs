@@ -10,6 +10,7 @@
 
 use quipu_site::Durability;
 use quipu_site::Role::Voter;
+use quipu_store::Standing;
 
 use crate::class::FIXED;
 use crate::cluster::Cluster;
@@ -70,6 +71,29 @@ fn a_drain_completes_after_a_failure_of_the_layout() {
         scenario,
         ..MOVES
     }]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn no_metadata_waits_for_a_drained_server() {
+    let scenario = |cluster: &mut Cluster| {
+        cluster.inject(Drain, 0);
+        cluster.run_until_goal(|cluster| {
+            let standings = [1, 2].map(|at| cluster.site(at).inspect().standing("s0".into()));
+            ensure(standings == [Some(Standing::Left); 2], || {
+                format!("s0 stays at {standings:?}")
+            })
+        })
+    };
+    // The server closes its first range, and stops with its last.
+    let profiles = [1, 2].map(|ranges| Profile {
+        name: "one drain",
+        ranges,
+        faults: &[],
+        scenario,
+        ..MOVES
+    });
+    search(12, &profiles);
 }
 
 #[test]

@@ -31,6 +31,16 @@ impl Cluster {
         self.begin_departure(at, kind, move |cluster, _| cluster.exit(at, downtime));
     }
 
+    /// Begins the stop of a site that has left, as a drained server does. The caller ends the process.
+    pub(crate) fn stop_after_leave(&mut self, at: usize) {
+        let kind = DepartureKind::Stop {
+            expects_successor: true,
+        };
+        let departure = self.drive(at, |host, cx| Departure::begin(kind, host, cx));
+        let departing = self.nemesis.stops.get_mut(&at).expect("the site has left");
+        departing.running = Some((departure, Box::new(|_, _| {})));
+    }
+
     /// Begins a departure, unless the site has one. `on_end` never runs if the process ends before.
     pub(super) fn begin_departure(
         &mut self,

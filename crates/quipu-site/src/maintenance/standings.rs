@@ -3,7 +3,7 @@
 use quipu_crdt::NodeName;
 use quipu_store::Standing;
 
-use crate::protocol::{Effect, Intent, MonotonicTime};
+use crate::protocol::{Effect, MonotonicTime};
 use crate::replica::{Cx, admission};
 use crate::replication::{Peer, Peers};
 
@@ -27,7 +27,9 @@ impl Standings {
         cx: &mut Cx<'_>,
     ) {
         for (name, peer) in peers.linked() {
-            if others.contains(&name) {
+            if let Err(reason) = cx.replica.admission.check(cx.store) {
+                cx.out.push(Effect::Unlink(name, reason));
+            } else if others.contains(&name) {
                 cx.replica.admission.record_contact(peer.last_seen());
             } else if let Err(reason) = admission::check_peer(cx.store, name) {
                 cx.out.push(Effect::Unlink(name, reason));
@@ -40,8 +42,13 @@ impl Standings {
         }
 
         let me = cx.name();
-        let is_leaving = peers.intents.own() == Intent::Leave
-            && cx.store.standing(me) == Some(Standing::Leaving);
+        if cx.replica.admission.is_joining() {
+            cx.store.reuse_name(me);
+        }
+
+        // A drained server stops after it has left its last range.
+        let is_leaving =
+            peers.intents.own().is_departure() && cx.store.standing(me) == Some(Standing::Leaving);
         if !is_leaving {
             cx.store.set_standing(me, None);
         }
@@ -50,7 +57,7 @@ impl Standings {
         if !follows_log {
             return;
         }
-        cx.replica.admission.confirm();
+        cx.replica.admission.confirm(cx.store);
 
         if others
             .iter()

@@ -150,6 +150,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
         store.set_standing(name, Some(Standing::Left));
     }
     store.set_standing(store.id().node, None);
+    store.clear_predecessors();
     store.write_reserved(b"", number.to_string().as_bytes());
     store.homes.mark_restored();
 }

@@ -278,6 +278,11 @@ impl Peer {
         self.served = 0;
     }
 
+    /// Returns true once a heartbeat has come over the current link.
+    pub(crate) const fn has_heartbeat(&self) -> bool {
+        self.has_heartbeat
+    }
+
     /// Records that a frame has come from the site, which waits for its confirmation.
     pub(crate) const fn record_frame(&mut self) {
         if let Some(heartbeats) = &mut self.heartbeats {

@@ -154,9 +154,13 @@ impl Peers {
             ));
         }
 
-        if theirs.cluster == 0 && store.is_refused(name) && replica.may_write() {
-            // A new site takes the name. It has data before it is a member, and may need another link by then.
-            store.set_standing(name, Some(Standing::Forgotten(store.now())));
+        replica.admission.check(store)?;
+        if theirs.cluster == 0 && replica.may_write() {
+            store.reuse_name(name);
+            if store.is_refused(name) {
+                // The new site has data before it is a member, and may need another link by then.
+                store.set_standing(name, Some(Standing::Forgotten(store.now())));
+            }
         }
         admission::check_peer(store, name)?;
 

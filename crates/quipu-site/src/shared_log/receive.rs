@@ -181,6 +181,6 @@ impl SharedLog {
 
         self.content.record_seen(&last, cx.now);
         self.limit_buffer(cx);
-        cx.replica.admission.check(cx.store)
+        cx.replica.admission.check_frames(cx.store)
     }
 }

@@ -337,6 +337,10 @@ impl Site {
                     self.receive_heartbeat(name, heartbeat, io);
                 }
             }
+            // Only a heartbeat shows whether the peer has refused data. Unconfirmed frames are sent again.
+            Message::Frame(_)
+                if !peers.get(name).is_some_and(Peer::has_heartbeat)
+                    && cx.store.has_refused_sites() => {}
             Message::Frame(frame) => {
                 peers.update(name, Peer::record_frame);
                 cx.receive_frame(frame[..].into())?;
@@ -442,14 +446,19 @@ impl Site {
         Ok(())
     }
 
-    /// Fails if a peer that is not a member would pass on changes of a site that was forgotten too long ago. It may have
-    /// joined that site, or be a renamed copy of it.
+    /// Fails if a peer would pass on changes of a site that was forgotten too long ago. It may be that site under a name
+    /// that is in use again, have joined it, or be a renamed copy of it.
     fn check_authors(&self, name: NodeName, version: &Version) -> Result<(), Reason> {
+        admission::check_version(&self.store, name, version)?;
         if self.membership.others().contains(&name) {
             return Ok(());
         }
+
         let mut unknown = version.newer_than(&self.store.version());
-        unknown.try_for_each(|(author, _)| admission::check_peer(&self.store, author.node))
+        unknown.try_for_each(|(author, _)| {
+            admission::check_peer(&self.store, author.node)?;
+            admission::check_version(&self.store, author.node, version)
+        })
     }
 
     fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, io: &mut Io<'_>) {

@@ -537,13 +537,15 @@ impl History {
 
     /// Recomputes [`Stable`] from what all other sites had seen in their latest frames.
     ///
-    /// The other sites are the members `others`, and the `former` ones that may return. A change is not stable until
-    /// every site's clock has reached its time, because a site could still set an expiry that hides part of it.
+    /// The other sites are the members `others`, and the `former` ones that may return. `predecessors` has the latest
+    /// incarnations of those whose names are in use again. A change is not stable until every site's clock has reached
+    /// its time, because a site could still set an expiry that hides part of it.
     pub(crate) fn update_stable(
         &mut self,
         me: Incarnation,
         others: &[NodeName],
         former: &[NodeName],
+        predecessors: &[Incarnation],
         now: u64,
     ) {
         // Group the incarnations of the other sites by site.
@@ -570,7 +572,8 @@ impl History {
             let latest = sites
                 .values()
                 .map(|site| site.iter().copied().map(progress).max().unwrap_or(0));
-            latest.min().unwrap_or(u64::MAX)
+            let earlier = predecessors.iter().copied().map(progress);
+            latest.chain(earlier).min().unwrap_or(u64::MAX)
         };
         let time = min_over_sites(&clock).min(now);
 
@@ -591,7 +594,7 @@ impl History {
             .collect();
 
         let number = self.stable.number + u64::from(row != self.stable.row);
-        let is_alone = sites.is_empty();
+        let is_alone = sites.is_empty() && predecessors.is_empty();
         self.stable = Stable {
             is_alone,
             row,

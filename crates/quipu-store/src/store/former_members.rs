@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A site that was forgotten before format 9 has no standing, and neither has a Raft group that was ended by force.
-//! Their 30 days begin with their latest change.
+//! Their 30 days begin with their latest change. If a new site takes the name, the standing moves to `predecessors.rs`.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +45,12 @@ pub enum Standing {
     Expelled,
 }
 
+impl Standing {
+    pub(super) const fn is_refused(self) -> bool {
+        matches!(self, Self::Refused | Self::Expelled)
+    }
+}
+
 impl Store {
     /// Returns the standing of a site. An ordinary member has none.
     pub fn standing(&self, site: NodeName) -> Option<Standing> {
@@ -66,22 +72,27 @@ impl Store {
 
     /// Returns true if the time in which a site could return with its data is over.
     pub fn is_refused(&self, site: NodeName) -> bool {
-        matches!(
-            self.standing(site),
-            Some(Standing::Refused | Standing::Expelled)
-        )
+        self.standing(site).is_some_and(Standing::is_refused)
+    }
+
+    /// Returns true if that time is over for any site, even one whose name is in use again.
+    pub fn has_refused_sites(&self) -> bool {
+        let mut sites = self.names_with_field(FIELD).into_iter();
+        sites.any(|site| self.is_refused(site)) || self.has_refused_predecessors()
     }
 
     /// Takes the next step in the expulsion of each site whose time is over. `others` are the other members. Their clocks
     /// have reached `time`, they have reported `known_by_all`, and this store has every change that they had then.
     pub fn expel_former_members(&mut self, others: &[NodeName], known_by_all: &Version, time: u64) {
+        self.expel_predecessors(known_by_all, time);
+
         for (site, latest) in self.former_members(others) {
             if site.as_str() == ELECTED || self.history.known(latest) == 0 {
                 continue;
             }
 
             let since = match self.standing(site) {
-                Some(Standing::Refused) if self.is_standing_in(site, known_by_all) => {
+                Some(Standing::Refused) if self.is_field_in(&field_of(site), known_by_all) => {
                     self.set_standing(site, Some(Standing::Expelled));
                     continue;
                 }
@@ -97,12 +108,13 @@ impl Store {
 
     /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
     pub fn former_members_may_return(&self, others: &[NodeName]) -> bool {
-        !self.returning_sites(others).is_empty()
+        !self.returning_sites(others).is_empty() || !self.returning_predecessors().is_empty()
     }
 
     /// Returns the part of a version that every forgotten site which may return is known to have.
     pub fn seen_by_former_members(&self, others: &[NodeName], version: &Version) -> Version {
         let sites = self.returning_sites(others).into_values();
+        let sites = sites.chain(self.returning_predecessors());
         sites.fold(version.clone(), |common, latest| {
             common.intersection(&self.history.version_seen_by(latest))
         })
@@ -152,12 +164,29 @@ impl Store {
         sites
     }
 
-    /// Returns true if a version has the changes that wrote the standing of a site.
-    fn is_standing_in(&self, site: NodeName, version: &Version) -> bool {
+    /// Returns the change that wrote the standing of a site.
+    pub(super) fn change_of_standing(&self, site: NodeName) -> Option<Dot> {
+        let fields = self.part::<Fields>(RESERVED).ok()??;
+        fields.scalar(&field_of(site))?.base(&self.history)
+    }
+
+    /// Returns the sites that have a reserved field, which consists of `prefix` and their name.
+    pub(super) fn names_with_field(&self, prefix: &[u8]) -> Vec<NodeName> {
+        let mut names: Vec<_> = self
+            .reserved_pairs()
+            .filter_map(|(field, _)| field.strip_prefix(prefix))
+            .map(|name| NodeName::new(&String::from_utf8_lossy(name)))
+            .collect();
+        names.sort();
+        names
+    }
+
+    /// Returns true if a version has the changes that wrote a reserved field.
+    pub(super) fn is_field_in(&self, field: &[u8], version: &Version) -> bool {
         let is_missing = |dot: Dot| dot.number() > version.of(self.history.id(dot.incarnation()));
         let fields = self.part::<Fields>(RESERVED).ok().flatten();
         fields
-            .and_then(|fields| fields.scalar(&field_of(site)))
+            .and_then(|fields| fields.scalar(field))
             .is_some_and(|field| !field.has(&is_missing))
     }
 }

@@ -12,7 +12,8 @@
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
-//! - `split.rs`: the keys as a split divides them among ranges. `former_members.rs`: the sites that may return.
+//! - `split.rs`: the keys as a split divides them among ranges.
+//! - `former_members.rs`: the sites that may return. `predecessors.rs`: those whose names are in use again.
 //!
 //! The components:
 //!
@@ -57,6 +58,7 @@ pub(crate) mod omissions;
 pub(crate) mod parking;
 mod peers;
 mod pending_frames;
+mod predecessors;
 pub(crate) mod races;
 pub(crate) mod raft_group;
 mod repair;
@@ -623,8 +625,9 @@ impl Store {
             .collect();
         if !self.history.is_stable_current(others.len(), self.now) {
             let former: Vec<_> = self.returning_sites(&others).into_keys().collect();
+            let predecessors = self.returning_predecessors();
             self.history
-                .update_stable(self.me, &others, &former, self.now);
+                .update_stable(self.me, &others, &former, &predecessors, self.now);
         }
     }
 

@@ -233,6 +233,11 @@ impl Ranges<'_> {
             HandOver(range) => self.hand_over(at, range),
             Resume(range) => self.range(range).cancel_leave(at),
             Close(_) | Stop => {
+                if matches!(effect, Stop) {
+                    for range in view.shards.keys() {
+                        self.range(*range).stop_after_leave(at);
+                    }
+                }
                 let delay = self.first().rng.u64(..CLOSE_TIME);
                 self.in_process(delay, at, id, move |ranges| ranges.close(at));
             }
