@@ -17,6 +17,7 @@ const checks = {
   boolean: "boolean",
   "Uint8Array | number[]": "bytes",
   "Uint8Array[]": "versions",
+  CartOrder: "order",
   Path: "path",
   Json: null,
 };

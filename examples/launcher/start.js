@@ -13,8 +13,9 @@ if (name !== "shop" && name !== "notes") {
 // The sites are stopped by a handler of the event `exit`, which a signal would skip.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit());
 
-const { application, commands } = await import(`../${name}/server.js`);
-const { pages, sites } = await serve(application);
+const { application, commands, startBackEnd } = await import(`../${name}/server.js`);
+const { pages, sites, urls } = await serve(application);
+await startBackEnd?.(urls);
 
 console.log("Open both pages side by side. Each is a device at its own site:\n");
 sites.forEach((site, index) => console.log(`  ${site.name}  ${pages[index]}`));

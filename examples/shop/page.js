@@ -67,6 +67,8 @@ function showCart() {
   });
   find("#empty").hidden = total > 0;
   find("#total").textContent = price(total);
+  find("#order").hidden = !user || total === 0;
+  find("#waiting").hidden = cart.orders.length === 0;
 }
 
 function showAccount() {
@@ -81,6 +83,7 @@ function showAccount() {
 if (user) handleRemoval();
 frame(server);
 showAccount();
+find("#order").onclick = () => cart.checkout();
 cart.subscribe(showCart);
 showCart();
 await Promise.all(PRODUCTS.map(showProduct));

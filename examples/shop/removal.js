@@ -1,5 +1,5 @@
-// The server can lose a cart: the back end deletes it after an order, or it expires or is evicted. The lines that the server
-// had must not return, and the additions that it never got must not be lost.
+// The server can lose a cart: an operator deletes it, or it expires or is evicted. The lines that the server
+// had must not return, and the additions and orders that it never got must not be lost.
 import { Cart } from "quipu-crdt";
 import { cart, user } from "./data.js";
 
@@ -23,7 +23,7 @@ function update() {
 
   if (!cart.saved) {
     removeConfirmed();
-    if (cart.value.length > 0) return cart.restore();
+    if (cart.value.length > 0 || cart.orders.length > 0) return cart.restore();
   }
 
   isDiscarded = true;
@@ -37,6 +37,7 @@ function removeConfirmed() {
 
   const confirmed = new Cart();
   confirmed.join(JSON.parse(stored));
-  for (const { product } of confirmed.value) confirmed.delete(product);
+  confirmed.clear();
+  for (const { id } of confirmed.orders) confirmed.close(id);
   cart.join(confirmed.encode());
 }

@@ -1,4 +1,5 @@
 // The settings of the shop for the launcher.
+import { openWarehouse } from "./warehouse.js";
 
 /** @type {import("../launcher/pages.js").Application} */
 export const application = {
@@ -8,3 +9,10 @@ export const application = {
 };
 
 export const commands = ["GET likes:sencha", "QUIPU.STATE GET cart:ada"];
+
+/** @param {string[]} sites */
+export const startBackEnd = (sites) =>
+  openWarehouse(sites, (order, lines) => {
+    const goods = lines.map(({ product, quantity }) => `${quantity} ${product}`).join(", ");
+    console.log(`Order ${order}: ${goods ? `shipped ${goods}` : "a duplicate, so nothing was shipped"}`);
+  });

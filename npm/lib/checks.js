@@ -94,6 +94,14 @@ export function path(name, value) {
   return value;
 }
 
+/** @type {Check<unknown>} */
+export function order(name, value) {
+  const { id, due } = Object(value);
+  const isLine = (/** @type {any} */ line) => typeof line?.product === "string" && typeof line.quantity === "number";
+  if (typeof id === "string" && Array.isArray(due) && due.every(isLine)) return value;
+  throw wrong(name, value, "an item of a cart's `orders`");
+}
+
 /**
  * Applies a check to an argument that may be missing.
  *

@@ -19,8 +19,8 @@ export class Parts extends Observable {
     if (typeof shape !== "object" || shape === null || Array.isArray(shape) || Object.keys(shape).length === 0) {
       throw check.wrong("shape", shape, "an object of classes, such as { title: Text, likes: PnCounter }");
     }
-    /** @type {{ parts: Map<string, any>, texts: any[], value: Record<string, unknown> | undefined }} */
-    this[inner] = Object.seal({ parts: new Map(), texts: [], value: undefined });
+    /** @type {{ parts: Map<string, any>, unknown: Map<string, Uint8Array>, texts: any[], value: Record<string, unknown> | undefined }} */
+    this[inner] = Object.seal({ parts: new Map(), unknown: new Map(), texts: [], value: undefined });
     for (const key of Object.keys(shape)) {
       const type = shape[key];
       if (key in this) throw new TypeError(`shape: a part cannot be named "${key}", which is a member of Parts; rename it`);
@@ -82,6 +82,13 @@ export class Parts extends Observable {
     // The first join checks its own bytes. No other may fail after it.
     for (const key of known.slice(1)) parts.get(key)[core].check(deltas.get(key));
     for (const key of known) parts.get(key)[merge](deltas.get(key));
+
+    // A part cannot be merged without its class. Its first copy is kept, so that saving a loaded state does not erase it.
+    const unknown = this[members].unknown;
+    for (const [key, copy] of deltas) {
+      if (!parts.has(key) && !unknown.has(key)) unknown.set(key, Uint8Array.from(copy));
+    }
+
     const hasNews = known.filter((key) => parts.get(key)[record]({ delta: deltas.get(key), local: false, origin })).length > 0;
     if (hasNews) this[announce]({ delta: whole, local: false, origin });
     deliver();
@@ -94,7 +101,8 @@ export class Parts extends Observable {
   }
 
   encode() {
-    return encodeParts(this[members].parts, (part) => part.encode());
+    const { parts, unknown } = this[members];
+    return encodeNamed([...parts.keys(), ...unknown.keys()], (key) => unknown.get(key) ?? parts.get(key).encode());
   }
 
   version() {

@@ -138,7 +138,7 @@ export interface PartsState<Shape> extends Observable, Undoable {
   join(bytes: BytesInput, origin?: unknown): boolean;
   /** False if the bytes have a part that `join` would skip, such as one that a later release of the application added. */
   knows(bytes: BytesInput): boolean;
-  /** The whole state as bytes. */
+  /** The whole state as bytes, with the first copy of each part that `join` has skipped. */
   encode(): Bytes;
   /** A summary of the state. A peer answers it with `since`. */
   version(): Bytes;

@@ -1,7 +1,7 @@
 //! The shopping cart.
 
-use js_sys::Array;
-use quipu_crdt::{CartError, Causal, Dot, Order};
+use js_sys::{Array, Reflect};
+use quipu_crdt::{CartError, Causal, Dot, Order, OrderLine, Shipment};
 use wasm_bindgen::prelude::*;
 
 use crate::failure::{Failure, unsigned};
@@ -20,10 +20,12 @@ export interface CartLine {
 
 /** An order: the lines that a checkout took from the cart. */
 export interface CartOrder {
-    /** The name of the order, for `close`. */
+    /** The name of the order, for `cancel` and `close`. */
     id: string;
     lines: CartLine[];
-    /** The ids of other orders that took some of the same lines, because two replicas ordered at the same time. */
+    /** The lines to ship: `lines` without the units that a closed or an earlier order has too. Empty for a duplicate. */
+    due: CartLine[];
+    /** The ids of other orders with some of the same goods: open ones, and those closed before this one arrived. */
     overlaps: string[];
 }
 ";
@@ -75,20 +77,49 @@ impl Cart {
         self.0.apply(|cart, id| cart.remove(id, product))
     }
 
+    /// Removes all products and returns the delta. The orders stay, and so do additions that are not known here.
+    pub fn clear(&mut self) -> Vec<u8> {
+        self.0.apply(Causal::<quipu_crdt::Cart<String>>::clear)
+    }
+
     /// Moves all lines from the cart into an order and returns the delta. Throws if the cart is empty.
     pub fn checkout(&mut self) -> Change {
         self.0.change(Causal::<quipu_crdt::Cart<String>>::checkout)
     }
 
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta. Throws if there is no such order.
-    pub fn close(&mut self, order: &str) -> Change {
-        let dot = self
-            .0
-            .orders()
-            .map(|(dot, _)| dot)
-            .find(|dot| dot.to_string() == order);
+    /// Closes an item of `orders` whose `due` lines were shipped, and returns the delta. A duplicate is not due these
+    /// units again. Throws if there is no such order.
+    pub fn fulfil(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "CartOrder")] order: &JsValue,
+    ) -> Change {
+        let mut due = Vec::new();
+        for line in Array::from(&property(order, "due")) {
+            let quantity = property(&line, "quantity").as_f64().unwrap_or(f64::NAN);
+            due.push(OrderLine {
+                product: property(&line, "product").as_string().unwrap_or_default(),
+                quantity: unsigned("order", quantity)?,
+                notes: Vec::new(),
+            });
+        }
+
+        let dot = self.find_order(&property(order, "id").as_string().unwrap_or_default())?;
         self.0
-            .change(|cart, id| cart.close(id, dot.ok_or(CartError::NoSuchOrder)?))
+            .change(|cart, id| cart.fulfil(id, &Shipment::new(dot, due)))
+    }
+
+    /// Removes an order of which nothing was shipped, and returns the delta. A duplicate of it is then due in full.
+    /// Throws if there is no such order.
+    pub fn cancel(&mut self, order: &str) -> Change {
+        let dot = self.find_order(order)?;
+        self.0.change(|cart, id| cart.cancel(id, dot))
+    }
+
+    /// Removes an order, and returns the delta. The lines that are due at this moment count as shipped. Prefer `fulfil`,
+    /// which stays right if another order arrives during the shipping, or `cancel`. Throws if there is no such order.
+    pub fn close(&mut self, order: &str) -> Change {
+        let dot = self.find_order(order)?;
+        self.0.change(|cart, id| cart.close(id, dot))
     }
 
     /// The quantity of a product in the cart.
@@ -110,35 +141,41 @@ impl Cart {
     pub fn orders(&self) -> Array {
         self.0
             .orders()
-            .map(|(dot, order)| self.order_to_js(dot, order))
+            .zip(self.0.shipments())
+            .map(|((_, order), shipment)| order_to_js(order, &shipment))
             .collect()
     }
 
-    /// Converts an order to a `CartOrder`.
-    fn order_to_js(&self, dot: Dot, order: &Order<String>) -> JsValue {
-        let lines = order.lines().iter();
-        let lines: Array = lines
-            .map(|each| {
-                line_to_js(
-                    &each.product,
-                    each.quantity,
-                    each.notes.iter().map(String::as_str).collect(),
-                )
-            })
-            .collect();
-        let others = self
-            .0
-            .orders()
-            .filter(|(other, theirs)| *other != dot && order.overlaps(theirs));
-        let overlaps: Array = others
-            .map(|(other, _)| JsValue::from(other.to_string()))
-            .collect();
-        object([
-            ("id", dot.to_string().into()),
-            ("lines", lines.into()),
-            ("overlaps", overlaps.into()),
-        ])
+    fn find_order(&self, id: &str) -> Result<Dot, CartError> {
+        let mut dots = self.0.orders().map(|(dot, _)| dot);
+        dots.find(|dot| dot.to_string() == id)
+            .ok_or(CartError::NoSuchOrder)
     }
+}
+
+/// Reads a property that the JavaScript class has checked.
+fn property(object: &JsValue, name: &str) -> JsValue {
+    Reflect::get(object, &name.into()).unwrap_or_default()
+}
+
+/// Creates a `CartOrder`.
+fn order_to_js(order: &Order<String>, shipment: &Shipment<String>) -> JsValue {
+    let overlaps = shipment.overlaps.iter().map(Dot::to_string);
+    let overlaps: Array = overlaps.map(JsValue::from).collect();
+    object([
+        ("id", shipment.order.to_string().into()),
+        ("lines", lines_to_js(order.lines()).into()),
+        ("due", lines_to_js(&shipment.due).into()),
+        ("overlaps", overlaps.into()),
+    ])
+}
+
+fn lines_to_js(lines: &[OrderLine<String>]) -> Array {
+    let convert = |line: &OrderLine<String>| {
+        let notes = line.notes.iter().map(String::as_str).collect();
+        line_to_js(&line.product, line.quantity, notes)
+    };
+    lines.iter().map(convert).collect()
 }
 
 /// Creates a `CartLine`.

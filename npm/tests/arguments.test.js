@@ -13,6 +13,7 @@ const samples = {
   boolean: [true, [1, "true"]],
   BytesInput: [Uint8Array.of(1), ["bytes", 3, {}, [256], Promise.resolve()]],
   "BytesInput[]": [[], [Uint8Array.of(1), ["a"], {}]],
+  CartOrder: [{ id: "a@1:1", due: [] }, ["a@1:1", { id: "a@1:1" }, { id: "a@1:1", due: [null] }]],
   Path: [["a"], ["a", [-1], [null], [0.5], {}]],
   Json: [1, [undefined, new Date(), { a: () => 1 }]],
 };

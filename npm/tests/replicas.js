@@ -27,6 +27,8 @@ export const types = {
     note: (cart, product, note) => cart.setNote(product, note),
     checkout: (cart) => cart.checkout(),
     close: (cart, index) => cart.close(cart.orders[index % cart.orders.length].id),
+    cancel: (cart, index) => cart.cancel(cart.orders[index % cart.orders.length].id),
+    clear: (cart) => cart.clear(),
   }],
   "document": [quipu.Document, {
     set: (document, at, value) =>

@@ -123,3 +123,16 @@ test("releases with more and with fewer parts work together", () => {
   const delta = newer.since(older.version());
   assert.deepEqual([older.join(delta), older.knows(delta), newer.knows(delta), newer.title.value], [false, false, true, "Tea"]);
 });
+
+test("an older release that loads, edits and saves a state keeps the parts that it does not know", () => {
+  const [older, newer, reopened] = [new Parts({ title: Text }), new Parts(shape), new Parts(shape)];
+  newer.likes.add(7);
+  const stored = newer.encode();
+  older.join(stored);
+  stored.fill(0);
+  older.join(new Parts(shape).encode());
+  older.title.insert(0, "Tea");
+
+  reopened.join(older.encode());
+  assert.deepEqual([reopened.title.value, reopened.likes.value], ["Tea", 7]);
+});

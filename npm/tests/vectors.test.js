@@ -6,7 +6,7 @@ import { perform, replica, types } from "./replicas.js";
 
 const folder = new URL("../../crates/quipu-crdt/vectors/", import.meta.url);
 // These types are generic over the states of a Rust program, and have no class.
-const generic = ["g-map.json", "nested.json"];
+const generic = ["g-map.json", "nested.json", "struct.json"];
 const recorded = readdirSync(folder).filter((name) => name.endsWith(".json") && !generic.includes(name));
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
 

@@ -78,6 +78,11 @@ impl<U: Unit> AmountCounter<U> {
             Amount::from_minor(taken.into()),
         )
     }
+
+    #[cfg(feature = "wire")]
+    pub(crate) const fn minor_units(&self) -> &PnCounter {
+        &self.minor
+    }
 }
 
 impl<U> Lattice for AmountCounter<U> {

@@ -327,6 +327,22 @@ impl BoundedCounter {
         }
         balances
     }
+
+    /// The numbers of the state, each under a unique key. A join takes the maximum of each.
+    #[cfg(feature = "wire")]
+    pub(crate) fn maxima(&self) -> impl Iterator<Item = ((ReplicaId, &str, ReplicaId), u64)> {
+        self.rows.iter().flat_map(|(&owner, row)| {
+            let own = [
+                ((owner, "created", owner), row.created),
+                ((owner, "consumed", owner), row.consumed),
+            ];
+            let given = row
+                .given
+                .iter()
+                .map(move |(to, amount)| ((owner, "given", to), amount.0));
+            given.chain(own)
+        })
+    }
 }
 
 impl Lattice for BoundedCounter {

@@ -1,6 +1,9 @@
 //! The shopping cart: an [`OrMap`] from products to lines, and the orders beside it.
 
+mod annotation;
+mod goods;
 mod line;
+mod shipment;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,7 +11,9 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::hash::Hash;
 
-use line::Line;
+use goods::Goods;
+use line::{Line, OpenOrders};
+pub use shipment::Shipment;
 
 use crate::{
     Causal, CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer,
@@ -49,24 +54,32 @@ use crate::{
 /// | Alice decrements by 1, Bob adds 3 | 4 |
 /// | Alice decrements by 1, Bob orders | an order for 2, and an empty cart |
 /// | Alice decrements by 1, Bob removes them and adds 3 | 3: the decrement had not seen this addition |
-/// | Alice orders, Bob orders | two orders for 2, which [overlap](Order::overlaps) |
+/// | Alice sets 4 and decrements by 2, Bob sets 3 | 3: the larger result |
+/// | Alice orders, Bob orders | two orders for 2, of which only one is [due](Cart::shipments) |
 ///
 /// *Rule:* take the additions and settings that no setting, removal or checkout of the product had seen. The
 /// quantity is the sum of these additions plus the largest of these settings. A decrement subtracts only from those of
-/// them that it had seen.
+/// them that it had seen, before the settings are compared.
 ///
 /// # Checkout
 /// [`Causal::checkout`] moves the lines that it has seen from the cart into an order. Two replicas may order
 /// the same lines at the same time. No cart can prevent that without coordination, so both orders stand.
-/// Before fulfilling an order, look for others that [overlap](Order::overlaps) with it. Reconcile their lines,
-/// because each may also have some that the others lack, and then [close](Causal::close) all but one.
+/// One back end reads the [`shipments`](Cart::shipments), ships what is due, and calls [`fulfil`](Cart::fulfil). The
+/// cart keeps a receipt for each product of the order, so a duplicate is recognized however late it arrives.
 ///
 /// # Cost
 /// A line keeps history until it is set, removed or ordered.
 ///
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
 /// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
-/// O(c log c) for its c changes. Prices and stock are left out: see [`Amount`](crate::Amount) and
+/// O(c log c) for its c changes. A product that was ordered keeps up to 18 receipts of closed orders. The oldest
+/// stands for all before it, with one entry for each replica.
+///
+/// # Limits
+/// Releases before 0.1.5 cannot decode a cart with a decrement, a replaced quantity or a receipt. Release 0.1.5 erases
+/// the receipts that it has seen when it sets, removes or orders.
+///
+/// Prices and stock are left out: see [`Amount`](crate::Amount) and
 /// [`BoundedCounter`](crate::BoundedCounter).
 ///
 /// *Source:* `DeCandia` et al., *Dynamo*, 2007, for the cart that loses no addition.
@@ -140,7 +153,7 @@ impl<K: Clone + Ord> Cart<K> {
     /// Lowers the quantity of a product by `quantity` and returns the delta. If none is left, the product is removed.
     ///
     /// Use this method for a "minus" button. Unlike [`Cart::set_quantity`], it does not put the product back after a
-    /// concurrent checkout or removal. Releases before 0.1.5 refuse to decode a cart while it holds a decrement.
+    /// concurrent checkout or removal.
     ///
     /// # Errors
     /// [`CartError::Overflow`]; then nothing is changed.
@@ -203,10 +216,21 @@ impl<K: Clone + Ord> Cart<K> {
     where
         K: Borrow<Q>,
     {
-        Self {
-            lines: self.lines.remove(writer, product),
-            orders: DotFun::default(),
+        if let Some(line) = self.lines.get(product) {
+            self.remove_dots(writer, &line.dots(), &line.content_dots());
         }
+        Self::default()
+    }
+
+    /// Removes all products and returns the delta. The orders stay, and so do additions that are not known here.
+    pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
+        let mut content = CausalContext::default();
+        for line in self.lines.values() {
+            content.join(&line.content_dots());
+        }
+
+        self.remove_dots(writer, &self.lines.dots(), &content);
+        Self::default()
     }
 
     /// Moves all lines known here from the cart into an order, and returns the delta, which holds the order.
@@ -214,16 +238,34 @@ impl<K: Clone + Ord> Cart<K> {
     /// # Errors
     /// [`CartError::Empty`] if there is nothing to order, or [`CartError::Overflow`]; then nothing is changed.
     pub fn checkout(&mut self, writer: &mut Writer<'_>) -> Result<Self, CartError> {
+        writer.reserve(1 + Line::DOTS_PER_RECEIPT * self.lines.len() as u64)?;
+        let id = writer.next_dot()?;
+        let goods = self.goods();
+
+        let Self { orders, .. } = self.checkout_without_receipts(writer)?;
+        let Self { lines, .. } = self.add_receipts(writer, id, goods, &CausalContext::default())?;
+        Ok(Self { lines, orders })
+    }
+
+    /// Like [`Cart::checkout`], but writes only the order, as earlier releases do. A duplicate is still recognized. If
+    /// both orders are of this kind, all products that they have in common count as duplicates.
+    ///
+    /// # Errors
+    /// As for [`Cart::checkout`].
+    pub fn checkout_without_receipts(
+        &mut self,
+        writer: &mut Writer<'_>,
+    ) -> Result<Self, CartError> {
         let mut taken = CausalContext::default();
         let mut lines = Vec::new();
-        for (product, quantity) in self.lines() {
-            if let Some(line) = self.lines.get(product) {
-                taken.join(&line.quantity_dots());
+        for (product, goods) in self.goods() {
+            if let Some(line) = self.lines.get(&product) {
+                taken.join(&line.quantity_dots().joined(&goods.sources()));
             }
-            let notes = self.notes(product).into_iter().map(String::from).collect();
+            let notes = self.notes(&product).into_iter().map(String::from).collect();
             lines.push(OrderLine {
-                product: product.clone(),
-                quantity,
+                quantity: self.quantity(&product),
+                product,
                 notes,
             });
         }
@@ -232,7 +274,7 @@ impl<K: Clone + Ord> Cart<K> {
         }
 
         let dot = writer.dot()?;
-        self.lines.clear(writer);
+        self.clear(writer);
         let order = Order { lines, taken };
         self.orders.insert(dot, order.clone());
         Ok(Self {
@@ -241,14 +283,10 @@ impl<K: Clone + Ord> Cart<K> {
         })
     }
 
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
-    ///
-    /// # Errors
-    /// [`CartError::NoSuchOrder`] if the order is not known here; then nothing is changed.
-    pub fn close(&mut self, writer: &mut Writer<'_>, order: Dot) -> Result<Self, CartError> {
-        self.orders.remove(order).ok_or(CartError::NoSuchOrder)?;
-        writer.forget(order);
-        Ok(Self::default())
+    /// True if no product is in the cart. It may still have [`orders`](Cart::orders) and receipts, which
+    /// [`DotStore::is_empty`] counts.
+    pub fn is_empty(&self) -> bool {
+        self.lines().next().is_none()
     }
 
     /// The quantity of a product in the cart.
@@ -283,10 +321,63 @@ impl<K: Clone + Ord> Cart<K> {
         self.orders.iter()
     }
 
-    /// True if a line holds a decrement.
+    /// True if a line holds a decrement, or an annotation, which is stored like one.
     #[cfg(feature = "dynamic")]
     pub(crate) fn has_decrements(&self) -> bool {
         self.lines.values().any(Line::has_decrements)
+    }
+
+    /// The products in the cart, each with the sources of its units.
+    fn goods(&self) -> Vec<(K, Goods)> {
+        let open = self.open_orders();
+        let lines = self.lines.iter().filter(|(_, line)| line.quantity() > 0);
+        lines
+            .map(|(product, line)| (product.clone(), line.goods(&open)))
+            .collect()
+    }
+
+    fn open_orders(&self) -> OpenOrders {
+        let mut taken = CausalContext::default();
+        for (_, order) in self.orders.iter() {
+            taken.join(&order.taken);
+        }
+        OpenOrders {
+            ids: self.orders.dots(),
+            taken,
+        }
+    }
+
+    /// Records the goods of an order by product, and returns the delta. The caller reserves the dots.
+    fn add_receipts(
+        &mut self,
+        writer: &mut Writer<'_>,
+        order: Dot,
+        goods: Vec<(K, Goods)>,
+        known: &CausalContext,
+    ) -> Result<Self, CartError> {
+        let open = self.open_orders();
+        let mut delta = Self::default();
+
+        for (product, goods) in goods {
+            let changed = self.update_line(writer, product, |line, writer| {
+                line.add_receipt(writer, order, goods, known.clone(), &open)
+            })?;
+            for (product, line) in changed.lines.iter() {
+                delta.lines.insert_new(product.clone(), line.clone());
+            }
+        }
+        Ok(delta)
+    }
+
+    /// Removes some dots from the lines. `live` has all dots of the lines that this affects.
+    fn remove_dots(
+        &mut self,
+        writer: &mut Writer<'_>,
+        live: &CausalContext,
+        removed: &CausalContext,
+    ) {
+        self.lines.join(live, &OrMap::default(), removed);
+        writer.forget_all(removed);
     }
 
     /// Changes the line of a product and returns the delta.
@@ -310,13 +401,13 @@ impl<K> Order<K> {
         &self.lines
     }
 
-    /// The dots of the additions and settings that this order took.
+    /// The dots of the additions and settings that this order took, and of those that these settings had replaced.
     pub const fn taken(&self) -> &CausalContext {
         &self.taken
     }
 
     /// True if both orders took some of the same quantities. They were then made concurrently. Each may also have
-    /// quantities that the other lacks.
+    /// quantities that the other lacks. [`Cart::shipments`] computes these, and also knows the closed orders.
     pub fn overlaps(&self, other: &Self) -> bool {
         !self.taken.intersection(&other.taken).is_empty()
     }
@@ -388,6 +479,11 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         self.remove_unchecked(replica, |cart, writer| cart.remove(writer, product))
     }
 
+    /// Removes all products and returns the delta. The orders stay, and so do additions that are not known here.
+    pub fn clear(&mut self, replica: ReplicaId) -> Self {
+        self.remove_unchecked(replica, Cart::clear)
+    }
+
     /// Moves all lines known here from the cart into an order, and returns the delta, which holds the order.
     ///
     /// # Errors
@@ -406,7 +502,12 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
 }
 
 impl<K: Clone + Ord> DotStore for Cart<K> {
-    crate::__dot_store_by_parts! { lines orders }
+    crate::__dot_store_by_parts! { @dots lines orders }
+
+    /// A map hides a cart of which only receipts are left.
+    fn shows_value(&self) -> bool {
+        !self.orders.is_empty() || self.lines.values().any(Line::has_content)
+    }
 }
 
 impl<K> Default for Cart<K> {

@@ -9,6 +9,38 @@ pub trait Composed {
     type Parts;
 }
 
+/// Does nothing. The expansion of a struct that is encoded by position calls it, to cause the warning.
+#[doc(hidden)]
+#[deprecated(
+    since = "0.1.6",
+    note = "end the struct's fields with `..` instead of deriving serde's traits: otherwise reordered fields are swapped, and an \
+            older program refuses or erases new ones"
+)]
+pub const fn struct_encoded_by_position() {}
+
+/// Warns if an attribute derives `Deserialize`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __deprecate_positional {
+    (Deserialize) => {
+        const _: () = $crate::struct_encoded_by_position();
+    };
+    ($(derive)? $(cfg_attr)? ($($token:tt)*)) => {
+        $($crate::__deprecate_positional! { $token })*
+    };
+    ($($other:tt)*) => {};
+}
+
+/// Explains that an open struct needs a feature.
+#[cfg(not(feature = "wire"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __open_struct {
+    ($($definition:tt)*) => {
+        compile_error!("a struct that ends with `..` needs the feature `wire` of quipu-crdt");
+    };
+}
+
 /// The methods of [`Lattice`] for a type with these fields.
 #[doc(hidden)]
 #[macro_export]
@@ -36,8 +68,8 @@ macro_rules! __lattice_by_parts {
 
 /// Defines a struct of states that is a state itself, so that one message can carry several of them.
 ///
-/// The struct gets `Clone`, `Default`, `PartialEq`, [`Lattice`] and [`Versioned`]. If it derives serde's traits,
-/// [`wire`](crate::wire) encodes it as well.
+/// The struct gets `Clone`, `Default`, `PartialEq`, [`Lattice`] and [`Versioned`]. End it with `..` if it is stored or
+/// sent. It then gets serde's traits, and [`wire`](crate::wire) encodes it. This needs the feature `wire`.
 ///
 /// ```
 /// use quipu_crdt::{Cart, Causal, GCounter, Lattice, Versioned, fresh_replica_id, lattice};
@@ -48,6 +80,7 @@ macro_rules! __lattice_by_parts {
 ///     pub struct Shop {
 ///         pub cart: Causal<Cart<String>>,
 ///         pub visits: GCounter,
+///         ..
 ///     }
 /// }
 ///
@@ -58,7 +91,7 @@ macro_rules! __lattice_by_parts {
 /// // Two deltas in one message, and one delta alone.
 /// let visits = at_phone.visits.increment(phone, 1)?;
 /// let cart = at_phone.cart.add(phone, "tea".into(), 2)?;
-/// at_server.join(&Shop { cart, visits });
+/// at_server.join(&Shop { cart, visits, ..Shop::default() });
 /// at_server.join(&Shop { visits: at_phone.visits.increment(phone, 1)?, ..Shop::default() });
 /// assert_eq!((at_server.visits.value(), at_server.cart.quantity("tea")), (2, 2));
 ///
@@ -72,15 +105,78 @@ macro_rules! __lattice_by_parts {
 ///
 /// Each field is joined separately. Tuples of two to eight states are states as well. To keep such a struct in an
 /// [`OrMap`](crate::OrMap), wrap it in [`Nested`](crate::Nested).
+///
+/// # Changing a struct
+/// A struct that ends with `..` is encoded by the names of its fields, so a later release can add, remove and reorder them.
+/// A missing field is empty. An unknown field is kept in `unknown_fields`, and is merged, stored and sent like the others.
+/// A field with a new type needs a new name.
+///
+/// ```
+/// use quipu_crdt::{GCounter, fresh_replica_id, lattice, wire};
+///
+/// lattice! { struct Old { visits: GCounter, .. } }
+/// lattice! { struct New { likes: GCounter, visits: GCounter, .. } }
+///
+/// let mut new = New::default();
+/// new.likes.increment(fresh_replica_id!("new"), 7)?;
+/// let mut old: Old = wire::decode(&wire::encode(&new))?;
+/// old.visits.increment(fresh_replica_id!("old"), 1)?;
+///
+/// let new: New = wire::decode(&wire::encode(&old))?;
+/// assert_eq!((new.likes.value(), new.visits.value()), (7, 1));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// Deriving serde's traits instead is deprecated, because it encodes the fields by position. The struct with `..` reads
+/// such data while the old fields come first, in their old order.
 #[macro_export]
 macro_rules! lattice {
     (
         $(#[$attribute:meta])*
         $visible:vis struct $state:ident {
+            $($(#[$about:meta])* $seen:vis $part:ident: $type:ty,)+ ..
+        }
+    ) => {
+        $crate::__open_struct! {
+            States Struct
+            $(#[$attribute])*
+            $visible struct $state { $($(#[$about])* $seen $part: $type,)+ }
+        }
+
+        impl $crate::Lattice for $state {
+            $crate::__lattice_by_parts! { $($part)+ unknown_fields }
+        }
+
+        impl $crate::Versioned for $state {
+            type Version = $crate::wire::StructVersion;
+
+            fn version(&self) -> Self::Version {
+                let mut version = $crate::Versioned::version(&self.unknown_fields);
+                $(version.put(stringify!($part), &self.$part);)+
+                version
+            }
+
+            fn since(&self, version: &Self::Version) -> Self {
+                Self {
+                    $($part: version.lacking(stringify!($part), &self.$part),)+
+                    unknown_fields: $crate::Versioned::since(&self.unknown_fields, version),
+                }
+            }
+
+            fn has_gaps(&self) -> bool {
+                $($crate::Versioned::has_gaps(&self.$part) ||)+ $crate::Versioned::has_gaps(&self.unknown_fields)
+            }
+        }
+    };
+    (
+        $(#[$($attribute:tt)*])*
+        $visible:vis struct $state:ident {
             $($(#[$about:meta])* $seen:vis $part:ident: $type:ty),+ $(,)?
         }
     ) => {
-        $(#[$attribute])*
+        $($crate::__deprecate_positional! { $($attribute)* })*
+
+        $(#[$($attribute)*])*
         #[derive(Clone, Default, PartialEq)]
         $visible struct $state {
             $($(#[$about])* $seen $part: $type),+

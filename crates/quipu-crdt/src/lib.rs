@@ -193,10 +193,13 @@ pub mod wire;
 pub use amount::{Amount, AmountOverflow, NoWeight, ParseAmountError, Unit};
 pub use amount_counter::AmountCounter;
 pub use bounded_counter::{BoundedCounter, InsufficientRights, RightsError};
-pub use cart::{Cart, CartError, Order, OrderLine};
+pub use cart::{Cart, CartError, Order, OrderLine, Shipment};
 pub use causal::{Causal, DotStore, UnseenDot, Writer};
 #[doc(hidden)]
 pub use composed::Composed;
+#[doc(hidden)]
+#[expect(deprecated, reason = "the macros use it to warn")]
+pub use composed::struct_encoded_by_position;
 pub use constructors::{
     CartState, DocumentState, DwFlagState, EwFlagState, MvRegisterState, OrMapState, OrSetState,
     ResettableCounterState, RwSetState,

@@ -362,3 +362,31 @@ impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
         self.state.has_gaps()
     }
 }
+
+#[cfg(feature = "wire")]
+mod field {
+    use alloc::vec::Vec;
+
+    use serde::Serialize;
+    use serde::de::DeserializeOwned;
+
+    use super::{DotFun, Entry, PnCounterMap};
+    use crate::wire::open::{Field, States};
+    use crate::wire::{DecodeError, Encoded, Kind};
+
+    impl Encoded for DotFun<Entry> {
+        fn kinds(kinds: &mut Vec<Kind>) {
+            kinds.push(Kind::PnCounterMap);
+        }
+    }
+
+    impl<K: Serialize + DeserializeOwned + Clone + Ord> Field for PnCounterMap<K> {
+        fn put_into(&self, states: &mut States, name: &str) {
+            self.state.put_into(states, name);
+        }
+
+        fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
+            Field::take_from(states, name).map(|state| Self { state })
+        }
+    }
+}

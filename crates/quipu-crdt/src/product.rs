@@ -72,8 +72,8 @@ macro_rules! __dot_store_by_parts {
 
 /// Defines a struct of dot stores that is a dot store itself, so that it can be a value of an [`OrMap`](crate::OrMap).
 ///
-/// The struct gets `Clone`, `Default`, `PartialEq` and [`DotStore`]. If it derives serde's traits and has at most
-/// twelve fields, [`wire`](crate::wire) encodes it like the tuple of its fields.
+/// The struct gets `Clone`, `Default`, `PartialEq` and [`DotStore`]. End it with `..` if it is stored or sent. It then
+/// gets serde's traits too, and [can change between releases](crate::lattice#changing-a-struct).
 ///
 /// ```
 /// use quipu_crdt::{EwFlag, Lattice, MvRegister, OrMapState, Overflow, dot_store, fresh_replica_id};
@@ -83,6 +83,7 @@ macro_rules! __dot_store_by_parts {
 ///     pub struct Todo {
 ///         pub title: MvRegister<String>,
 ///         pub done: EwFlag,
+///         ..
 ///     }
 /// }
 ///
@@ -104,10 +105,28 @@ macro_rules! dot_store {
     (
         $(#[$attribute:meta])*
         $visible:vis struct $store:ident {
+            $($(#[$about:meta])* $seen:vis $part:ident: $type:ty,)+ ..
+        }
+    ) => {
+        $crate::__open_struct! {
+            Stores StoreStruct
+            $(#[$attribute])*
+            $visible struct $store { $($(#[$about])* $seen $part: $type,)+ }
+        }
+
+        impl $crate::DotStore for $store {
+            $crate::__dot_store_by_parts! { $($part)+ unknown_fields }
+        }
+    };
+    (
+        $(#[$($attribute:tt)*])*
+        $visible:vis struct $store:ident {
             $($(#[$about:meta])* $seen:vis $part:ident: $type:ty),+ $(,)?
         }
     ) => {
-        $(#[$attribute])*
+        $($crate::__deprecate_positional! { $($attribute)* })*
+
+        $(#[$($attribute)*])*
         #[derive(Clone, Default, PartialEq)]
         $visible struct $store {
             $($(#[$about])* $seen $part: $type),+

@@ -33,6 +33,7 @@ use crate::{
 /// | [`Causal`] | a [`Version`] |
 /// | [`Text`] | a [`VersionVector`] |
 /// | tuples, and structs made by [`lattice!`](crate::lattice) | a tuple of the versions of their parts |
+/// | such structs that end with `..` | the versions of their fields by name |
 /// | `BTreeMap` | a map of the versions of its values |
 /// | all others | the state itself, which is as small as a version would be |
 ///

@@ -256,6 +256,25 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
             bucket.remove();
         }
     }
+
+    /// The numbers of the state, each under a unique key. A join takes the maximum of each. A bucket reuses the keys of
+    /// one that it has displaced, with larger numbers.
+    #[cfg(feature = "wire")]
+    pub(crate) fn maxima(&self) -> impl Iterator<Item = ((Option<u64>, ReplicaId), u128)> {
+        let buckets = self
+            .buckets
+            .iter()
+            .map(|(number, counts)| (Some(*number), counts));
+        buckets
+            .chain([(None, &self.late)])
+            .flat_map(|(number, counts)| {
+                let slot = number.map(|number| number % Self::KEPT);
+                let base = u128::from(number.unwrap_or(0)) << 64;
+                counts
+                    .iter()
+                    .map(move |(replica, count)| ((slot, replica), base | u128::from(count)))
+            })
+    }
 }
 
 impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Lattice

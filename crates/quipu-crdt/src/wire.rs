@@ -24,14 +24,18 @@
 //! Format versions are odd. An even first byte marks the short encoding of a text delta ([`Text::encode_short`]).
 //!
 //! Bytes of another version or another type are an error. The types of elements, such as numbers and text,
-//! are not checked.
+//! are not checked. A struct or a tuple also reads bytes that lack its last fields, which are then empty. A struct that
+//! ends with `..` can [change in any way](crate::lattice#changing-a-struct).
 //!
 //! # Corrupt and hostile bytes
 //! Decoding never panics and takes no more memory than a small multiple of the input. It checks every
 //! invariant, so each decoded state is one that some replica could have. It cannot find all errors: a counter
 //! with a flipped bit is still a counter. Add a checksum where states are stored or sent.
 
+mod convert;
 mod named;
+#[doc(hidden)]
+pub mod open;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -44,11 +48,14 @@ use serde::de::DeserializeOwned;
 use crate::legacy;
 use crate::padded::padded;
 use crate::{
-    AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
-    GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter,
-    PnCounterMap, ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
+    AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Composed, Document, DotStore,
+    DwFlag, EwFlag, GCounter, GSet, HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap,
+    OrSet, PnCounter, PnCounterMap, ReplicaId, ResettableCounter, RwSet, Text, Unit, Version,
+    VersionVector, WindowedCounter,
 };
+use convert::{Converter, Part};
 pub use named::Named;
+pub use open::StructVersion;
 
 /// The version that [`encode`] writes and [`decode`] reads.
 pub const VERSION: u8 = 1;
@@ -110,6 +117,12 @@ pub enum Kind {
     GMap = 40,
     /// [`PnCounterMap`]
     PnCounterMap = 30,
+    /// A struct of [`lattice!`](crate::lattice) that ends with `..`.
+    Struct = 50,
+    /// A struct of [`dot_store!`](crate::dot_store) that ends with `..`.
+    StoreStruct = 51,
+    /// [`StructVersion`]
+    StructVersion = 52,
 }
 
 impl Kind {
@@ -123,9 +136,14 @@ impl Kind {
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version, Self::Nested,
             Self::GMap,
             Self::PnCounterMap,
+            Self::Struct, Self::StoreStruct, Self::StructVersion,
         ];
-        all.into_iter()
-            .find(|kind| *kind as u8 == number || legacy::kind_number(*kind) == Some(number))
+        all.into_iter().find(|kind| kind.has_number(number))
+    }
+
+    /// True if this release or an earlier one writes the kind as `number`.
+    fn has_number(self, number: u8) -> bool {
+        self as u8 == number || legacy::kind_number(self) == Some(number)
     }
 }
 
@@ -133,7 +151,7 @@ impl Kind {
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be encoded by `quipu_crdt::wire`",
     note = "the types of this crate can, if their elements, keys and values implement serde's `Serialize` and `DeserializeOwned`; so \
-            can structs made by `lattice!` or `dot_store!` that derive `Serialize` and `Deserialize`"
+            can structs made by `lattice!` or `dot_store!` that end with `..`"
 )]
 pub trait Encoded: Serialize + DeserializeOwned {
     /// Appends the kind of this type, then those of the types nested in it.
@@ -145,6 +163,21 @@ pub trait Encoded: Serialize + DeserializeOwned {
     /// A tuple, or a struct made by [`lattice!`](crate::lattice), returns only those of its first part.
     fn parameters() -> Vec<u8> {
         Vec::new()
+    }
+
+    /// Takes the kinds of an earlier form of this type from `stored`. Returns `None` if they are those of another type.
+    #[doc(hidden)]
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        for kind in kinds::<Self>() {
+            convert::take_kind(stored, kind)?;
+        }
+        Some(convert::unchanged::<Self>())
+    }
+
+    /// The encoded value of a missing field of this type. `None` if the field must not be missing.
+    #[doc(hidden)]
+    fn encoded_empty() -> Option<Vec<u8>> {
+        None
     }
 
     /// Decodes bytes that do not begin with [`VERSION`]. Only [`Text`] has such an encoding.
@@ -179,15 +212,28 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
         let found = *rest
             .get(at)
             .ok_or(DecodeError::Malformed { at: bytes.len() })?;
-        if found != *kind as u8 && Some(found) != legacy::kind_number(*kind) {
-            return Err(DecodeError::Kind {
+        if !kind.has_number(found) {
+            let mut body = rest;
+            let mismatch = DecodeError::Kind {
                 expected: *kind,
                 found,
-            });
+            };
+            let converter = T::converter(&mut body).ok_or(mismatch)?;
+
+            let mut current = Vec::new();
+            converter(&mut body, &mut current).ok_or(DecodeError::Malformed {
+                at: bytes.len() - body.len(),
+            })?;
+            current.extend_from_slice(body);
+            return decode_body(&current, bytes.len());
         }
     }
 
-    let body = &rest[kinds.len()..];
+    decode_body(&rest[kinds.len()..], bytes.len())
+}
+
+/// Decodes the bytes after the kinds. They end at the offset `end` of the input.
+fn decode_body<T: Encoded>(body: &[u8], end: usize) -> Result<T, DecodeError> {
     if T::parameters()
         .iter()
         .zip(body)
@@ -201,7 +247,7 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     let unread = deserializer.finalize().map_or(0, <[u8]>::len);
     match state {
         Err(_) => Err(DecodeError::Malformed {
-            at: bytes.len() - unread,
+            at: end.saturating_sub(unread),
         }),
         Ok(_) if unread > 0 => Err(DecodeError::Trailing { bytes: unread }),
         Ok(state) => Ok(state),
@@ -302,6 +348,14 @@ macro_rules! tuple {
             fn parameters() -> Vec<u8> {
                 $first::parameters()
             }
+
+            fn converter(stored: &mut &[u8]) -> Option<Converter> {
+                convert::fields(stored, &[Part::of::<$first>(), $(Part::of::<$part>()),*])
+            }
+
+            fn encoded_empty() -> Option<Vec<u8>> {
+                convert::empty_fields(&[Part::of::<$first>(), $(Part::of::<$part>()),*])
+            }
         }
     };
 }
@@ -330,11 +384,27 @@ where
     fn parameters() -> Vec<u8> {
         T::Parts::parameters()
     }
+
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        T::Parts::converter(stored)
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        T::Parts::encoded_empty()
+    }
 }
 
 impl<S: Encoded + DotStore> Encoded for Causal<S> {
     fn kinds(kinds: &mut Vec<Kind>) {
         S::kinds(kinds);
+    }
+
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        S::converter(stored).map(convert::after::<CausalContext>)
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
     }
 }
 
@@ -344,6 +414,10 @@ macro_rules! encoded {
         impl$(<$element: Serialize + DeserializeOwned $(+ $bound)+>)? Encoded for $type {
             fn kinds(kinds: &mut Vec<Kind>) {
                 kinds.push(Kind::$kind);
+            }
+
+            fn encoded_empty() -> Option<Vec<u8>> {
+                Some(bytes_of(&Self::default()))
             }
         }
     )+};
@@ -373,6 +447,10 @@ impl Encoded for Text {
         kinds.push(Kind::Text);
     }
 
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
+
     fn decode_other(bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes[0].is_multiple_of(2) {
             Self::decode_short(bytes)
@@ -392,6 +470,15 @@ where
         S::kinds(kinds);
     }
 
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        convert::take_kind(stored, Kind::OrMap)?;
+        Some(convert::list(convert::after::<K>(S::converter(stored)?)))
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
+
     fn parameters() -> Vec<u8> {
         S::parameters()
     }
@@ -402,6 +489,15 @@ impl<K: Serialize + DeserializeOwned + Ord, T: Encoded> Encoded for BTreeMap<K, 
         kinds.push(Kind::GMap);
         T::kinds(kinds);
     }
+
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        convert::take_kind(stored, Kind::GMap)?;
+        Some(convert::list(convert::after::<K>(T::converter(stored)?)))
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
 }
 
 impl<T: Encoded + Lattice> Encoded for Nested<T> {
@@ -409,11 +505,27 @@ impl<T: Encoded + Lattice> Encoded for Nested<T> {
         kinds.push(Kind::Nested);
         T::kinds(kinds);
     }
+
+    fn converter(stored: &mut &[u8]) -> Option<Converter> {
+        convert::take_kind(stored, Kind::Nested)?;
+
+        // Each replica has a list of entries, in which the skipped counters and `since` precede the state.
+        let entries = convert::list(convert::after::<(u64, u64)>(T::converter(stored)?));
+        Some(convert::list(convert::after::<ReplicaId>(entries)))
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
 }
 
 impl<const PRECISION: u8, const KEY: u64> Encoded for HyperLogLog<PRECISION, KEY> {
     fn kinds(kinds: &mut Vec<Kind>) {
         kinds.push(Kind::HyperLogLog);
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
     }
 
     fn parameters() -> Vec<u8> {
@@ -428,6 +540,10 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Encoded
         kinds.push(Kind::WindowedCounter);
     }
 
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
+
     fn parameters() -> Vec<u8> {
         bytes_of(&(WIDTH, WINDOW, LATENESS))
     }
@@ -436,6 +552,10 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Encoded
 impl<U: Unit> Encoded for AmountCounter<U> {
     fn kinds(kinds: &mut Vec<Kind>) {
         kinds.push(Kind::AmountCounter);
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
     }
 
     fn parameters() -> Vec<u8> {

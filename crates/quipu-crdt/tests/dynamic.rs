@@ -46,7 +46,12 @@ fn recorded_states() -> Vec<Vec<Vec<u8>>> {
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     paths.retain(|path| {
-        let unsupported = ["hyper-log-log.json", "nested.json", "windowed-counter.json"];
+        let unsupported = [
+            "hyper-log-log.json",
+            "nested.json",
+            "struct.json",
+            "windowed-counter.json",
+        ];
         !unsupported.iter().any(|name| path.ends_with(name))
     });
     paths.sort();
@@ -236,7 +241,8 @@ fn values_are_json() {
     let line =
         |product, quantity| json!([{ "product": product, "quantity": quantity, "notes": [] }]);
     let id = cart.orders().next().unwrap().0.to_string();
-    let orders = json!([{ "id": id, "lines": line("tea", 2), "overlaps": [] }]);
+    let orders =
+        json!([{ "id": id, "lines": line("tea", 2), "due": line("tea", 2), "overlaps": [] }]);
     assert_eq!(
         value(&any(&cart)),
         json!({ "lines": line("milk", 1), "orders": orders })

@@ -184,8 +184,8 @@ fn a_tuple_of_other_parts_is_refused() {
         Err(refused(Kind::GCounter, Kind::PnCounter))
     );
     assert_eq!(
-        decode::<(GCounter, PnCounter, PnCounter)>(&bytes),
-        Err(refused(Kind::PnCounter, Kind::End))
+        decode::<(GCounter,)>(&bytes),
+        Err(refused(Kind::End, Kind::PnCounter))
     );
     assert_eq!(
         decode::<GCounter>(&bytes),

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { application } from "../../../examples/shop/server.js";
+import { openWarehouse } from "../../../examples/shop/warehouse.js";
 import { codeLines } from "../../bench/browsers/lines.js";
 import { click, shop, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
@@ -158,3 +159,24 @@ for (const command of [["DEL", "cart:ada"], ["PEXPIRE", "cart:ada", "1"]]) {
     await eventually(() => shown(second), ["0", { assam: 1, mint: 1 }]);
   });
 }
+
+test("the warehouse ships a tea once, although an offline device has ordered it too", async (t) => {
+  const { phone, laptop, everywhere } = await devices(t);
+  await shop.logIn(phone);
+
+  /** @type {string[][]} */
+  const parcels = [];
+  const warehouse = await openWarehouse([paris.url], (_, lines) => parcels.push(lines.map(({ product }) => product)));
+  t.after(() => warehouse.close());
+
+  await click(phone, "Add Assam");
+  await everywhere("0", { assam: 1 });
+  await phone.context().setOffline(true);
+  for (const button of ["Add Mint", "Order"]) await click(phone, button);
+  await click(laptop, "Order");
+  await eventually(() => parcels, [["assam"]]);
+
+  await phone.context().setOffline(false);
+  await eventually(() => parcels, [["assam"], ["mint"]]);
+  await eventually(() => phone.locator("#waiting").isHidden(), true);
+});

@@ -6,10 +6,10 @@ use crate::Result;
 
 lattice! {
     /// All data of the service. A delta is a `Shop` too, which holds only a change.
-    #[derive(serde::Serialize, serde::Deserialize)]
     pub(crate) struct Shop {
         counts: PnCounterMap<String>,
         carts: OrMapState<String, Cart<String>>,
+        ..
     }
 }
 

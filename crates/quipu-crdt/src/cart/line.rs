@@ -1,22 +1,19 @@
-//! The state of one product in a cart, and the rule for its quantity.
-//!
-//! A decrement is not a negative addition. That would outlive a concurrent checkout, and cancel the next addition.
-//! Instead, a decrement records which additions and settings it had seen, and takes only their units. Once these are
-//! ordered or removed, it has no effect.
+//! The state of one product in a cart. `quantity.rs` has the rule for its quantity, and `history.rs` its annotations.
 
 // The functions are `#[inline]`, so that a program compiles them with its own settings, as it does the generic cart.
 
-use alloc::collections::BinaryHeap;
+mod history;
+mod quantity;
+
 use alloc::string::String;
-use alloc::vec;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
-use core::num::NonZeroU64;
 
-use crate::dot_runs::Span;
+use super::annotation::Annotation;
 use crate::{
     CausalContext, Dot, DotFun, DotStore, Lattice, MvRegister, Overflow, ResettableCounter, Writer,
 };
+pub(super) use history::OpenOrders;
 
 /// The live changes of one product.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +22,7 @@ pub(super) struct Line {
     /// The quantities that were set (*settings*).
     set: MvRegister<u32>,
     notes: MvRegister<String>,
+    /// The decrements, and the [annotations](Annotation), which are stored like them.
     decrements: DotFun<Decrement>,
 }
 
@@ -37,7 +35,7 @@ pub(super) struct Line {
 struct Decrement {
     quantity: u32,
     /// The newest addition or setting of each replica in the author's line, ascending. The decrement *covers* these
-    /// changes and the earlier ones of the same replicas.
+    /// changes and the earlier ones of the same replicas. One more dot holds its offset: see `quantity.rs`.
     #[cfg_attr(
         feature = "serde",
         serde(deserialize_with = "crate::untrusted_vec::list")
@@ -54,43 +52,29 @@ impl Line {
         })
     }
 
-    /// Records a decrement. `quantity` must be positive, and less than the quantity of the line.
-    #[inline]
-    pub(super) fn decrement(
-        &mut self,
-        writer: &mut Writer<'_>,
-        quantity: u32,
-    ) -> Result<Self, Overflow> {
-        let dots = self.quantity_dots();
-        let newest = |replica| Some(Dot::new(replica, NonZeroU64::new(dots.largest(replica))?));
-        let seen = dots
-            .rows()
-            .filter_map(|(replica, _)| newest(replica))
-            .collect();
-        let decrement = Decrement { quantity, seen };
-
-        let dot = writer.dot()?;
-        self.decrements.insert(dot, decrement.clone());
-        Ok(Self {
-            decrements: DotFun::of(dot, decrement),
-            ..Self::default()
-        })
-    }
-
     #[inline]
     pub(super) fn set_quantity(
         &mut self,
         writer: &mut Writer<'_>,
         quantity: u32,
     ) -> Result<Self, Overflow> {
-        let set = self.set.set(writer, quantity)?;
+        let replaced = self.replaced_by_next_setting();
+        writer.reserve(1 + u64::from(replaced.is_some()))?;
+        let mut delta = Self {
+            set: self.set.set(writer, quantity)?,
+            ..Self::default()
+        };
 
         self.added.reset(writer);
-        writer.forget_all(&core::mem::take(&mut self.decrements).dots());
-        Ok(Self {
-            set,
-            ..Self::default()
-        })
+        for dot in self.decrements.dots_within(&self.content_dots()).dots() {
+            self.decrements.remove(dot);
+            writer.forget(dot);
+        }
+
+        if let Some(replaced) = replaced {
+            self.annotate(writer, &Annotation::Replaced(replaced), &mut delta)?;
+        }
+        Ok(delta)
     }
 
     #[inline]
@@ -103,16 +87,6 @@ impl Line {
             notes: self.notes.set(writer, note)?,
             ..Self::default()
         })
-    }
-
-    /// The sum of the additions, plus the largest setting, minus the units that decrements take from them.
-    #[inline]
-    pub(super) fn quantity(&self) -> u128 {
-        let added = u128::try_from(self.added.value()).unwrap_or(0);
-        let set = self
-            .largest_setting()
-            .map_or(0, |(quantity, _)| quantity.into());
-        added.saturating_add(set).saturating_sub(self.units_taken())
     }
 
     /// The dots of the additions and settings.
@@ -130,46 +104,6 @@ impl Line {
     pub(super) fn has_decrements(&self) -> bool {
         !self.decrements.is_empty()
     }
-
-    #[inline]
-    fn largest_setting(&self) -> Option<(u32, Dot)> {
-        self.set
-            .siblings()
-            .map(|(dot, quantity)| (*quantity, dot))
-            .max()
-    }
-
-    /// The number of units that the decrements take. Each takes the first free units that it covers, in dot order.
-    #[inline]
-    fn units_taken(&self) -> u128 {
-        if !self.has_decrements() {
-            return 0;
-        }
-        let units = Units::of(self);
-
-        // Decrements that cover fewer units go first. A new decrement covers all, so it always has its full effect.
-        let mut queue = BinaryHeap::new();
-        for (dot, decrement) in self.decrements.iter() {
-            let covered = decrement.seen.iter().map(|newest| units.up_to(*newest));
-            queue.push((covered.fold(0, u128::saturating_add), dot));
-        }
-        let queue = queue.into_sorted_vec();
-
-        let mut taken = vec![0; units.runs.len() + 1];
-        for decrement in queue
-            .iter()
-            .filter_map(|(_, dot)| self.decrements.get(*dot))
-        {
-            let mut wanted = u128::from(decrement.quantity);
-            for newest in &decrement.seen {
-                let taken = &mut taken[units.slot(*newest)];
-                let count = units.up_to(*newest).saturating_sub(*taken).min(wanted);
-                *taken += count;
-                wanted -= count;
-            }
-        }
-        taken.iter().sum()
-    }
 }
 
 /// Gossip compares states by their hashes, so a line without decrements keeps the hash of earlier releases.
@@ -184,79 +118,6 @@ impl Hash for Line {
 
 impl DotStore for Line {
     crate::__dot_store_by_parts! { added set notes decrements }
-}
-
-/// The units of a line before its decrements, with prefix sums by replica.
-struct Units {
-    /// The additions, in dot order.
-    runs: Vec<Run>,
-    setting: Option<(u32, Dot)>,
-}
-
-/// Consecutive additions of one quantity.
-struct Run {
-    span: Span,
-    quantity: u128,
-    /// The units of the same replica's earlier additions.
-    before: u128,
-}
-
-impl Units {
-    #[inline]
-    fn of(line: &Line) -> Self {
-        let mut runs: Vec<Run> = Vec::new();
-        for (span, step) in line.added.spans() {
-            let previous = runs.last().filter(|run| run.span.0 == span.0);
-            let before = previous.map_or(0, |run| run.up_to(u64::MAX));
-            runs.push(Run {
-                span,
-                quantity: step.unsigned_abs().into(),
-                before,
-            });
-        }
-        Self {
-            runs,
-            setting: line.largest_setting(),
-        }
-    }
-
-    /// A number for the replica of `dot`: the index of its first run, or else the number of runs. Of the replicas
-    /// without a run, only that of the setting has units.
-    #[inline]
-    fn slot(&self, dot: Dot) -> usize {
-        let first = self.runs.partition_point(|run| run.span.0 < dot.replica);
-        match self.runs.get(first) {
-            Some(run) if run.span.0 == dot.replica => first,
-            _ => self.runs.len(),
-        }
-    }
-
-    /// The units of one replica's changes up to and including `newest`.
-    #[inline]
-    fn up_to(&self, newest: Dot) -> u128 {
-        let counter = newest.counter.get();
-        let begun = self
-            .runs
-            .partition_point(|run| (run.span.0, run.span.1) <= (newest.replica, counter));
-        let run = self.runs[..begun]
-            .last()
-            .filter(|run| run.span.0 == newest.replica);
-        let setting = self
-            .setting
-            .filter(|(_, dot)| dot.replica == newest.replica && *dot <= newest);
-
-        run.map_or(0, |run| run.up_to(counter))
-            + setting.map_or(0, |(quantity, _)| u128::from(quantity))
-    }
-}
-
-impl Run {
-    /// The replica's added units up to `counter`, which must not be before this run. The result is below 2^127.
-    #[inline]
-    fn up_to(&self, counter: u64) -> u128 {
-        let (_, first, last) = self.span;
-        self.before + u128::from(counter.min(last) - first + 1) * self.quantity
-    }
 }
 
 /// A line without decrements is `[added, set, notes]`, as in all releases. A line with decrements is

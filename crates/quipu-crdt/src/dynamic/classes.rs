@@ -60,6 +60,9 @@ type Map<V> = Causal<OrMap<String, V>>;
 /// The maximum number of a cart's open orders that are checked for overlaps, which takes quadratic time.
 const MAX_COMPARED_ORDERS: usize = 256;
 
+/// The maximum work for that check: the lines of each order times the runs of dots that it took.
+const MAX_COMPARED_RUNS: usize = 1 << 18;
+
 /// Decodes a state of the class that the bytes name.
 pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
     let Some(decoded) = DECODERS.iter().find_map(|decode| decode(bytes)) else {
@@ -183,8 +186,8 @@ impl Codec for AmountClass {
     }
 }
 
-/// The plain value of a cart: its lines and its open orders. `overlaps` lists the other orders that took some of the
-/// same quantities. It is null if there are more than [`MAX_COMPARED_ORDERS`] orders.
+/// The plain value of a cart: its lines and its open orders. `due` and `overlaps` of an order are those of its
+/// [`Shipment`](crate::Shipment). They are null if the orders are too many to compare.
 fn cart(cart: &Cart<String>) -> Json {
     let line = |product: &str, quantity: u128, notes: Json| {
         record([
@@ -194,28 +197,35 @@ fn cart(cart: &Cart<String>) -> Json {
         ])
     };
 
-    let orders: Vec<(Dot, &Order<String>)> = cart.orders().collect();
-    let order = |&(id, order): &(Dot, &Order<String>)| {
-        let lines = order.lines().iter();
-        let lines = lines.map(|each| {
-            line(
-                &each.product,
-                each.quantity,
-                strings(each.notes.iter().collect()),
-            )
-        });
-        let others = orders
+    let order_lines = |lines: &[crate::OrderLine<String>]| -> Json {
+        lines
             .iter()
-            .filter(|(other, theirs)| *other != id && order.overlaps(theirs));
-        let overlaps = others.map(|(other, _)| other.to_string());
-        let overlaps = if orders.len() <= MAX_COMPARED_ORDERS {
-            overlaps.collect()
-        } else {
-            Json::Null
-        };
+            .map(|each| {
+                line(
+                    &each.product,
+                    each.quantity,
+                    strings(each.notes.iter().collect()),
+                )
+            })
+            .collect()
+    };
+
+    let shipments = if can_compare_orders(cart) {
+        cart.shipments()
+    } else {
+        Vec::new()
+    };
+    let order = |(index, (id, order)): (usize, (Dot, &Order<String>))| {
+        let (due, overlaps) = shipments
+            .get(index)
+            .map_or((Json::Null, Json::Null), |shipment| {
+                let overlaps = shipment.overlaps.iter().map(Dot::to_string);
+                (order_lines(&shipment.due), overlaps.collect())
+            });
         record([
             ("id", id.to_string().into()),
-            ("lines", lines.collect()),
+            ("lines", order_lines(order.lines())),
+            ("due", due),
             ("overlaps", overlaps),
         ])
     };
@@ -225,7 +235,7 @@ fn cart(cart: &Cart<String>) -> Json {
         .map(|(product, quantity)| line(product, quantity, Json::from_iter(cart.notes(product))));
     record([
         ("lines", lines.collect()),
-        ("orders", orders.iter().map(order).collect()),
+        ("orders", cart.orders().enumerate().map(order).collect()),
     ])
 }
 
@@ -235,6 +245,15 @@ fn counts(map: &PnCounterMap<String>) -> Json {
             .map(|(key, count)| (key.clone(), number(count)))
             .collect(),
     )
+}
+
+fn can_compare_orders(cart: &Cart<String>) -> bool {
+    let runs = cart.orders().map(|(_, order)| {
+        let runs = order.taken().ranges().count();
+        runs.saturating_mul(order.lines().len())
+    });
+    cart.orders().count() <= MAX_COMPARED_ORDERS
+        && runs.fold(0, usize::saturating_add) <= MAX_COMPARED_RUNS
 }
 
 fn version_vector(versions: &VersionVector) -> Json {

@@ -183,7 +183,11 @@ mod wire {
         let order = r#"{"lines":[{"product":"tea","quantity":2,"notes":["green"]}],"taken":{"alice@1":[[1,1]]}}"#;
         let lines = r#"{"cups":[{},[[["alice@1",5],4]],[]],"tea":[{"alice@1":[[4,4,1]]},[],[]]}"#;
         let text = format!(r#"{{"lines":{lines},"orders":[[["alice@1",3],{order}]]}}"#);
-        assert_eq!(to_string(cart.store()).expect("text"), text);
+
+        // Earlier releases wrote this cart without a receipt, and it keeps that text.
+        let released: Cart<String> = from_str(&text).expect("a cart");
+        assert!(released.lines().eq(cart.lines()) && released.orders().eq(cart.orders()));
+        assert_eq!(to_string(&released).expect("text"), text);
     }
 
     #[test]

@@ -16,13 +16,13 @@ type Lines = BTreeMap<String, (u128, Vec<String>)>;
 /// True if the later command undoes the earlier one.
 fn undoes(later: Args, earlier: Args) -> bool {
     let is_same_product = later[1] == earlier[1];
-    let is_checkout = later[0] == "checkout";
+    let takes_all = matches!(later[0], "checkout" | "clear");
     match earlier[0] {
         "add" | "set" | "decrement" => {
-            is_checkout || is_same_product && matches!(later[0], "set" | "remove")
+            takes_all || is_same_product && matches!(later[0], "set" | "remove")
         }
         "note" => {
-            is_checkout
+            takes_all
                 || is_same_product && matches!(later, ["note" | "remove", ..] | ["set", _, "0", _])
         }
         _ => false,
@@ -83,8 +83,25 @@ impl<'a> Effects<'a> {
         lines
     }
 
-    /// Lists the units of a product one by one, and lets each decrement strike out some that it covers.
+    /// The largest quantity that any of the concurrent settings gives.
     fn quantity(&self, in_force: Operations, product: &str) -> u128 {
+        let settings = self.select(in_force, "set", product).into_iter();
+        let quantity = |setting| self.quantity_with(setting, in_force, product);
+        settings
+            .filter(|id| self.all[id].args[2] != "0")
+            .map(Some)
+            .map(quantity)
+            .max()
+            .unwrap_or_else(|| quantity(None))
+    }
+
+    /// Lists the units of a product one by one, and lets each decrement strike out some that it covers.
+    fn quantity_with(
+        &self,
+        setting: Option<OperationId>,
+        in_force: Operations,
+        product: &str,
+    ) -> u128 {
         let count = |id: &OperationId| number::<usize>(self.all[id].args[2]);
         let dot = |id: &OperationId| (self.past.record(*id).replica, *id);
         let covers = |decrement: &OperationId, unit: &OperationId| {
@@ -96,8 +113,7 @@ impl<'a> Effects<'a> {
         };
 
         let mut sources = self.select(in_force, "add", product);
-        let settings = self.select(in_force, "set", product);
-        sources.extend(settings.into_iter().max_by_key(|id| (count(id), dot(id))));
+        sources.extend(setting);
         sources.sort_by_key(dot);
         let mut units: Vec<OperationId> =
             sources.iter().flat_map(|id| vec![*id; count(id)]).collect();
@@ -153,7 +169,7 @@ fn open_orders(past: Past<'_, Command>) -> Vec<OperationId> {
 
 /// The checkout whose order is closed by the command `id`. `None` if that is no `close`, or if no order was open.
 fn closed_order(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
-    let ["close", index, ..] = args else {
+    let ["close" | "cancel", index, ..] = args else {
         return None;
     };
     let open = open_orders(past.before(id));
@@ -167,7 +183,7 @@ fn should_be_refused(effects: &Effects<'_>, id: OperationId) -> bool {
     match past.record(id).operation.0 {
         ["note", product, ..] => !effects.lines(before).contains_key(product),
         ["checkout", ..] => effects.lines(before).is_empty(),
-        ["close", ..] => open_orders(before).is_empty(),
+        ["close" | "cancel", ..] => open_orders(before).is_empty(),
         _ => false,
     }
 }
@@ -182,7 +198,7 @@ impl Kind for Causal<Cart<String>> {
         Command::all(
             "add 1 2, decrement 1 1, checkout, set 1 3, note 1 ada, note 1 bob, note 2 blue, add 1 1, add 2 1, \
              set 1 2, set 1 0, add 1 4, decrement 1 1, decrement 1 2, decrement 2 3, \
-             set 2 5, remove 1, remove 2, close 0, close 1",
+             set 2 5, remove 1, remove 2, close 0, close 1, cancel 0, clear",
         )
     }
 
@@ -197,13 +213,16 @@ impl Kind for Causal<Cart<String>> {
             "remove" => Some(self.remove(replica, product)),
             "note" => self.set_note(replica, own, argument.into()).ok(),
             "checkout" => self.checkout(replica).ok(),
-            "close" => {
+            "clear" => Some(self.clear(replica)),
+            verb @ ("close" | "cancel") => {
                 let orders: Vec<_> = self.orders().map(|(dot, _)| dot).collect();
-                self.close(
-                    replica,
-                    *orders.get(number::<usize>(product).checked_rem(orders.len())?)?,
-                )
-                .ok()
+                let order = orders[number::<usize>(product).checked_rem(orders.len())?];
+                let remove = if verb == "close" {
+                    Self::close
+                } else {
+                    Self::cancel
+                };
+                remove(self, replica, order).ok()
             }
             _ => unknown(args),
         }

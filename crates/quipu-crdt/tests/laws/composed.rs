@@ -7,10 +7,11 @@ use crate::kind::{Args, Command, Kind};
 
 lattice! {
     /// A set and a counter.
-    #[derive(Debug, serde::Serialize, serde::Deserialize)]
+    #[derive(Debug)]
     struct Page {
         tags: Causal<OrSet<String>>,
         visits: GCounter,
+        ..
     }
 }
 
@@ -66,4 +67,4 @@ impl Kind for Page {
     }
 }
 
-tests!(page: Page);
+tests!(page: Page, script "struct");

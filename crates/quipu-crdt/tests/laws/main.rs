@@ -107,6 +107,6 @@ mod sets;
 mod stock;
 mod store;
 mod text;
-mod transactions;
+mod unknown_fields;
 mod vectors;
 mod written;

@@ -43,7 +43,9 @@ impl CartNode {
                     Ok(cart.remove(writer, &product))
                 })
             }
-            Request::Checkout => self.change(cx, ChangeKind::Checkout, Cart::checkout),
+            Request::Checkout => {
+                self.change(cx, ChangeKind::Checkout, Cart::checkout_without_receipts)
+            }
             Request::Read => return self.read(),
             other => return Reply::not_served(&other),
         };
@@ -88,6 +90,9 @@ impl CartNode {
     ) -> Result<Reply, RequestError> {
         let quantity = checked_quantity(quantity)?;
         self.change(cx, kind, |cart, writer| {
+            // A reply names one new change. The setting of an empty line needs no second one to record what it replaces.
+            writer.reserve(1)?;
+            cart.remove(writer, &product);
             cart.set_quantity(writer, product, quantity)
         })
     }

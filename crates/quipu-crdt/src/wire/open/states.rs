@@ -1,0 +1,178 @@
+//! The opaque fields of an open struct of `lattice!`, and its version.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::Field;
+use super::opaque::{MISMATCH, Maxima, OpaqueStore};
+use crate::wire::{self, DecodeError, Encoded, Kind, bytes_of};
+use crate::{Causal, Lattice, Text, Versioned};
+
+/// States of unknown types, by path. A field of a struct in a struct has a path such as `stock.sold`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct States {
+    pub(super) causal: BTreeMap<String, Causal<OpaqueStore>>,
+    pub(super) maxima: BTreeMap<String, Maxima>,
+    /// A text has no type parameters, so every program can merge it.
+    pub(super) texts: BTreeMap<String, Text>,
+}
+
+impl States {
+    /// Adds a field under a new name.
+    pub fn put<T: Field>(&mut self, name: &str, state: &T) {
+        if !state.is_bottom() {
+            state.put_into(self, name);
+        }
+    }
+
+    /// Removes and decodes a field. A missing one is empty.
+    pub fn take<T: Field>(&mut self, name: &str) -> Result<T, DecodeError> {
+        let state = T::take_from(self, name)?;
+
+        let has_another_type = self.causal.contains_key(name)
+            || self.maxima.contains_key(name)
+            || self.texts.contains_key(name)
+            || !self.take_nested(name).is_bottom();
+        if has_another_type {
+            Err(MISMATCH)
+        } else {
+            Ok(state)
+        }
+    }
+
+    /// Adds the fields of a struct or a map that is itself a field.
+    pub(super) fn put_nested(&mut self, name: &str, inner: Self) {
+        put_under(&mut self.causal, name, inner.causal);
+        put_under(&mut self.maxima, name, inner.maxima);
+        put_under(&mut self.texts, name, inner.texts);
+    }
+
+    pub(super) fn take_nested(&mut self, name: &str) -> Self {
+        Self {
+            causal: take_under(&mut self.causal, name),
+            maxima: take_under(&mut self.maxima, name),
+            texts: take_under(&mut self.texts, name),
+        }
+    }
+}
+
+/// A text has no hash, so its version stands for it.
+impl Hash for States {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.causal, &self.maxima, self.texts.version()).hash(state);
+    }
+}
+
+impl Lattice for States {
+    crate::__lattice_by_parts! { causal maxima texts }
+}
+
+impl Versioned for States {
+    type Version = StructVersion;
+
+    fn version(&self) -> StructVersion {
+        let mut version = StructVersion::default();
+        for (path, state) in &self.causal {
+            version.put(path, state);
+        }
+        for (path, text) in &self.texts {
+            version.put(path, text);
+        }
+        for (path, maxima) in &self.maxima {
+            version.digests.insert(path.clone(), digest(maxima));
+        }
+        version
+    }
+
+    fn since(&self, version: &StructVersion) -> Self {
+        let mut maxima = self.maxima.clone();
+        maxima.retain(|path, maxima| version.digests.get(path) != Some(&digest(maxima)));
+
+        Self {
+            causal: version.lacking_of_all(&self.causal),
+            maxima,
+            texts: version.lacking_of_all(&self.texts),
+        }
+    }
+
+    fn has_gaps(&self) -> bool {
+        self.causal.has_gaps() || self.texts.has_gaps()
+    }
+}
+
+/// The version of a struct of [`lattice!`](crate::lattice) that ends with `..`: the versions of its fields, by name.
+///
+/// A peer answers with the whole of each field that the version lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StructVersion {
+    fields: BTreeMap<String, Box<[u8]>>,
+    /// A hash of each unknown field whose version only its type can compute.
+    digests: BTreeMap<String, [u8; 16]>,
+}
+
+impl StructVersion {
+    /// Adds the version of a field.
+    #[doc(hidden)]
+    pub fn put<T: Versioned<Version: Encoded>>(&mut self, name: &str, state: &T) {
+        self.fields
+            .insert(name.into(), wire::encode(&state.version()).into());
+    }
+
+    /// The part of a field that a peer with this version lacks. The whole field is right for any peer.
+    #[doc(hidden)]
+    pub fn lacking<T: Versioned<Version: Encoded>>(&self, name: &str, state: &T) -> T {
+        match self.fields.get(name).map(|bytes| wire::decode(bytes)) {
+            Some(Ok(version)) => state.since(&version),
+            Some(Err(_)) | None => state.clone(),
+        }
+    }
+
+    fn lacking_of_all<T: Versioned<Version: Encoded>>(
+        &self,
+        states: &BTreeMap<String, T>,
+    ) -> BTreeMap<String, T> {
+        let lacking = states
+            .iter()
+            .map(|(path, state)| (path.clone(), self.lacking(path, state)));
+        lacking.filter(|(_, delta)| !delta.is_bottom()).collect()
+    }
+}
+
+impl Encoded for StructVersion {
+    fn kinds(kinds: &mut Vec<Kind>) {
+        kinds.push(Kind::StructVersion);
+    }
+
+    fn encoded_empty() -> Option<Vec<u8>> {
+        Some(bytes_of(&Self::default()))
+    }
+}
+
+fn digest(maxima: &Maxima) -> [u8; 16] {
+    xxh3_128(&bytes_of(&maxima.numbers())).to_le_bytes()
+}
+
+fn put_under<T>(outer: &mut BTreeMap<String, T>, name: &str, inner: BTreeMap<String, T>) {
+    outer.extend(
+        inner
+            .into_iter()
+            .map(|(path, state)| (format!("{name}.{path}"), state)),
+    );
+}
+
+fn take_under<T>(outer: &mut BTreeMap<String, T>, name: &str) -> BTreeMap<String, T> {
+    // `/` is the character after `.`.
+    let paths = format!("{name}.")..format!("{name}/");
+    let inner = outer.extract_if(paths, |_, _| true);
+    inner
+        .map(|(path, state)| (path[name.len() + 1..].into(), state))
+        .collect()
+}

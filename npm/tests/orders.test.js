@@ -1,0 +1,45 @@
+// The part of a cart that a back end uses.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Cart } from "quipu-crdt";
+
+/** Returns a back end with the laptop's order for a tea, and the phone's late order, which has raised it to 3. */
+function doubleOrder() {
+  const [phone, laptop, backEnd] = [new Cart("a"), new Cart("b"), new Cart()];
+  laptop.join(phone.add("tea"));
+  phone.setQuantity("tea", 3);
+  backEnd.join(laptop.checkout());
+  return { backEnd, first: backEnd.orders[0], late: phone.checkout() };
+}
+
+/** @param {number} quantity */
+const teas = (quantity) => [{ product: "tea", quantity, notes: [] }];
+
+test("a late order overlaps the closed one, and is due only the difference", () => {
+  const { backEnd, first, late } = doubleOrder();
+  backEnd.close(first.id);
+  backEnd.join(late);
+
+  const [{ lines, due, overlaps }] = backEnd.orders;
+  assert.deepEqual([lines, due, overlaps], [teas(3), teas(2), [first.id]]);
+});
+
+test("`fulfil` records what was due when the order was read", () => {
+  const { backEnd, first, late } = doubleOrder();
+  backEnd.join(late);
+  backEnd.fulfil(JSON.parse(JSON.stringify(first)));
+
+  assert.deepEqual(backEnd.orders[0].due, teas(2));
+  assert.throws(() => backEnd.fulfil(first), /not known here/);
+});
+
+test("a cancelled order has no duplicates, and `clear` keeps the orders", () => {
+  const { backEnd, first, late } = doubleOrder();
+  backEnd.cancel(first.id);
+  backEnd.join(late);
+  backEnd.add("milk");
+  backEnd.clear();
+
+  const [{ due, overlaps }] = backEnd.orders;
+  assert.deepEqual([backEnd.value, due, overlaps], [[], teas(3), []]);
+});
