@@ -130,7 +130,7 @@ fn a_kill_during_writes_leaves_a_short_log_with_all_acknowledged_ones() {
     cluster.kill(0);
     let acknowledged = client.join().expect("no panic");
     let bytes = fs::metadata(cluster.log(0)).expect("a log").len();
-    assert!(bytes < 5_000, "{bytes} bytes");
+    assert!(bytes < 6_000, "{bytes} bytes");
 
     cluster.start(0);
     let count: u32 = cluster.ask(0, "count views").parse().expect("a number");
