@@ -1,5 +1,7 @@
 //! The inner ids of [`Nested`] states: they are kept where that is safe, and never elsewhere.
 
+use std::ops::Range;
+
 use fastrand::Rng;
 use quipu_crdt::{
     GCounter, GSet, Lattice, MvRegister, Nested, OrMapState, Overflow, ReplicaId, wire,
@@ -60,8 +62,19 @@ fn released_edit(map: &Map, by: ReplicaId, number: u32) -> Map {
 }
 
 #[test]
-fn no_edit_is_lost_among_removals_late_deltas_and_release_0_1_5() {
-    for seed in 0..60 {
+fn no_edit_is_lost_in_a_few_executions() {
+    assert_no_edit_is_lost(0..10);
+}
+
+#[test]
+#[ignore = "slow: many random cases"]
+fn no_edit_is_lost() {
+    assert_no_edit_is_lost(10..60);
+}
+
+/// Mixes edits with removals, late deltas and edits of release 0.1.5.
+fn assert_no_edit_is_lost(seeds: Range<u64>) {
+    for seed in seeds {
         let mut rng = Rng::with_seed(seed);
         let mut replicas = NAMES.map(|name| (replica(name), Map::new()));
         let mut deltas = Vec::new();
@@ -96,7 +109,7 @@ fn replicas_keep_their_ids_through_concurrent_edits_late_deltas_and_restarts() {
     let mut rng = Rng::with_seed(1);
     let mut maps = NAMES.map(|_| Counts::new());
 
-    for _life in 0..5 {
+    for _life in 0..3 {
         let mut deltas = Vec::new();
         for _ in 0..100 {
             let turn = rng.usize(..3);

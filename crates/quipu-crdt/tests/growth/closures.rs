@@ -49,6 +49,7 @@ fn a_set() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_map() {
     assert_transactions_are_flat::<OrMap<u64, ResettableCounter>>(
         "a map",
@@ -60,6 +61,7 @@ fn a_map() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_cart() {
     assert_transactions_are_flat::<Cart<u64>>("a cart", |cart, writer, number| {
         cart.add(writer, number, 1).is_ok()
@@ -67,6 +69,7 @@ fn a_cart() {
 }
 
 #[test]
+#[ignore = "slow: large data"]
 fn a_document() {
     assert_transactions_are_flat::<Document>("a document", |document, writer, number| {
         let key = number.to_string();

@@ -38,7 +38,10 @@ fn closure<S: Changing>(seed: u64) -> impl Fn(&mut S, &mut Writer<'_>) -> Result
 }
 
 /// Lets three replicas take random steps, and join each other's deltas in any order.
-fn check<S: Changing>(step: impl Fn(&mut Causal<S>, ReplicaId, &mut Rng) -> Result<Causal<S>, ()>) {
+fn check<S: Changing>(
+    steps: usize,
+    step: impl Fn(&mut Causal<S>, ReplicaId, &mut Rng) -> Result<Causal<S>, ()>,
+) {
     let seed = Settings::from_environment().seed;
     let mut rng = Rng::with_seed(seed);
     let mut replicas = [1, 2, 3].map(|number| {
@@ -49,7 +52,7 @@ fn check<S: Changing>(step: impl Fn(&mut Causal<S>, ReplicaId, &mut Rng) -> Resu
     });
     let mut deltas = Vec::new();
 
-    for _ in 0..150 {
+    for _ in 0..steps {
         let (id, state) = &mut replicas[rng.usize(..3)];
         let mut expected = state.clone();
         if let Ok(delta) = step(state, *id, &mut rng) {
@@ -100,13 +103,24 @@ fn change_map<S: Changing>(
 
 /// Tests each store alone, and as the values of a map.
 macro_rules! closure_tests {
-    ($($name:ident: $store:ty;)+) => {$(
+    ($($name:ident: $store:ty;)+) => {
+        $(
+            #[test]
+            fn $name() {
+                check(30, change_store::<$store>);
+                check(30, change_map::<$store>);
+            }
+        )+
+
         #[test]
-        fn $name() {
-            check(change_store::<$store>);
-            check(change_map::<$store>);
+        #[ignore = "slow: many random cases"]
+        fn stores_that_are_large_enough_to_keep_backups() {
+            $(
+                check(150, change_store::<$store>);
+                check(150, change_map::<$store>);
+            )+
         }
-    )+};
+    };
 }
 
 closure_tests! {
