@@ -6,6 +6,7 @@
 //! - `a_few_executions`: a sample of `laws` that is quick enough for plain `cargo test`.
 //! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a negative control, in which a replica
 //!   loses changes but keeps its id. `tests!` runs it only for types without `ALWAYS_JOINS`.
+//! - `size`: states and deltas do not grow with the number of edits.
 //! - `oracle`: executions that are compared with the definitions proved in Coq, see `tests/oracle`.
 //! - `vectors`: the script in `vectors/`. `corruption`: the decoders on corrupt states, see `decoding`.
 //!
@@ -61,6 +62,12 @@ macro_rules! tests {
                 }
             }
 
+            #[test]
+            #[ignore = "slow: many edits"]
+            fn size() {
+                crate::size::check::<$type>(NAME);
+            }
+
             $(
                 #[test]
                 fn vectors() {
@@ -104,6 +111,7 @@ mod registers;
 #[path = "../released/mod.rs"]
 mod released;
 mod sets;
+mod size;
 mod stock;
 mod store;
 mod text;
