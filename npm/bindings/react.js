@@ -104,7 +104,7 @@ export function useValue(source, serverValue) {
   const count = () => changesOf(source);
   useSyncExternalStore(subscribe, count, count);
 
-  const read = () => source?.value;
+  const read = useMemo(() => reader(source, "value"), [source]);
   return useSyncExternalStore(subscribe, read, serverValue === undefined ? read : () => serverValue);
 }
 
@@ -201,18 +201,38 @@ function useKey(key, open, { options, beforeRelease } = {}) {
 function useMembers(source, names, onServer) {
   const [subscribe, read] = useMemo(() => {
     const present = names.filter((name) => source && name in source);
+    const readers = present.map((name) => reader(source, name));
     /** @type {Record<string, unknown> | undefined} */
     let copy;
     let changes = changesOf(source);
     const read = () => {
-      if (changes === changesOf(source) && present.every((name) => copy && Object.is(copy[name], source[name]))) return copy;
+      if (changes === changesOf(source) && present.every((name, index) => copy && Object.is(copy[name], readers[index]()))) return copy;
       changes = changesOf(source);
-      return (copy = Object.fromEntries(present.map((name) => [name, source[name]])));
+      return (copy = Object.fromEntries(present.map((name, index) => [name, readers[index]()])));
     };
     return /** @type {const} */ ([subscriber(source), read]);
   }, [source]);
 
   return useSyncExternalStore(subscribe, read, onServer ? () => onServer : read);
+}
+
+/**
+ * Returns a function that reads a member. It reads a replica's value once for each change: a component that sorts the value in
+ * place would otherwise get a new one after each render, and render for ever.
+ *
+ * @param {any} source
+ * @param {string} name
+ * @returns {() => any}
+ */
+function reader(source, name) {
+  if (name !== "value" || changesOf(source) === undefined) return () => source?.[name];
+
+  /** @type {{ changes: number | undefined, value: unknown } | undefined} */
+  let last;
+  return () => {
+    if (!last || last.changes !== changesOf(source)) last = { changes: changesOf(source), value: source.value };
+    return last.value;
+  };
 }
 
 /**

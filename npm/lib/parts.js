@@ -52,7 +52,7 @@ export class Parts extends Observable {
     const parts = this[members].parts;
     const old = this[members].value;
     const keys = [...parts.keys()];
-    if (old && keys.every((key) => Object.is(old[key], parts.get(key).value))) return old;
+    if (old && Object.keys(old).length === keys.length && keys.every((key) => Object.is(old[key], parts.get(key).value))) return old;
     return (this[members].value = Object.fromEntries(keys.map((key) => [key, parts.get(key).value])));
   }
 

@@ -187,12 +187,30 @@ fn update_items(
 
 /// For each new item, the index of the old item whose value it reuses.
 ///
-/// That is the item with the same id. But a `set` of the list gives all items new ids. A new item therefore takes a
+/// That is the item with the same id. But a `set` of the list by release 0.1.5 gives all items new ids.
+/// A new item therefore takes a
 /// removed item with equal content, or else the removed item at its own index.
 fn sources(old: &[(ItemId, Mirror)], new: &[(ItemId, DocumentView<'_>)]) -> Vec<Option<usize>> {
+    // Most items follow the same item as before, so only the others are looked up.
+    let mut sources = vec![None; new.len()];
     let mut unused = BTreeMap::new();
-    unused.extend(old.iter().map(|(id, _)| *id).zip(0_usize..));
-    let mut sources: Vec<_> = new.iter().map(|(id, _)| unused.remove(id)).collect();
+    let mut next = 0;
+    for (index, (id, _)) in old.iter().enumerate() {
+        match new[next..]
+            .iter()
+            .take(2)
+            .position(|(other, _)| other == id)
+        {
+            Some(skipped) => {
+                sources[next + skipped] = Some(index);
+                next += skipped + 1;
+            }
+            None => _ = unused.insert(*id, index),
+        }
+    }
+    for (source, (id, _)) in sources.iter_mut().zip(new) {
+        *source = source.or_else(|| unused.remove(id));
+    }
 
     let added: Vec<usize> = (0..new.len())
         .filter(|index| sources[*index].is_none())

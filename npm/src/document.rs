@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 
 use js_sys::Array;
-use quipu_crdt::{Causal, DocumentError, Json, Lattice, Step};
+use quipu_crdt::{Causal, DocumentError, Json, SetUntypedError, Step};
 use wasm_bindgen::prelude::*;
 
 use crate::cache::Cache;
-use crate::copy::{Write, plan};
 use crate::failure::{Failure, signed, unsigned};
 use crate::replica::{Change, Replica};
 use crate::value::{from_js, to_js};
@@ -36,8 +35,9 @@ causal!(Document);
 impl Document {
     /// Sets a path to a plain value and returns the delta. The objects and lists around it must exist.
     ///
-    /// Counters survive a write of a changed copy, as in `set(path, { ...get(path), title })`. If the copy has
-    /// another number in place of a counter, or reorders items with counters, this throws a `TypeError`.
+    /// A changed copy, as in `set(path, { ...get(path), title })`, is written as its differences, so concurrent edits of
+    /// the rest survive. List items are recognized by their content, or by a field `id`, `_id` or `uuid`. If the copy
+    /// has another number in place of a counter, this throws a `TypeError`.
     pub fn set(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
@@ -57,6 +57,30 @@ impl Document {
     ) -> Change {
         let now = unsigned("now", now.unwrap_or_else(js_sys::Date::now))?;
         self.write(&path, value, Some(now))
+    }
+
+    /// Gives a path a default value, and returns the delta. Call it at each start, without waiting for the server.
+    ///
+    /// A default counts once, however many devices write it. It yields to every edit, and does not return after its
+    /// deletion. Missing objects on the path are created.
+    pub fn ensure(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+        #[wasm_bindgen(unchecked_param_type = "Json")] value: &JsValue,
+    ) -> Change {
+        let value = from_js(value, path.len())?;
+        self.change_at(&path, |document, _, path| document.ensure(path, value))
+    }
+
+    /// Like `ensure`, for a counter that starts at `first`, by default 0.
+    #[wasm_bindgen(js_name = ensureCounter)]
+    pub fn ensure_counter(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+        first: Option<f64>,
+    ) -> Change {
+        let first = Json::Counter(signed("first", first.unwrap_or(0.0))?.into());
+        self.change_at(&path, |document, _, path| document.ensure(path, first))
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is the item's index.
@@ -81,8 +105,9 @@ impl Document {
         self.change_at(&path, |document, id, path| document.move_item(id, path, to))
     }
 
-    /// Removes an item of a list, together with concurrent edits in it, and returns the delta. Only a concurrent `set`
-    /// of the item itself brings it back, and then it is whole. From then on, all removals from this list act so.
+    /// Removes a field or a list item, together with concurrent edits in it, and returns the delta. Only a concurrent
+    /// `set` that replaces all of it brings it back, and then it is whole. From then on, all removals from this object or
+    /// list act so.
     #[wasm_bindgen(js_name = deleteItem)]
     pub fn delete_item(
         &mut self,
@@ -92,11 +117,14 @@ impl Document {
     }
 
     /// Removes a field or an item and returns the delta. Concurrent changes inside it stay, so an item may return with
-    /// only some of its fields. `deleteItem` prevents that.
+    /// only some of its fields.
+    ///
+    /// @deprecated Use `deleteItem`, which leaves no fragment.
     pub fn delete(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
     ) -> Change {
+        #[expect(deprecated, reason = "this method is deprecated too")]
         self.change_at(&path, Causal::<quipu_crdt::Document>::remove)
     }
 
@@ -166,33 +194,17 @@ impl Document {
     /// Sets a path, without replacing unchanged counters.
     fn write(&mut self, path: &[JsValue], value: &JsValue, time: Option<u64>) -> Change {
         let value = from_js(value, path.len())?;
-        with_steps(path, |path| {
-            // These values replace anything, so the old one does not matter.
-            let replaces = matches!(value, Json::Null | Json::Bool(_) | Json::Text(_));
-            let old = if replaces || path.is_empty() {
-                None
-            } else {
-                self.0.get(path)
-            };
-            let writes = plan(path, old.as_ref(), &value)?;
-            self.0.change(|document, id| {
-                let mut deltas = writes.into_iter().map(|(path, write)| match write {
-                    Write::Set(value) => {
-                        document.change_unchecked(id, |store, writer| match time {
-                            Some(now) => store.set_timed(writer, &path, value, now),
-                            None => store.set(writer, &path, value),
-                        })
-                    }
-                    Write::Insert(value) => document
-                        .change_unchecked(id, |store, writer| store.insert(writer, &path, value)),
-                    Write::Remove => document.remove(id, &path),
-                });
-                let first = deltas.next().transpose()?.unwrap_or_default();
-                deltas.try_fold(first, |all, delta| {
-                    Ok::<_, DocumentError>(all.joined(&delta?))
-                })
-            })
-        })?
+        let replica = &mut self.0;
+        match with_steps(path, |path| {
+            replica.state.set_untyped(replica.id, path, &value, time)
+        })? {
+            Ok(delta) => Ok(replica.apply(|_, _| delta)),
+            Err(SetUntypedError::ChangedCounter(path)) => Err(Failure::argument(
+                "value",
+                &format!("{path} is a counter with another value: use increment() or setCounter()"),
+            )),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Applies a change at a path from JavaScript, and returns the encoded delta.

@@ -22,7 +22,6 @@
 //!   the classes, by family.
 //! - `value.rs`: plain JavaScript values, to and from the values of documents.
 //! - `cache.rs`: the last value of a document, of which a change rebuilds only a part.
-//! - `copy.rs`: splits a write to a document, so that it does not replace unchanged counters by plain numbers.
 //! - `diff.rs`: the difference between two strings.
 //!
 //! The doc comments of the classes and their methods become those of the TypeScript types.
@@ -44,8 +43,6 @@ mod replica;
 mod cache;
 #[cfg(feature = "cart")]
 mod cart;
-#[cfg(feature = "document")]
-mod copy;
 #[cfg(feature = "counters")]
 mod counters;
 #[cfg(feature = "text")]

@@ -129,6 +129,7 @@ impl<S: DotStore, C> Replica<Causal<S>, C> {
         let live_dots = self.state.store().dots();
         let mut ids: Vec<ReplicaId> = context.ranges().map(|(id, ..)| id).collect();
         ids.dedup();
+        ids.retain(|id| !quipu_crdt::Document::writes_defaults(*id));
         let writer = |id: ReplicaId| {
             let needed = live_dots.largest(id) > 0;
             object([("id", id.to_string().into()), ("needed", needed.into())])

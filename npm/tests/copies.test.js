@@ -18,6 +18,7 @@ const copies = {
   "a deep copy": (board) => JSON.parse(JSON.stringify(board)),
   "edited items": (board) => ({ ...board, cards: board.cards.map((card) => ({ ...card, done: true })) }),
   "removed items": (board) => ({ ...board, cards: board.cards.filter(({ title }) => title === "b") }),
+  "reordered items": (board) => ({ ...board, cards: board.cards.reverse().map((card, rank) => ({ ...card, rank })) }),
   "added items": (board) => ({ ...board, cards: [{ title: "first" }, ...structuredClone(board.cards), { title: "last" }] }),
 };
 
@@ -34,12 +35,11 @@ for (const [name, copy] of Object.entries(copies)) {
   });
 }
 
-test("a copy with another number or another order is refused, and changes nothing", () => {
+test("a copy with another number is refused, and changes nothing", () => {
   const [alice] = boards();
   const [before, cards] = [alice.encode(), alice.get(["board", "cards"])];
   const liked = { ...cards[0], title: "z", likes: 6 };
   assert.throws(() => alice.set(["board", "cards", 0], liked), { name: "TypeError", message: /\["board", "cards", 0, "likes"\] is a counter/ });
-  assert.throws(() => alice.set(["board", "cards"], cards.reverse()), { name: "TypeError", message: /use insert\(\) and delete\(\)/ });
   assert.deepEqual(alice.encode(), before);
 });
 

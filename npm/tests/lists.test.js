@@ -56,6 +56,7 @@ test("the cached value equals a full read after any changes, in any order of del
       const changes = [
         () => here.set(path, value),
         () => here.setTimed(path, value, random(5)),
+        () => here.ensure(path, value),
         () => here.insert(path, value),
         () => here.move(path, random(3)),
         () => here.deleteItem(path),
@@ -80,4 +81,12 @@ test("the newest of concurrent timed values is shown", () => {
   ada.join(bob.setTimed(["todos", 0, "title"], "m", 1000));
   assert.equal(ada.value.todos[0].title, "z");
   assert.deepEqual(ada.conflicts(["todos", 0, "title"]), ["z", "m"]);
+});
+
+test("a default list counts once, and its virtual writers are not offered to `forget`", () => {
+  const [ada, bob] = [new Document("ada", 1), new Document("bob", 1)];
+  for (const document of [ada, bob]) document.ensure([], { folders: ["Inbox", "Spam"] });
+  ada.deleteItem(["folders", 1]);
+  ada.join(bob.encode());
+  assert.deepEqual([ada.value, ada.writers.map(({ id }) => id)], [{ folders: ["Inbox"] }, [ada.id]]);
 });

@@ -33,6 +33,8 @@ export const types = {
   "document": [quipu.Document, {
     set: (document, at, value) =>
       value === "counter" ? document.setCounter(path(at)) : document.set(path(at), JSON.parse(value)),
+    ensure: (document, at, value) =>
+      value === "counter" ? document.ensureCounter(path(at)) : document.ensure(path(at), JSON.parse(value)),
     insert: (document, at, value) => document.insert(path(at), JSON.parse(value)),
     remove: (document, at) => document.delete(path(at)),
     "remove-item": (document, at) => document.deleteItem(path(at)),

@@ -1,12 +1,20 @@
 //! A JSON-like document: nested objects, lists, counters and scalars, which several replicas edit at once.
 
-// The functions here and in `node` are `#[inline]` for compile time, not for speed. They instantiate several nested
+// The functions here and in most submodules are `#[inline]` for compile time, not for speed. They instantiate several nested
 // maps, and the attribute leaves that work to the programs that use documents.
 
+mod annotation;
+mod defaults;
+mod diff;
+mod digest;
+mod fragments;
 mod json;
 mod list;
+mod matching;
+mod moves;
 mod node;
 mod position;
+mod read;
 mod view;
 #[cfg(feature = "serde")]
 pub(crate) mod wire;
@@ -19,16 +27,24 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use node::{Change, Node, object, update_field};
+use annotation::{Flag, Stamp};
+use digest::Numbers;
+use node::{Change, Node, edit_child};
 use position::Position;
 use view::Location;
 
-use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
+use crate::{Causal, CausalContext, Dot, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer};
+
+/// The result of a change whose delta is derived later.
+type Outcome = Result<(), DocumentError>;
+
+/// More dots than any change of a document in memory takes. A change reserves them, so that it cannot fail half-way.
+const MAX_DOTS_PER_CHANGE: u64 = 1 << 48;
 
 /// A JSON-like document of objects, lists, counters and scalars. The state is `Causal<Document>`.
 ///
 /// The root is an object. A path leads to a location in it; [`path!`](crate::path) makes one. Setting a location
-/// replaces everything that its author had seen there.
+/// writes the differences from what its author had seen there.
 ///
 /// ```
 /// use quipu_crdt::{Causal, Document, DocumentError, Json, Lattice, fresh_replica_id, path};
@@ -41,7 +57,7 @@ use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 ///
 /// at_alice.insert(alice, &path!["list", 1], "bread")?;
 /// at_alice.increment(alice, &path!["visits"], 1)?;
-/// at_bob.remove(bob, &path!["list", 0])?;
+/// at_bob.remove_item(bob, &path!["list", 0])?;
 /// at_bob.increment(bob, &path!["visits"], 1)?;
 /// at_alice.join(&at_bob);
 /// assert_eq!(at_alice.get(&path!["list"]), Some(Json::from_iter(["bread", "tea"])));
@@ -56,11 +72,14 @@ use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 /// | Alice sets `a = 1`, Bob sets `a = 2` | a conflict of 1 and 2, until somebody who has read both sets `a` |
 /// | Alice sets `a = {}`, Bob sets `a = {}` | one object, with the fields of both |
 /// | Alice sets `a = []`, Bob sets `a = 1` | a conflict of the list and 1 |
-/// | Alice removes `a`, Bob sets `a.x` | `a = {x}`, without the other fields |
+/// | each sets `a` to a copy with another field changed | both changes |
+/// | each sets `a` to a copy with the same fields changed | conflicts, in all of which the same writer comes first |
+/// | Alice [ensures](Causal::ensure) a default for `a`, Bob sets `a` | Bob's value |
 /// | Alice sets `a = 1`, Bob sets `a.x` | a conflict of `{x}` and 1 |
 /// | both increment the counter `a.n` by 1 | `n + 2` |
 /// | both insert several items at one index of a list | the items of one, then those of the other |
-/// | Alice [removes an item](Document::remove_item), Bob edits or moves it | no item |
+/// | Alice [removes a record](Document::remove_item), Bob edits or moves it | no record |
+/// | Alice omits a record from a copy, or empties its container; Bob edits it | no record |
 /// | Alice [moves an item](Document::move_item), Bob edits it | the edited item, at its new index |
 /// | both move one item | the item once, where the larger [`ReplicaId`] put it |
 ///
@@ -77,8 +96,9 @@ use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 /// [`PnCounterMap`](crate::PnCounterMap) beside the document.
 ///
 /// For a location at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
-/// a list, finding an index or iterating takes O(n), and up to O(n log n) once items have moved. A list of n items
-/// takes O(n) memory, in whatever order it was filled. Removed values take no memory.
+/// a list, finding an index or iterating takes O(n). A list with moves keeps an index of their order. A list of n items
+/// takes O(n) memory, in whatever order it was filled. Removed values take no memory, but an edit that a concurrent
+/// removal hides stays until its container is replaced.
 ///
 /// The delta of an insertion has the same size in a list of any length, even if many people insert at one index in
 /// turn. It grows in one case: if each person inserts several items into the middle of the previous person's items, the
@@ -91,13 +111,17 @@ use crate::{Causal, DotStore, OrMap, Overflow, ReplicaId, Writer};
 /// may insert its items in between at the same time. For text that is edited by character, use a
 /// [`Text`](crate::Text).
 ///
-/// Releases before 0.1.5 refuse to decode a document that holds changes of `move_item`, `remove_item` or `set_timed`.
+/// Releases before 0.1.5 refuse to decode a document that holds changes of `move_item`, `remove_item`, `set_timed` or
+/// `ensure`, or of most calls of `set` with an object or a list. Release 0.1.5 reads and relays all of them, but may show
+/// edits of removed fields, and defaults that have yielded.
 ///
 /// *Source:* Kleppmann and Beresford, *A Conflict-Free Replicated JSON Datatype*, 2017; as nested dot stores,
 /// Almeida, Shoker and Baquero, 2018.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Document {
     fields: OrMap<String, Node>,
+    /// The keys of the fields with [`Flag::WholeRoot`], ascending.
+    rule_keys: Vec<String>,
 }
 
 /// One step of a path through a document. [`crate::path!`] makes paths of them.
@@ -118,7 +142,7 @@ macro_rules! path {
 /// The reason why a document was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DocumentError {
-    /// The replica has made 2^64 - 1 changes.
+    /// The replica has made almost 2^64 changes.
     Overflow,
     /// A field or an item of the path does not exist.
     #[doc(alias = "PathNotFound")]
@@ -137,6 +161,16 @@ pub enum DocumentError {
     NotInRoot,
 }
 
+/// The reason why [`Causal::set_untyped`] has changed nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SetUntypedError {
+    /// The path or the value is invalid.
+    Document(DocumentError),
+    /// The value has another number in place of the counter at this path, such as `["cards", 0, "likes"]`.
+    ChangedCounter(String),
+}
+
 impl Document {
     /// The maximum number of steps of a path, and of levels of a document.
     pub const MAX_DEPTH: usize = 32;
@@ -147,6 +181,10 @@ impl Document {
 
     /// Sets a location and returns the delta. The last key may be new; the rest of the path must exist.
     ///
+    /// A changed copy of an object or a list is written as its differences, so concurrent edits of the rest survive.
+    /// List items keep their ids. They are recognized by their content, or by a field `id`, `_id` or `uuid`. Omitted
+    /// fields and items are removed as by [`Document::remove_item`]. A value that keeps nothing of the old one replaces it.
+    ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
     #[inline]
@@ -156,10 +194,8 @@ impl Document {
         path: &[Step<'_>],
         value: &Json,
     ) -> Result<Self, DocumentError> {
-        check_writable(writer, path.len(), value)?;
-        self.update_at(writer, path, true, &mut |node, writer| {
-            node.assign(writer, value, None)
-        })
+        self.write(writer, path, value, None, Numbers::Typed)
+            .map_err(SetUntypedError::into_typed)
     }
 
     /// Like [`Document::set`], but records the time `now`, such as Unix milliseconds. A conflict lists the newest value
@@ -177,11 +213,8 @@ impl Document {
         value: &Json,
         now: u64,
     ) -> Result<Self, DocumentError> {
-        // The time of each nested value takes a dot.
-        writer.reserve(dots_needed(path.len(), value)?.saturating_mul(2))?;
-        self.update_at(writer, path, true, &mut |node, writer| {
-            node.assign(writer, value, Some(now))
-        })
+        self.write(writer, path, value, Some(now), Numbers::Typed)
+            .map_err(SetUntypedError::into_typed)
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is an index. The item is
@@ -196,7 +229,7 @@ impl Document {
         path: &[Step<'_>],
         value: &Json,
     ) -> Result<Self, DocumentError> {
-        check_writable(writer, path.len(), value)?;
+        check_writable(path.len(), value)?;
         let (list, index) = split_index(path)?;
         self.update_at(writer, list, false, &mut |node, writer| {
             node.insert(writer, index, value)
@@ -221,11 +254,10 @@ impl Document {
         })
     }
 
-    /// Removes an item of a list, together with concurrent edits in it, and returns the delta. Only a concurrent `set`
-    /// of the item itself brings it back, and then it is whole.
+    /// Removes a field or a list item, together with concurrent edits in it, and returns the delta. Only a concurrent
+    /// `set` that replaces all of it brings it back, and then it is whole.
     ///
-    /// From then on, this rule holds for all removals from this list, including those of [`Document::remove`] and of a
-    /// `set` of the list.
+    /// From then on, this rule holds for all removals from this container, including those of [`Document::remove`].
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
@@ -235,10 +267,13 @@ impl Document {
         writer: &mut Writer<'_>,
         path: &[Step<'_>],
     ) -> Result<Self, DocumentError> {
-        let (list, index) = split_index(path)?;
-        self.update_at(writer, list, false, &mut |node, writer| {
-            node.remove_item(writer, index)
-        })
+        match path {
+            [] | [Step::At(_)] => Err(DocumentError::NotInRoot),
+            [Step::Key(key)] => self.remove_field(writer, key, true),
+            [parent @ .., last] => self.update_at(writer, parent, false, &mut |node, writer| {
+                node.remove_whole(writer, *last)
+            }),
+        }
     }
 
     /// Removes a field or an item and returns the delta. Changes in it that are not known here stay, so an item may
@@ -246,6 +281,7 @@ impl Document {
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
+    #[deprecated(since = "0.1.6", note = "use `remove_item`, which leaves no fragment")]
     #[inline]
     pub fn remove(
         &mut self,
@@ -254,10 +290,7 @@ impl Document {
     ) -> Result<Self, DocumentError> {
         match path {
             [] | [Step::At(_)] => Err(DocumentError::NotInRoot),
-            [Step::Key(key)] if self.fields.contains_key(*key) => Ok(Self {
-                fields: self.fields.remove(writer, *key),
-            }),
-            [Step::Key(_)] => Err(DocumentError::NoSuchPlace),
+            [Step::Key(key)] => self.remove_field(writer, key, false),
             [parent @ .., last] => self.update_at(writer, parent, false, &mut |node, writer| {
                 node.remove(writer, *last)
             }),
@@ -331,10 +364,19 @@ impl Document {
     /// The whole document as a plain object, conflicts included.
     #[inline]
     pub fn value(&self) -> Json {
-        object(&self.fields)
+        self.visible_fields()
+            .map(|(key, field)| (key, field.value()))
+            .collect()
     }
 
-    /// True if the document holds a move, a time or a removal rule.
+    /// True if `replica` is no device, but an id under which [`Causal::ensure`] writes. Never [retire](Causal::retire)
+    /// it: a removed default would return.
+    #[inline]
+    pub fn writes_defaults(replica: ReplicaId) -> bool {
+        defaults::is_virtual(replica)
+    }
+
+    /// True if the document holds a move, a stamp, a default or a removal rule.
     #[cfg(feature = "dynamic")]
     pub(crate) fn has_annotations(&self) -> bool {
         self.fields.values().any(Node::has_annotations)
@@ -345,7 +387,73 @@ impl Document {
         let (Step::Key(key), rest) = path.split_first()? else {
             return None;
         };
-        self.fields.get(*key)?.find(rest)
+        self.field(key)?.find(rest)
+    }
+
+    #[inline]
+    fn of(fields: OrMap<String, Node>) -> Self {
+        let flagged = fields
+            .iter()
+            .filter(|(_, field)| field.has_flag(Flag::WholeRoot));
+        let rule_keys = flagged.map(|(key, _)| key.clone()).collect();
+        Self { fields, rule_keys }
+    }
+
+    /// Writes the differences between `value` and the location, and returns the delta.
+    #[inline]
+    fn write(
+        &mut self,
+        writer: &mut Writer<'_>,
+        path: &[Step<'_>],
+        value: &Json,
+        time: Option<u64>,
+        numbers: Numbers,
+    ) -> Result<Self, SetUntypedError> {
+        check_writable(path.len(), value)?;
+        let edit = match self.find(path) {
+            Some(old) => diff::plan(path, old, value, numbers)?,
+            None => diff::create(value, self.hides_fragments_at(path)),
+        };
+        if edit.is_empty() {
+            return Ok(Self::default());
+        }
+
+        let stamp = Stamp::new(time, writer.replica(), edit.written_values());
+        Ok(self.update_at(writer, path, true, &mut |node, writer| {
+            edit.apply(node, writer, stamp)
+        })?)
+    }
+
+    /// True if the object around this location hides fragments.
+    #[inline]
+    fn hides_fragments_at(&self, path: &[Step<'_>]) -> bool {
+        match path {
+            [] | [_] => !self.rule_keys.is_empty(),
+            [parent @ .., _] => self
+                .find(parent)
+                .is_some_and(|parent| parent.has_flag(Flag::Whole)),
+        }
+    }
+
+    /// Removes a field of the root, and returns the delta.
+    #[inline]
+    fn remove_field(
+        &mut self,
+        writer: &mut Writer<'_>,
+        key: &str,
+        hides_fragments: bool,
+    ) -> Result<Self, DocumentError> {
+        let field = self.field(key).ok_or(DocumentError::NoSuchPlace)?;
+        let needs_rule = hides_fragments && field.may_leave_fragment();
+
+        self.record(writer, &mut |document, writer| {
+            document.fields.remove(writer, key);
+            if needs_rule {
+                document.keep_fragments(writer)?;
+                document.hide_fragments(writer, key)?;
+            }
+            Ok(())
+        })
     }
 
     /// Applies `change` to the node at the end of the path, and returns the delta. The last step may create a field if
@@ -365,12 +473,39 @@ impl Document {
         let Some((Step::Key(key), rest)) = path.split_first() else {
             return Err(DocumentError::NotInRoot);
         };
-        let fields = update_field(&mut self.fields, writer, key, rest, may_create, change)?;
-        Ok(Self { fields })
+        let may_be_new = may_create && rest.is_empty();
+        if !may_be_new && self.field(key).is_none() {
+            return Err(DocumentError::NoSuchPlace);
+        }
+
+        self.record(writer, &mut |document, writer| {
+            edit_child(
+                &mut document.fields,
+                writer,
+                (*key).into(),
+                &mut |field, writer| field.update_at(writer, rest, may_create, change),
+            )
+        })
+    }
+
+    /// Runs a change, and derives its delta from the dots that it has created.
+    #[inline]
+    fn record(
+        &mut self,
+        writer: &mut Writer<'_>,
+        change: &mut dyn FnMut(&mut Self, &mut Writer<'_>) -> Outcome,
+    ) -> Result<Self, DocumentError> {
+        writer.reserve(MAX_DOTS_PER_CHANGE)?;
+        let (outcome, dots) = writer.part(|writer| {
+            change(self, writer)?;
+            self.restore_rule(writer)
+        });
+        outcome.map(|()| self.part_within(&dots))
     }
 }
 
 /// Splits the path of an item into the path of its list, and its index.
+#[inline]
 fn split_index<'a, 'b>(path: &'a [Step<'b>]) -> Result<(&'a [Step<'b>], usize), DocumentError> {
     match path {
         [list @ .., Step::At(index)] => Ok((list, *index)),
@@ -378,33 +513,61 @@ fn split_index<'a, 'b>(path: &'a [Step<'b>]) -> Result<(&'a [Step<'b>], usize), 
     }
 }
 
-/// Checks that a value can be written at this depth, and that the replica has enough dots left for it.
+/// Checks that a value can be written at this depth.
 #[inline]
-fn check_writable(writer: &Writer<'_>, depth: usize, value: &Json) -> Result<(), DocumentError> {
-    let changes = dots_needed(depth, value)?;
-    Ok(writer.reserve(changes)?)
-}
-
-/// The number of dots needed to write `value` at `depth`: one for each nested value, and one more for the first
-/// increment of a counter. Fails if the value is too deep or not writable.
-#[inline]
-fn dots_needed(depth: usize, value: &Json) -> Result<u64, DocumentError> {
+fn check_writable(depth: usize, value: &Json) -> Outcome {
     if depth > Document::MAX_DEPTH {
         return Err(DocumentError::TooDeep);
     }
-    let add = |sum: u64, value| Ok(sum.saturating_add(dots_needed(depth + 1, value)?));
+    let check_child = |child| check_writable(depth + 1, child);
     match value {
-        Json::List(items) => items.iter().try_fold(1, add),
-        Json::Object(fields) => fields.values().try_fold(1, add),
-        Json::Counter(first) => i64::try_from(*first)
-            .map(|_| 2)
-            .map_err(|_| DocumentError::NotWritable),
+        Json::List(items) => items.iter().try_for_each(check_child),
+        Json::Object(fields) => fields.values().try_for_each(check_child),
+        Json::Counter(first) if i64::try_from(*first).is_err() => Err(DocumentError::NotWritable),
         Json::Conflict(_) => Err(DocumentError::NotWritable),
-        _ => Ok(1),
+        _ => Ok(()),
     }
 }
 
 impl Causal<Document> {
+    /// Gives a location a default value, and returns the delta. Call it at each start, without waiting for other replicas.
+    ///
+    /// A default counts once, however many replicas write it. It yields to every edit, and does not return after its
+    /// removal. Missing objects on the path are created. An empty path takes an object with defaults for the root.
+    ///
+    /// ```
+    /// use quipu_crdt::{DocumentError, DocumentState, Json, Lattice, fresh_replica_id, path};
+    ///
+    /// let [mut phone, mut laptop] = [DocumentState::new(), DocumentState::new()];
+    /// phone.ensure(&path!["credits"], Json::Counter(10))?;
+    /// phone.increment(fresh_replica_id!("phone"), &path!["credits"], -1)?;
+    ///
+    /// phone.join(&laptop.ensure(&path!["credits"], Json::Counter(10))?);
+    /// assert_eq!(phone.get(&path!["credits"]), Some(Json::Counter(9)));
+    /// # Ok::<(), DocumentError>(())
+    /// ```
+    ///
+    /// Different default objects at one path merge by field. Of other different defaults, all replicas show the same
+    /// one, and prefer one that was edited. Each field and item of a default stays in the causal context for good, so
+    /// use fixed paths. The documents in a map share one context, and therefore have no such method.
+    ///
+    /// # Errors
+    /// A [`DocumentError`] if the value is not writable, or an index of the path does not exist; then nothing is changed.
+    #[inline]
+    pub fn ensure(
+        &mut self,
+        path: &[Step<'_>],
+        value: impl Into<Json>,
+    ) -> Result<Self, DocumentError> {
+        let value = value.into();
+        check_writable(path.len(), &value)?;
+
+        let (store, context) = defaults::delta(&self.store, &self.context, path, &value)?;
+        let delta = Self::of(store, context).difference(self);
+        self.join(&delta);
+        Ok(delta)
+    }
+
     /// Sets a location in the name of `replica`, which must be the caller's own id, and returns the delta.
     ///
     /// # Errors
@@ -435,6 +598,24 @@ impl Causal<Document> {
     ) -> Result<Self, DocumentError> {
         self.change_unchecked(replica, |document, writer| {
             document.set_timed(writer, path, &value.into(), now)
+        })
+    }
+
+    /// Like `set`, or `set_timed` with `now`, for a value from JavaScript or JSON text, where a counter is a plain number.
+    /// A number that equals the counter in its place leaves that counter as it is.
+    ///
+    /// # Errors
+    /// As for [`Document::set`], and [`SetUntypedError::ChangedCounter`] if a nested number differs from its counter.
+    #[inline]
+    pub fn set_untyped(
+        &mut self,
+        replica: ReplicaId,
+        path: &[Step<'_>],
+        value: &Json,
+        now: Option<u64>,
+    ) -> Result<Self, SetUntypedError> {
+        self.change_unchecked(replica, |document, writer| {
+            document.write(writer, path, value, now, Numbers::Untyped)
         })
     }
 
@@ -471,7 +652,7 @@ impl Causal<Document> {
         })
     }
 
-    /// Removes an item of a list, together with concurrent edits in it, and returns the delta.
+    /// Removes a field or a list item, together with concurrent edits in it, and returns the delta.
     ///
     /// # Errors
     /// As for [`Document::remove_item`].
@@ -490,8 +671,10 @@ impl Causal<Document> {
     ///
     /// # Errors
     /// As for [`Document::remove`].
+    #[deprecated(since = "0.1.6", note = "use `remove_item`, which leaves no fragment")]
     #[inline]
     pub fn remove(&mut self, replica: ReplicaId, path: &[Step<'_>]) -> Result<Self, DocumentError> {
+        #[expect(deprecated, reason = "the same method of the store")]
         self.change_unchecked(replica, |document, writer| document.remove(writer, path))
     }
 
@@ -513,7 +696,61 @@ impl Causal<Document> {
 }
 
 impl DotStore for Document {
-    crate::__dot_store_by_parts! { fields }
+    #[inline]
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
+        self.fields.join(ours, &other.fields, theirs);
+
+        for key in &other.rule_keys {
+            if let Err(index) = self.rule_keys.binary_search(key) {
+                self.rule_keys.insert(index, key.clone());
+            }
+        }
+        self.rule_keys.retain(|key| {
+            self.fields
+                .get(key)
+                .is_some_and(|field| field.has_flag(Flag::WholeRoot))
+        });
+    }
+
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.fields.is_empty()
+    }
+
+    #[inline]
+    fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
+        self.fields.for_each_dot(visit);
+    }
+
+    #[inline]
+    fn dots(&self) -> CausalContext {
+        self.fields.dots()
+    }
+
+    #[inline]
+    fn dots_within(&self, context: &CausalContext) -> CausalContext {
+        self.fields.dots_within(context)
+    }
+
+    #[inline]
+    fn unknown_to(&self, context: &CausalContext) -> Self {
+        Self::of(self.fields.unknown_to(context))
+    }
+
+    #[inline]
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self::of(self.fields.part_within(context))
+    }
+
+    #[inline]
+    fn shows_value(&self) -> bool {
+        self.visible_fields().next().is_some()
+    }
+
+    #[inline]
+    fn sample_dots(&self) -> CausalContext {
+        self.fields.sample_dots()
+    }
 }
 
 impl fmt::Debug for Document {
@@ -559,3 +796,33 @@ impl fmt::Display for DocumentError {
 }
 
 impl core::error::Error for DocumentError {}
+
+impl SetUntypedError {
+    /// The error of a typed write, which never refuses a changed counter.
+    fn into_typed(self) -> DocumentError {
+        match self {
+            Self::Document(error) => error,
+            Self::ChangedCounter(_) => DocumentError::NotWritable,
+        }
+    }
+}
+
+impl From<DocumentError> for SetUntypedError {
+    fn from(error: DocumentError) -> Self {
+        Self::Document(error)
+    }
+}
+
+impl fmt::Display for SetUntypedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Document(error) => error.fmt(f),
+            Self::ChangedCounter(path) => write!(
+                f,
+                "{path} is a counter with another value: increment it, or set it at its own path"
+            ),
+        }
+    }
+}
+
+impl core::error::Error for SetUntypedError {}

@@ -205,7 +205,9 @@ pub use constructors::{
     ResettableCounterState, RwSetState,
 };
 pub use context::CausalContext;
-pub use document::{Document, DocumentError, DocumentView, Float, ItemId, Json, Step, ViewContent};
+pub use document::{
+    Document, DocumentError, DocumentView, Float, ItemId, Json, SetUntypedError, Step, ViewContent,
+};
 pub use dot::Dot;
 pub use dot_fun::DotFun;
 pub use dw_flag::DwFlag;

@@ -247,6 +247,11 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         parts
     }
 
+    /// The keys with a live dot in `context`, in any order and with repetitions.
+    pub(crate) fn keys_within(&self, context: &CausalContext) -> impl Iterator<Item = &K> {
+        self.index.within(context).map(|(_, key)| key)
+    }
+
     /// The largest key that is at most `key`, and the smallest key that is at least `key`.
     pub(crate) fn neighbours(&self, key: &K) -> [Option<&K>; 2] {
         // `SmallMap::range` needs bounds in order.

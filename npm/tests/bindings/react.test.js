@@ -261,3 +261,14 @@ test("useSet renders the size and a followed member", async () => {
   await redis(site, "SADD", "likers", "ken");
   await shows("3 ada");
 });
+
+test("a component that modifies a value in place does not render for ever", async () => {
+  await page.evaluate(() => {
+    const { hooks, types } = globalThis;
+    const list = new types.Document();
+    list.set(["numbers"], [2, 1]);
+    const Sorted = () => `${hooks.useValue(list).numbers.sort()} ${hooks.useSnapshot(list).value.numbers.sort()}`;
+    render(h(Sorted));
+  });
+  await shows("1,2 1,2");
+});

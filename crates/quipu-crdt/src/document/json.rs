@@ -36,9 +36,10 @@ pub enum Json {
 impl Json {
     /// The value without conflicts: the first value of each.
     ///
-    /// That is the newest value of [`Document::set_timed`](crate::Document::set_timed). Among values without a time,
-    /// it is the object, else the list, else the counter, else the smallest scalar, where null comes before booleans,
-    /// numbers and texts.
+    /// That is the newest value of [`Document::set_timed`](crate::Document::set_timed). Next comes the value of the
+    /// write that changed the most fields, with the same winner in all of them. Among single values without a time, it is
+    /// the object, else the list, else the counter, else the smallest scalar, where null comes before booleans, numbers
+    /// and texts.
     #[must_use]
     #[inline]
     pub fn resolved(self) -> Self {

@@ -1,27 +1,20 @@
 //! The list of a node: which items it shows, and in which order.
 //!
 //! An item is stored under the position at which it was inserted. This *key* never changes, so an edit finds the item
-//! wherever it has moved. Two annotations of the list's node change what a reader sees:
-//!
-//! - A *move* gives an item another position, and replaces the moves of that item that it had seen. Of concurrent moves,
-//!   the one with the largest dot wins.
-//! - A *fragment* is an item without an assignment of its own: a removal took that, and a concurrent edit inside the
-//!   item survived. [`Assignment::Whole`] hides fragments. One such annotation serves the whole list, so removed items
-//!   need no tombstones.
-//!
-//! *Source* of the moves: Kleppmann, *Moving Elements in List CRDTs*, 2020.
+//! wherever it has moved. [Moves](super::moves) change the order that a reader sees. A list hides some of its
+//! [fragments](super::fragments), and the items of [defaults](super::defaults) that have yielded.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
+use core::slice::from_ref;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-
-use super::node::{Assignment, Node};
-use super::{DocumentError, Json, Position, Step};
+use super::annotation::Stamp;
+use super::defaults::Link;
+use super::moves::{ById, Slot};
+use super::node::{Change, Node, edit_child};
+use super::{DocumentError, Json, Outcome, Position};
 use crate::padded::padded;
-use crate::{Dot, DotFun, Writer};
+use crate::{Dot, DotStore, OrMap, Writer};
 
 /// The id of an item in a list of a [`Document`](crate::Document). It is the same at all replicas, and stays the same
 /// when the item is edited, set or moved.
@@ -37,124 +30,133 @@ pub struct ItemId(
     #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))] pub(super) u64,
 );
 
-/// The fragments that a list showed when it began to hide them, ascending. They stay visible, because a user may have
-/// filled them in again.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Fragments(pub(super) Box<[ItemId]>);
-
 /// An item as a reader sees it.
 #[derive(Clone, Copy)]
 pub(super) struct Item<'a> {
     pub(super) key: &'a Position,
     /// The position at which the item is shown.
-    position: &'a Position,
+    pub(super) position: &'a Position,
     pub(super) node: &'a Node,
 }
 
 impl Node {
-    /// Inserts a new item before the one at `index`, or at the end. Returns the delta.
+    /// Inserts a new item before the one at `index`, or at the end.
     #[inline]
     pub(super) fn insert(
         &mut self,
         writer: &mut Writer<'_>,
         index: usize,
         value: &Json,
-    ) -> Result<Self, DocumentError> {
+    ) -> Outcome {
         let key = self.position_before(index, writer.next_dot()?)?;
-        self.update_item(writer, key, &mut |node, writer| {
-            node.assign(writer, value, None)
+        self.update_item(writer, &key, &mut |item, writer| {
+            item.assign(writer, value, Stamp::default(), false)
         })
     }
 
-    /// Moves the item at `from`, so that its index becomes `to`. Returns the delta.
+    /// Moves the item at `from`, so that its index becomes `to`.
     #[inline]
-    pub(super) fn move_item(
-        &mut self,
-        writer: &mut Writer<'_>,
-        from: usize,
-        to: usize,
-    ) -> Result<Self, DocumentError> {
-        let id = self.item(from)?.key.item_id();
+    pub(super) fn move_item(&mut self, writer: &mut Writer<'_>, from: usize, to: usize) -> Outcome {
+        let key = self.item(from)?.key.clone();
         if from == to {
-            return Ok(Self::default());
+            return Ok(());
         }
 
         let gap = if to < from { to } else { to.saturating_add(1) };
         let position = self.position_before(gap, writer.next_dot()?)?;
-
-        let dot = writer.dot()?;
-        self.remove_moves(writer, id);
-        Ok(self.annotate(dot, Assignment::Move(id, position)))
+        self.move_to(writer, &key, position)
     }
 
-    /// Removes the item at `index`, and hides the fragments that concurrent edits leave. Returns the delta.
+    /// Moves the item under `key` to a position that was made for the writer's next dot.
     #[inline]
-    pub(super) fn remove_item(
+    pub(super) fn move_to(
         &mut self,
         writer: &mut Writer<'_>,
-        index: usize,
-    ) -> Result<Self, DocumentError> {
-        self.item(index)?;
+        key: &Position,
+        position: Position,
+    ) -> Outcome {
         let dot = writer.dot()?;
-        self.remove(writer, Step::At(index))?;
+        self.add_move(writer, dot, key, position);
 
-        let fragments = self.items().into_iter().filter(Item::is_fragment);
-        let mut shown: Vec<ItemId> = fragments.map(|item| item.key.item_id()).collect();
-        shown.sort_unstable();
-        shown.dedup();
+        // A move counts as an edit of a default item.
+        if self.link_of(key).is_some() {
+            self.update_item(writer, key, &mut |_, _| Ok(()))?;
+        }
+        Ok(())
+    }
 
-        self.remove_annotations(writer, &|entry| matches!(entry, Assignment::Whole(_)));
-        Ok(self.annotate(dot, Assignment::Whole(Fragments(shown.into()))))
+    /// Applies `change` to the item under `key`, which may be new.
+    #[inline]
+    pub(super) fn update_item(
+        &mut self,
+        writer: &mut Writer<'_>,
+        key: &Position,
+        change: &mut Change<'_>,
+    ) -> Outcome {
+        let link = self.link_of(key);
+        self.with_items(from_ref(key), |items| {
+            edit_child(items, writer, key.clone(), change)
+        })?;
+        if let Some(link) = link {
+            self.remove_entry(writer, link.gate);
+        }
+        self.reindex(key);
+        Ok(())
     }
 
     #[inline]
-    pub(super) fn remove_moves(&mut self, writer: &mut Writer<'_>, item: ItemId) {
-        self.remove_annotations(
-            writer,
-            &|entry| matches!(entry, Assignment::Move(id, _) if *id == item),
-        );
+    pub(super) fn remove_stored_item(&mut self, writer: &mut Writer<'_>, key: &Position) {
+        if let Some(link) = self.link_of(key) {
+            self.remove_entry(writer, link.gate);
+        }
+        self.with_items(from_ref(key), |items| items.remove(writer, key));
+        self.remove_moves(writer, key);
+    }
+
+    /// Changes the items under these distinct keys, and updates the number of those that may be hidden.
+    #[inline]
+    pub(super) fn with_items<R>(
+        &mut self,
+        keys: &[Position],
+        change: impl FnOnce(&mut OrMap<Position, Self>) -> R,
+    ) -> R {
+        self.hideable -= self.count_hideable(keys);
+        let result = self.with_inner(|(_, items, _)| change(items));
+        self.hideable += self.count_hideable(keys);
+        result
+    }
+
+    /// Adds an item to a node that is being built.
+    #[inline]
+    pub(super) fn add_item(&mut self, key: Position, item: Self) {
+        self.hideable += usize::from(item.is_hideable());
+        self.with_inner(|(_, items, _)| items.insert_new(key, item));
+    }
+
+    /// True if a list may hide this item.
+    #[inline]
+    pub(super) fn is_hideable(&self) -> bool {
+        !self.is_empty() && (self.is_fragment() || self.link().is_some())
     }
 
     /// The visible items, in order.
+    #[inline]
     pub(super) fn items(&self) -> Vec<Item<'_>> {
-        let Some((_, stored, _)) = self.inner.as_deref() else {
-            return Vec::new();
+        let Some(moves) = &self.moves else {
+            return self.items_by_key().collect();
         };
 
-        let mut moves = HashMap::with_hasher(FixedState::default());
-        let mut exceptions = Vec::new();
-        for (_, entry) in self.assignments.iter() {
-            match entry {
-                // Dots ascend, so the move with the largest dot remains.
-                Assignment::Move(id, position) => _ = moves.insert(*id, position),
-                Assignment::Whole(Fragments(shown)) => exceptions.push(shown),
-                _ => {}
-            }
-        }
-
-        let mut unmoved = Vec::with_capacity(stored.len());
-        let mut relocated = Vec::new();
-        for (key, node) in stored.iter() {
-            let id = key.item_id();
-            let item = Item {
-                key,
-                position: key,
-                node,
-            };
-            if exceptions
-                .iter()
-                .any(|shown| shown.binary_search(&id).is_err())
-                && item.is_fragment()
-            {
-                continue;
-            }
-
-            match moves.get(&id) {
-                Some(position) => relocated.push(Item { position, ..item }),
-                None => unmoved.push(item),
-            }
-        }
-        merge(unmoved, relocated)
+        let mut visible = ById::default();
+        visible.reserve(moves.order().len());
+        visible.extend(
+            self.items_by_key()
+                .map(|item| (item.key.item_id(), item.node)),
+        );
+        moves
+            .order()
+            .iter()
+            .filter_map(|slot| Some(Item::at(slot, visible.get(&slot.key.item_id())?)))
+            .collect()
     }
 
     /// The visible item at `index`.
@@ -163,18 +165,40 @@ impl Node {
         self.items_around(index)?[1].ok_or(DocumentError::NoSuchPlace)
     }
 
+    /// The visible items, as if none had moved.
     #[inline]
-    pub(super) fn hides_fragments(&self) -> bool {
-        self.assignments
+    fn items_by_key(&self) -> impl Iterator<Item = Item<'_>> {
+        let rules: Vec<&[ItemId]> = self.item_rules().collect();
+        let default = self.active_default().map(|default| default.replica);
+
+        let is_visible = move |item: &Item<'_>| match item.node.link() {
+            Some(link) => {
+                default == Some(link.dot.replica) && self.assignments.get(link.gate).is_some()
+            }
+            None if item.node.is_fragment() => {
+                let id = item.key.item_id();
+                rules.iter().all(|shown| shown.binary_search(&id).is_ok()) && item.node.exists()
+            }
+            None => true,
+        };
+        self.inner
             .iter()
-            .any(|(_, entry)| matches!(entry, Assignment::Whole(_)))
+            .flat_map(|inner| inner.1.iter())
+            .map(Item::unmoved)
+            .filter(move |item| self.hideable == 0 || is_visible(item))
     }
 
     #[inline]
-    pub(super) fn has_list_annotations(&self) -> bool {
-        self.assignments
+    fn count_hideable(&self, keys: &[Position]) -> usize {
+        let items = keys
             .iter()
-            .any(|(_, entry)| matches!(entry, Assignment::Move(..) | Assignment::Whole(_)))
+            .filter_map(|key| self.inner.as_ref()?.1.get(key));
+        items.filter(|item| item.is_hideable()).count()
+    }
+
+    #[inline]
+    fn link_of(&self, key: &Position) -> Option<Link> {
+        self.inner.as_ref()?.1.get(key)?.link()
     }
 
     /// A new position for the change `dot`, before the item at `index` or at the end.
@@ -191,74 +215,41 @@ impl Node {
             return Err(DocumentError::NotAList);
         }
 
-        let found = match self.inner.as_deref() {
-            // Without annotations, the stored order is the visible one, and both ends are found in O(log n).
-            Some((_, items, _)) if !self.has_list_annotations() => around(
-                items.iter().map(|(key, node)| Item {
-                    key,
-                    position: key,
-                    node,
-                }),
-                index,
-            ),
+        let found = match (self.inner.as_deref(), &self.moves) {
+            (Some((_, items, _)), Some(moves)) if self.hideable == 0 => {
+                let slots = around(moves.order().iter(), index);
+                slots.map(|slots| slots.map(|slot| Some(Item::at(slot?, items.get(&slot?.key)?))))
+            }
+            // The stored order is the visible one, and both ends are found in O(log n).
+            (Some((_, items, _)), None) if self.hideable == 0 => {
+                around(items.iter().map(Item::unmoved), index)
+            }
             _ => around(self.items().into_iter(), index),
         };
         found.ok_or(DocumentError::NoSuchPlace)
     }
+}
 
-    /// Adds an annotation, and returns the delta.
-    #[inline]
-    fn annotate(&mut self, dot: Dot, annotation: Assignment) -> Self {
-        self.assignments.insert(dot, annotation.clone());
+impl<'a> Item<'a> {
+    const fn unmoved((key, node): (&'a Position, &'a Node)) -> Self {
         Self {
-            assignments: DotFun::of(dot, annotation),
-            inner: None,
+            key,
+            position: key,
+            node,
         }
     }
 
-    #[inline]
-    fn remove_annotations(
-        &mut self,
-        writer: &mut Writer<'_>,
-        matches: &dyn Fn(&Assignment) -> bool,
-    ) {
-        let found = self.assignments.iter().filter(|(_, entry)| matches(entry));
-        let dots: Vec<Dot> = found.map(|(dot, _)| dot).collect();
-        for dot in dots {
-            self.assignments.remove(dot);
-            writer.forget(dot);
+    const fn at(slot: &'a Slot, node: &'a Node) -> Self {
+        Self {
+            key: &slot.key,
+            position: &slot.position,
+            node,
         }
     }
-}
-
-impl Item<'_> {
-    #[inline]
-    fn is_fragment(&self) -> bool {
-        self.node.assigned().next().is_none()
-    }
-}
-
-/// Inserts items into a list that is sorted by position. For few items, this is much faster than sorting all.
-fn merge<'a>(sorted: Vec<Item<'a>>, mut others: Vec<Item<'a>>) -> Vec<Item<'a>> {
-    if others.is_empty() {
-        return sorted;
-    }
-    others.sort_unstable_by_key(|item| (item.position, item.key));
-
-    let mut all = Vec::with_capacity(sorted.len() + others.len());
-    let mut rest = sorted.as_slice();
-    for item in others {
-        let (before, after) =
-            rest.split_at(rest.partition_point(|next| next.position < item.position));
-        all.extend_from_slice(before);
-        all.push(item);
-        rest = after;
-    }
-    all.extend_from_slice(rest);
-    all
 }
 
 /// The elements at `index - 1` and at `index`, searched from the nearer end. `None` if `index` exceeds the length.
+#[inline]
 fn around<I: DoubleEndedIterator + ExactSizeIterator>(
     mut elements: I,
     index: usize,

@@ -3,21 +3,26 @@
 //! A node holds values of all kinds side by side, because replicas may write different kinds concurrently. Each
 //! assignment stores a scalar, or the kind of a container (object, list or counter). The contents of the
 //! containers are fields, items and *steps*, the increments of a counter. A container exists while its assignment or
-//! anything in it is alive. So an edit inside a container survives a replacement that had not seen the edit.
+//! anything in it is alive. So an edit inside a container survives a replacement that had not seen the edit,
+//! although [readers](super::read) may skip it.
 //!
-//! The store of the assignments also holds *annotations*: the times of assignments, and the moves and the removal rule
-//! of a [list](super::list). A document without annotations has the encoding of release 0.1.4.
+//! The store of the assignments also holds [annotations](super::annotation), the rules for
+//! [fragments](super::fragments), and [defaults](super::defaults). A document without these and without
+//! [moves](super::moves) has the encoding of release 0.1.4.
 //!
-//! Invariant: `inner` is `None` or not empty.
+//! The mutators return no delta. The document derives it from the dots of the writer.
+//!
+//! Invariant: `inner` and `moves` are `None` or not empty.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
-use super::list::Fragments;
-use super::{DocumentError, Float, ItemId, Json, Position, Step};
+use super::annotation::{Flag, Stamp};
+use super::fragments::Fragments;
+use super::moves::Moves;
+use super::{DocumentError, Float, ItemId, Json, Outcome, Position, Step};
 use crate::{CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, ResettableCounter, Writer};
 
 /// Fields by key, items by position, and the steps of a counter.
@@ -36,6 +41,10 @@ const MAX_UNSHARED_DEPTH: u32 = 4;
 pub(crate) struct Node {
     pub(super) assignments: DotFun<Assignment>,
     pub(super) inner: Option<Box<Inner>>,
+    /// Encoded among the assignments, but kept apart, so that a search of those stays short.
+    pub(super) moves: Option<Box<Moves>>,
+    /// The number of items that [may be hidden](Node::is_hideable). Without any, an index needs no filter.
+    pub(super) hideable: usize,
 }
 
 /// The kind of value that an assignment wrote, with the value itself if it is a scalar; or an annotation.
@@ -52,7 +61,7 @@ pub(crate) enum Assignment {
     Int(i64),
     Float(Float),
     Text(String),
-    /// Annotation: the time of the assignment under the previous dot.
+    /// Annotation: the time of the assignment under the previous dot, or [another number](super::annotation).
     #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))]
     Time(u64),
     /// Annotation: an item of this list is shown at another position.
@@ -61,84 +70,125 @@ pub(crate) enum Assignment {
     Whole(Fragments),
 }
 
-/// A change of a node: it returns the delta's node.
-pub(super) type Change<'a> =
-    dyn FnMut(&mut Node, &mut Writer<'_>) -> Result<Node, DocumentError> + 'a;
+/// A change of a node. It must change nothing if it fails.
+pub(super) type Change<'a> = dyn FnMut(&mut Node, &mut Writer<'_>) -> Outcome + 'a;
 
 impl Node {
-    /// Replaces everything in this node by `value`, and returns the delta. The caller has checked that the writer has
-    /// enough dots left.
+    /// Creates a node from its stores.
+    #[inline]
+    pub(super) fn of(
+        assignments: DotFun<Assignment>,
+        inner: Inner,
+        moves: DotFun<Assignment>,
+    ) -> Self {
+        let mut node = Self {
+            assignments,
+            hideable: inner.1.values().filter(|item| item.is_hideable()).count(),
+            inner: (!DotStore::is_empty(&inner)).then(|| inner.into()),
+            moves: None,
+        };
+        node.set_moves(moves);
+        node
+    }
+
+    /// Creates the node of a value. With `hides_fragments`, it gets the rules for fragments, and so do the containers
+    /// that a concurrent edit can reach by their keys.
+    #[inline]
+    pub(super) fn build(
+        writer: &mut Writer<'_>,
+        value: &Json,
+        stamp: Stamp,
+        hides_fragments: bool,
+    ) -> Result<Self, DocumentError> {
+        let mut node = Self::default();
+        if hides_fragments {
+            node.set_flag(writer, Flag::Whole)?;
+        }
+        node.add_assignment(writer, Assignment::of(value)?, stamp)?;
+
+        match value {
+            Json::Object(values) => {
+                for (key, value) in values {
+                    let is_collection = matches!(value, Json::Object(_) | Json::List(_));
+                    let field =
+                        Self::build(writer, value, stamp, hides_fragments && is_collection)?;
+                    node.with_inner(|(fields, _, _)| fields.insert_new(key.clone(), field));
+                }
+            }
+            Json::List(values) => {
+                if hides_fragments {
+                    node.hide_item_fragments(writer)?;
+                }
+
+                let mut last: Option<Position> = None;
+                for value in values {
+                    let key = Position::between(last.as_ref(), None, writer.next_dot()?);
+                    let key = key.ok_or(DocumentError::Overflow)?;
+                    let item = Self::build(writer, value, stamp.of_item(), false)?;
+                    node.add_item(key.clone(), item);
+                    last = Some(key);
+                }
+            }
+            Json::Counter(first) => node.add_step(writer, *first)?,
+            _ => {}
+        }
+        Ok(node)
+    }
+
+    /// Replaces everything in this node by `value`. A node that has hidden fragments continues to.
     #[inline]
     pub(super) fn assign(
         &mut self,
         writer: &mut Writer<'_>,
         value: &Json,
-        time: Option<u64>,
-    ) -> Result<Self, DocumentError> {
-        let mut node = Self::default();
-        node.build(writer, value, time)?;
-
-        // A list that replaces another one keeps its removal rule, unless the replica has just used its last dot.
-        if matches!(value, Json::List(_))
-            && self.hides_fragments()
-            && let Ok(dot) = writer.dot()
-        {
-            node.assignments
-                .insert(dot, Assignment::Whole(Fragments::default()));
-        }
-
+        stamp: Stamp,
+        hides_fragments: bool,
+    ) -> Outcome {
+        let had_rule = self.has_flag(Flag::Whole) || self.item_rules().next().is_some();
+        let node = Self::build(writer, value, stamp, hides_fragments || had_rule)?;
         writer.forget_all(&self.dots());
-        *self = node.clone();
-        Ok(node)
-    }
-
-    /// Writes this value into an empty node.
-    #[inline]
-    fn build(
-        &mut self,
-        writer: &mut Writer<'_>,
-        value: &Json,
-        time: Option<u64>,
-    ) -> Result<(), DocumentError> {
-        self.assignments = DotFun::of(writer.dot()?, Assignment::of(value)?);
-        if let Some(time) = time {
-            self.assignments
-                .insert(writer.dot()?, Assignment::Time(time));
-        }
-
-        let (mut field_nodes, mut item_nodes, mut steps) = Inner::default();
-        match value {
-            Json::Object(fields) => {
-                for (key, value) in fields {
-                    let mut node = Self::default();
-                    node.build(writer, value, time)?;
-                    field_nodes.insert_new(key.clone(), node);
-                }
-            }
-            Json::List(items) => {
-                let mut last: Option<Position> = None;
-                for value in items {
-                    let position = Position::between(last.as_ref(), None, writer.next_dot()?);
-                    let position = position.ok_or(DocumentError::Overflow)?;
-                    let mut node = Self::default();
-                    node.build(writer, value, time)?;
-                    item_nodes.insert_new(position.clone(), node);
-                    last = Some(position);
-                }
-            }
-            Json::Counter(first) => {
-                let step = i64::try_from(*first).map_err(|_| DocumentError::NotWritable)?;
-                steps.add(writer, step)?;
-            }
-            _ => {}
-        }
-
-        self.set_inner((field_nodes, item_nodes, steps));
+        *self = node;
         Ok(())
     }
 
-    /// Applies `change` to the node at the end of the path, and returns the delta for this node. The last step may
-    /// create a field if `may_create` is true.
+    /// Ends a conflict by removing all values but the first. Writing that one again could hide a concurrent edit.
+    #[inline]
+    pub(super) fn resolve(&mut self, writer: &mut Writer<'_>) -> Outcome {
+        let [winner, _, ..] = self.alternatives()[..] else {
+            return Ok(());
+        };
+        let winner = winner.clone();
+
+        let mut dots = Vec::new();
+        for (dot, _) in self.assigned().filter(|(_, value)| **value != winner) {
+            dots.push(dot);
+            dots.extend(self.stamp_entries(dot).map(|(dot, _)| dot));
+        }
+        for dot in dots {
+            self.remove_entry(writer, dot);
+        }
+        if !self.has_assignment(&winner) {
+            self.add_assignment(writer, winner.clone(), Stamp::default())?;
+        }
+
+        if winner != Assignment::Object {
+            self.with_inner(|(fields, _, _)| fields.clear(writer));
+        }
+        if winner != Assignment::Counter {
+            self.with_inner(|(_, _, steps)| steps.reset(writer));
+        }
+        if winner != Assignment::List {
+            self.with_inner(|(_, items, _)| items.clear(writer));
+            self.hideable = 0;
+            self.remove_item_rules(writer);
+            if let Some(moves) = self.moves.take() {
+                writer.forget_all(&moves.entries.dots());
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies `change` to the node at the end of the path. The last step may create a field if `may_create` is true.
     #[inline]
     pub(super) fn update_at(
         &mut self,
@@ -146,166 +196,123 @@ impl Node {
         path: &[Step<'_>],
         may_create: bool,
         change: &mut Change<'_>,
-    ) -> Result<Self, DocumentError> {
+    ) -> Outcome {
         let Some((step, rest)) = path.split_first() else {
             return change(self, writer);
         };
+        let descend: &mut Change<'_> =
+            &mut |child, writer| child.update_at(writer, rest, may_create, change);
+        let may_be_new = may_create && rest.is_empty();
 
         match *step {
-            Step::Key(key) if self.is_object() => {
-                let fields = self.with_inner(|(fields, _, _)| {
-                    update_field(fields, writer, key, rest, may_create, change)
-                })?;
-                Ok(Self::from_inner((
-                    fields,
-                    OrMap::default(),
-                    ResettableCounter::default(),
-                )))
+            Step::Key(_) if !self.is_object() => Err(DocumentError::NotAnObject),
+            Step::Key(key) if may_be_new || self.field(key).is_some() => {
+                self.update_field(writer, key, descend)
             }
-            Step::Key(_) => Err(DocumentError::NotAnObject),
+            Step::Key(_) => Err(DocumentError::NoSuchPlace),
             Step::At(index) => {
                 let key = self.item(index)?.key.clone();
-                self.update_item(writer, key, &mut |node, writer| {
-                    node.update_at(writer, rest, may_create, change)
-                })
+                self.update_item(writer, &key, descend)
             }
         }
     }
 
-    /// Applies `change` to the item under `key`, which may be new. Returns the delta for this node.
+    /// Applies `change` to a field, which may be new.
     #[inline]
-    pub(super) fn update_item(
+    pub(super) fn update_field(
         &mut self,
         writer: &mut Writer<'_>,
-        key: Position,
+        key: &str,
         change: &mut Change<'_>,
-    ) -> Result<Self, DocumentError> {
-        let items = self.with_inner(|(_, items, _)| items.update_unchecked(writer, key, change))?;
-        Ok(Self::from_inner((
-            OrMap::default(),
-            items,
-            ResettableCounter::default(),
-        )))
+    ) -> Outcome {
+        self.with_inner(|(fields, _, _)| edit_child(fields, writer, key.into(), change))
     }
 
-    /// Removes the field or item at `step`. Returns an empty node as the delta, because the writer records the removed
-    /// dots.
+    /// Removes the field or item at `step`. Concurrent edits in it stay as a fragment.
     #[inline]
-    pub(super) fn remove(
-        &mut self,
-        writer: &mut Writer<'_>,
-        step: Step<'_>,
-    ) -> Result<Self, DocumentError> {
+    pub(super) fn remove(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Outcome {
+        self.find(&[step]).ok_or(DocumentError::NoSuchPlace)?;
         match step {
+            Step::Key(key) => self.remove_field(writer, key),
+            Step::At(index) => {
+                let key = self.item(index)?.key.clone();
+                self.remove_stored_item(writer, &key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the field or item at `step`, and hides the fragments that concurrent edits leave.
+    #[inline]
+    pub(super) fn remove_whole(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Outcome {
+        match step {
+            Step::Key(_) if !self.is_object() => Err(DocumentError::NotAnObject),
             Step::Key(key) => {
-                self.find(&[step]).ok_or(DocumentError::NoSuchPlace)?;
-                self.with_inner(|(fields, _, _)| fields.remove(writer, key));
+                if self
+                    .field(key)
+                    .ok_or(DocumentError::NoSuchPlace)?
+                    .may_leave_fragment()
+                {
+                    self.hide_fragments(writer)?;
+                }
+                self.remove_field(writer, key);
+                Ok(())
             }
             Step::At(index) => {
-                let item = self.item(index).map_err(|_| DocumentError::NoSuchPlace)?;
-                let key = item.key.clone();
-                self.with_inner(|(_, items, _)| items.remove(writer, &key));
-                self.remove_moves(writer, key.item_id());
+                let key = self.item(index)?.key.clone();
+                self.remove_stored_item(writer, &key);
+                self.hide_item_fragments(writer)
             }
         }
-        Ok(Self::default())
     }
 
-    /// Adds to the counter of this node, and returns the delta.
     #[inline]
-    pub(super) fn increment(
-        &mut self,
-        writer: &mut Writer<'_>,
-        step: i64,
-    ) -> Result<Self, DocumentError> {
-        if !self.is_counter() {
+    pub(super) fn remove_field(&mut self, writer: &mut Writer<'_>, key: &str) {
+        self.with_inner(|(fields, _, _)| fields.remove(writer, key));
+    }
+
+    #[inline]
+    pub(super) fn increment(&mut self, writer: &mut Writer<'_>, step: i64) -> Outcome {
+        if !self.has_container(&Assignment::Counter) {
             return Err(DocumentError::NotACounter);
         }
-
-        let steps = self.with_inner(|(_, _, steps)| steps.add(writer, step))?;
-        Ok(Self::from_inner((
-            OrMap::default(),
-            OrMap::default(),
-            steps,
-        )))
+        self.add_step(writer, step.into())
     }
 
-    /// The node at the end of the path.
     #[inline]
-    pub(super) fn find(&self, path: &[Step<'_>]) -> Option<&Self> {
-        let Some((step, rest)) = path.split_first() else {
-            return Some(self);
-        };
-        let (fields, _, _) = &**self.inner.as_ref()?;
-        let node = match step {
-            Step::Key(key) => fields.get(*key)?,
-            Step::At(index) => self.item(*index).ok()?.node,
-        };
-        node.find(rest)
+    pub(super) fn add_step(&mut self, writer: &mut Writer<'_>, step: i128) -> Outcome {
+        let step = i64::try_from(step).map_err(|_| DocumentError::NotWritable)?;
+        self.with_inner(|(_, _, steps)| steps.add(writer, step))?;
+        Ok(())
     }
 
-    /// The plain value, conflicts included.
+    /// Removes an assignment or an annotation, if it is alive.
     #[inline]
-    pub(super) fn value(&self) -> Json {
-        match self.alternatives()[..] {
-            [] => Json::Null,
-            [only] => self.value_of(only),
-            ref all => Json::Conflict(all.iter().map(|one| self.value_of(one)).collect()),
+    pub(super) fn remove_entry(&mut self, writer: &mut Writer<'_>, dot: Dot) {
+        if self.assignments.remove(dot).is_some() {
+            writer.forget(dot);
         }
     }
 
-    /// The different values of this node, each as an assignment, in the order that [`Json::resolved`] prefers.
     #[inline]
-    pub(super) fn alternatives(&self) -> Vec<&Assignment> {
-        // A container may have outlived its assignment.
-        let containers = [
-            self.is_object().then_some(&Assignment::Object),
-            self.is_list().then_some(&Assignment::List),
-            self.is_counter().then_some(&Assignment::Counter),
-        ];
-        let containers = containers
-            .into_iter()
-            .flatten()
-            .map(|kind| (kind, Reverse(None)));
-        let assigned = self
-            .assigned()
-            .map(|(dot, value)| (value, Reverse(self.time_of(dot))));
-
-        // Keep the latest time of each value, and then put the latest value first.
-        let mut all: Vec<_> = containers.chain(assigned).collect();
-        all.sort_unstable();
-        all.dedup_by_key(|(value, _)| *value);
-        all.sort_unstable_by_key(|(value, time)| (*time, *value));
-        all.into_iter().map(|(value, _)| value).collect()
-    }
-
-    /// The plain value of one of the [alternatives](Node::alternatives).
-    #[inline]
-    pub(super) fn value_of(&self, alternative: &Assignment) -> Json {
-        let inner = self.inner.as_deref();
-        match alternative {
-            Assignment::Object => inner.map_or_else(Json::object, |(fields, _, _)| object(fields)),
-            Assignment::List => {
-                Json::List(self.items().iter().map(|item| item.node.value()).collect())
-            }
-            Assignment::Counter => Json::Counter(inner.map_or(0, |(_, _, steps)| steps.value())),
-            Assignment::Bool(value) => Json::Bool(*value),
-            Assignment::Int(value) => Json::Int(*value),
-            Assignment::Float(value) => Json::Float(*value),
-            Assignment::Text(value) => Json::Text(value.clone()),
-            Assignment::Null
-            | Assignment::Time(_)
-            | Assignment::Move(..)
-            | Assignment::Whole(_) => Json::Null,
+    pub(super) fn remove_entries(
+        &mut self,
+        writer: &mut Writer<'_>,
+        matches: &dyn Fn(&Assignment) -> bool,
+    ) {
+        let found = self.assignments.iter().filter(|(_, entry)| matches(entry));
+        let dots: Vec<Dot> = found.map(|(dot, _)| dot).collect();
+        for dot in dots {
+            self.remove_entry(writer, dot);
         }
     }
 
-    /// The assignments without the annotations.
+    /// Changes the contents, and drops them if they are empty afterwards.
     #[inline]
-    pub(super) fn assigned(&self) -> impl Iterator<Item = (Dot, &Assignment)> {
-        self.assignments
-            .iter()
-            .filter(|(_, entry)| !entry.is_annotation())
+    pub(super) fn with_inner<R>(&mut self, change: impl FnOnce(&mut Inner) -> R) -> R {
+        let result = change(self.inner.get_or_insert_default());
+        self.inner.take_if(|inner| DotStore::is_empty(&**inner));
+        result
     }
 
     /// True if this node, or one below it, has an annotation.
@@ -315,104 +322,90 @@ impl Node {
             .inner
             .iter()
             .flat_map(|inner| inner.0.values().chain(inner.1.values()));
-        self.assignments
-            .iter()
-            .any(|(_, entry)| entry.is_annotation())
+        self.moves.is_some()
+            || self
+                .assignments
+                .iter()
+                .any(|(_, entry)| entry.is_annotation())
             || children.any(Self::has_annotations)
     }
 
-    /// The time of the assignment under `dot`, if it has one.
+    /// A node with a part of each store.
     #[inline]
-    fn time_of(&self, dot: Dot) -> Option<u64> {
-        let next = Dot::new(dot.replica, dot.counter.checked_add(1)?);
-        match self.assignments.get(next)? {
-            Assignment::Time(time) => Some(*time),
-            _ => None,
+    fn select(
+        &self,
+        entries: &dyn Fn(&DotFun<Assignment>) -> DotFun<Assignment>,
+        contents: &dyn Fn(&Inner) -> Inner,
+    ) -> Self {
+        let inner = self.inner.as_deref().map(contents);
+        let moves = self.moves.as_ref().map(|moves| entries(&moves.entries));
+        Self::of(
+            entries(&self.assignments),
+            inner.unwrap_or_default(),
+            moves.unwrap_or_default(),
+        )
+    }
+
+    /// Joins the contents, and returns the keys of the items that may have changed.
+    #[inline]
+    fn join_inner(
+        &mut self,
+        ours: &CausalContext,
+        other: &Inner,
+        theirs: &CausalContext,
+    ) -> Vec<Position> {
+        let mut received = Cow::Borrowed(&other.1);
+        let mut changed = Vec::new();
+        self.with_inner(|(fields, items, steps)| {
+            fields.join(ours, &other.0, theirs);
+            steps.join(ours, &other.2, theirs);
+
+            if received.keys().any(|key| key.depth() > MAX_UNSHARED_DEPTH) {
+                received = Cow::Owned(with_shared_prefixes(&received, items));
+            }
+            changed.extend(
+                items
+                    .keys_within(theirs)
+                    .chain(received.keys_within(theirs))
+                    .cloned(),
+            );
+        });
+
+        changed.sort_unstable();
+        changed.dedup();
+        if !changed.is_empty() {
+            self.with_items(&changed, |items| items.join(ours, &received, theirs));
         }
-    }
-
-    /// Creates a node with these contents and no assignments.
-    #[inline]
-    fn from_inner(inner: Inner) -> Self {
-        let mut node = Self::default();
-        node.set_inner(inner);
-        node
-    }
-
-    #[inline]
-    fn is_object(&self) -> bool {
-        self.has_container(&Assignment::Object, |(fields, _, _)| !fields.is_empty())
-    }
-
-    #[inline]
-    pub(super) fn is_list(&self) -> bool {
-        self.has_container(&Assignment::List, |(_, items, _)| !items.is_empty())
-            || self.has_list_annotations()
-    }
-
-    #[inline]
-    fn is_counter(&self) -> bool {
-        self.has_container(&Assignment::Counter, |(_, _, steps)| !steps.is_empty())
-    }
-
-    /// True if this node has a container of this kind: its assignment or some of its content is alive.
-    #[inline]
-    fn has_container(&self, kind: &Assignment, has_content: fn(&Inner) -> bool) -> bool {
-        self.inner.as_deref().is_some_and(has_content)
-            || self.assigned().any(|(_, alive)| alive == kind)
-    }
-
-    /// Changes the contents, and drops them if they are empty afterwards.
-    #[inline]
-    fn with_inner<R>(&mut self, change: impl FnOnce(&mut Inner) -> R) -> R {
-        let mut inner = self.take_inner();
-        let result = change(&mut inner);
-        self.set_inner(inner);
-        result
-    }
-
-    /// Moves the contents out, so that they can be changed. [`Node::set_inner`] puts them back.
-    #[inline]
-    fn take_inner(&mut self) -> Inner {
-        self.inner.take().map(|inner| *inner).unwrap_or_default()
-    }
-
-    #[inline]
-    fn set_inner(&mut self, inner: Inner) {
-        self.inner = if DotStore::is_empty(&inner) {
-            None
-        } else {
-            Some(Box::new(inner))
-        };
+        changed
     }
 }
 
-/// The plain object with these fields.
+/// Applies `change` to the child under `key`, which may be new.
 #[inline]
-pub(super) fn object(fields: &OrMap<String, Node>) -> Json {
-    let values: BTreeMap<String, Json> = fields
-        .iter()
-        .map(|(key, node)| (key.clone(), node.value()))
-        .collect();
-    Json::Object(values)
-}
-
-/// Applies `change` to the field `key`, or to the node at the path `rest` below it. Returns the delta of the fields.
-#[inline]
-pub(super) fn update_field(
-    fields: &mut OrMap<String, Node>,
+pub(super) fn update_child<K: Clone + Ord>(
+    children: &mut OrMap<K, Node>,
     writer: &mut Writer<'_>,
-    key: &str,
-    rest: &[Step<'_>],
-    may_create: bool,
+    key: K,
     change: &mut Change<'_>,
-) -> Result<OrMap<String, Node>, DocumentError> {
-    let may_be_new = may_create && rest.is_empty();
-    if !may_be_new && !fields.contains_key(key) {
-        return Err(DocumentError::NoSuchPlace);
-    }
-    fields.update_unchecked(writer, key.into(), |node, writer| {
-        node.update_at(writer, rest, may_create, change)
+) -> Outcome {
+    children.update_unchecked(writer, key, |child, writer| {
+        change(child, writer).map(|()| Node::default())
+    })?;
+    Ok(())
+}
+
+/// Like [`update_child`], for a user's edit, after which the child's default counts as edited.
+#[inline]
+pub(super) fn edit_child<K: Clone + Ord>(
+    children: &mut OrMap<K, Node>,
+    writer: &mut Writer<'_>,
+    key: K,
+    change: &mut Change<'_>,
+) -> Outcome {
+    update_child(children, writer, key, &mut |child, writer| {
+        change(child, writer)?;
+        child.mark_edited(writer);
+        Ok(())
     })
 }
 
@@ -442,7 +435,7 @@ fn with_shared_prefixes(
 
 impl Assignment {
     #[inline]
-    fn of(value: &Json) -> Result<Self, DocumentError> {
+    pub(super) fn of(value: &Json) -> Result<Self, DocumentError> {
         Ok(match value {
             Json::Null => Self::Null,
             Json::Bool(value) => Self::Bool(*value),
@@ -457,7 +450,11 @@ impl Assignment {
     }
 
     #[inline]
-    const fn is_annotation(&self) -> bool {
+    pub(super) const fn is_container(&self) -> bool {
+        matches!(self, Self::Object | Self::List | Self::Counter)
+    }
+
+    pub(super) const fn is_annotation(&self) -> bool {
         matches!(self, Self::Time(_) | Self::Move(..) | Self::Whole(_))
     }
 }
@@ -467,36 +464,20 @@ impl DotStore for Node {
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
         self.assignments.join(ours, &other.assignments, theirs);
 
-        if self.inner.is_some() || other.inner.is_some() {
-            let mut inner = self.take_inner();
-            match &other.inner {
-                Some(other)
-                    if other
-                        .1
-                        .keys()
-                        .any(|position| position.depth() > MAX_UNSHARED_DEPTH) =>
-                {
-                    let (fields, items, steps) = &**other;
-                    inner.join(
-                        ours,
-                        &(
-                            fields.clone(),
-                            with_shared_prefixes(items, &inner.1),
-                            steps.clone(),
-                        ),
-                        theirs,
-                    );
-                }
-                Some(other) => inner.join(ours, other, theirs),
-                None => inner.join(ours, &Inner::default(), theirs),
-            }
-            self.set_inner(inner);
+        let changed = match &other.inner {
+            Some(other) => self.join_inner(ours, other, theirs),
+            None if self.inner.is_some() => self.join_inner(ours, &Inner::default(), theirs),
+            None => Vec::new(),
+        };
+
+        if self.moves.is_some() || other.moves.is_some() {
+            self.join_moves(ours, other, theirs, changed);
         }
     }
 
     #[inline]
     fn is_empty(&self) -> bool {
-        self.assignments.is_empty() && self.inner.is_none()
+        self.assignments.is_empty() && self.inner.is_none() && self.moves.is_none()
     }
 
     #[inline]
@@ -505,43 +486,46 @@ impl DotStore for Node {
         if let Some(inner) = &self.inner {
             inner.for_each_dot(visit);
         }
+        if let Some(moves) = &self.moves {
+            moves.entries.for_each_dot(visit);
+        }
     }
 
     #[inline]
     fn dots(&self) -> CausalContext {
-        let dots = DotStore::dots(&self.assignments);
-        self.inner
-            .as_ref()
-            .map_or(dots.clone(), |inner| dots.joined(&inner.dots()))
+        let mut dots = self.assignments.dots();
+        if let Some(inner) = &self.inner {
+            dots.join(&inner.dots());
+        }
+        if let Some(moves) = &self.moves {
+            dots.join(&moves.entries.dots());
+        }
+        dots
     }
 
     #[inline]
     fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        let dots = self.assignments.dots_within(context);
-        self.inner.as_ref().map_or(dots.clone(), |inner| {
-            dots.joined(&inner.dots_within(context))
-        })
+        let mut dots = self.assignments.dots_within(context);
+        if let Some(inner) = &self.inner {
+            dots.join(&inner.dots_within(context));
+        }
+        if let Some(moves) = &self.moves {
+            dots.join(&moves.entries.dots_within(context));
+        }
+        dots
     }
 
     #[inline]
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        let inner = self
-            .inner
-            .as_ref()
-            .map(|inner| inner.unknown_to(context))
-            .unwrap_or_default();
-        Self {
-            assignments: self.assignments.unknown_to(context),
-            ..Self::from_inner(inner)
-        }
+        self.select(&|entries| entries.unknown_to(context), &|inner| {
+            inner.unknown_to(context)
+        })
     }
 
     #[inline]
     fn part_within(&self, context: &CausalContext) -> Self {
-        let inner = self.inner.as_ref().map(|inner| inner.part_within(context));
-        Self {
-            assignments: self.assignments.part_within(context),
-            ..Self::from_inner(inner.unwrap_or_default())
-        }
+        self.select(&|entries| entries.part_within(context), &|inner| {
+            inner.part_within(context)
+        })
     }
 }

@@ -120,6 +120,11 @@ impl Position {
             .or_else(|| Self::new_run(left, right, dot))
     }
 
+    /// True if [`Position::between`] succeeds for every dot.
+    pub(super) fn has_room_between(left: Option<&Self>, right: Option<&Self>) -> bool {
+        right.is_none_or(|next| Self::new_run(left, right, next.0.last.run).is_some())
+    }
+
     /// True if this item is the first of its run, and the neighbour `other` is in a run at the same depth that another
     /// replica started later. The next item then starts a new run. If it continued this run, a third replica that
     /// inserts between the two items would have to go a segment deeper.

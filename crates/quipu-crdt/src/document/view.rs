@@ -1,11 +1,9 @@
 //! Reading a document level by level, for user interfaces that rebuild only what has changed.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::node::{Assignment, Node};
 use super::{Document, ItemId, Json};
-use crate::OrMap;
 use crate::dot_runs::Span;
 
 /// A location in a [`Document`], borrowed from it. A conflict shows the value that [`Json::resolved`] prefers.
@@ -47,12 +45,12 @@ impl<'a> DocumentView<'a> {
     #[inline]
     pub fn content(self) -> ViewContent<'a> {
         let node = match self.0 {
-            Location::Root(document) => return Self::object(Some(&document.fields)),
+            Location::Root(document) => return Self::object(document.visible_fields()),
             Location::Node(node) => node,
         };
 
         match node.alternatives().first() {
-            Some(Assignment::Object) => Self::object(node.inner.as_ref().map(|inner| &inner.0)),
+            Some(Assignment::Object) => Self::object(node.fields()),
             Some(Assignment::List) => {
                 let items = node.items().into_iter();
                 ViewContent::List(
@@ -77,7 +75,11 @@ impl<'a> DocumentView<'a> {
             .assignments
             .iter()
             .map(|(dot, _)| (dot.replica, dot.counter.get(), dot.counter.get()));
-        let own = own.fold(0, hash);
+        let mut own = own.fold(0, hash);
+        if let Some(moves) = &node.moves {
+            own = moves.entries.dots().ranges().fold(own, hash);
+        }
+
         node.inner.as_deref().map_or(own, |(fields, items, steps)| {
             let steps = steps.spans().map(|(span, _)| span);
             steps.fold(
@@ -88,11 +90,10 @@ impl<'a> DocumentView<'a> {
     }
 
     #[inline]
-    fn object(fields: Option<&'a OrMap<String, Node>>) -> ViewContent<'a> {
-        let fields = fields.into_iter().flat_map(OrMap::iter);
+    fn object(fields: impl Iterator<Item = (&'a str, &'a Node)>) -> ViewContent<'a> {
         ViewContent::Object(
             fields
-                .map(|(key, node)| (key.as_str(), Self(Location::Node(node))))
+                .map(|(key, node)| (key, Self(Location::Node(node))))
                 .collect(),
         )
     }

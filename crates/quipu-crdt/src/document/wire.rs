@@ -2,6 +2,7 @@
 //!
 //! A [`Node`] holds everything at one location of a document. Its *parts* are its assignments, fields, items and steps.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::fmt;
 use core::marker::PhantomData;
@@ -10,14 +11,14 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::list::Fragments;
-use super::node::{Inner, Node};
+use super::fragments::Fragments;
+use super::node::{Assignment, Inner, Node};
 pub(crate) use super::position::wire::{Written, WrittenSegment};
 use super::{Document, Position};
 use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
 use crate::untrusted_vec::UntrustedVec;
-use crate::{CausalContext, DotStore, Lattice, OrMap};
+use crate::{CausalContext, DotFun, DotStore, Lattice, OrMap};
 
 /// The keys of an encoded node. `Is` holds the assignments and annotations. Empty parts are left out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,7 +46,7 @@ impl<'de> Deserialize<'de> for Document {
             value: NodeSeed { depth: 1 },
             key: PhantomData,
         };
-        seed.deserialize(deserializer).map(|fields| Self { fields })
+        seed.deserialize(deserializer).map(Self::of)
     }
 }
 
@@ -98,7 +99,12 @@ impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let none = Inner::default();
         let (fields, items, steps) = self.inner.as_deref().unwrap_or(&none);
-        let has_assignments = !self.assignments.is_empty();
+        let mut assignments = Cow::Borrowed(&self.assignments);
+        for (dot, entry) in self.moves.iter().flat_map(|moves| moves.entries.iter()) {
+            assignments.to_mut().insert(dot, entry.clone());
+        }
+
+        let has_assignments = !assignments.is_empty();
         let has_fields = !fields.is_empty();
         let has_items = !items.is_empty();
         let has_steps = !steps.is_empty();
@@ -107,7 +113,7 @@ impl Serialize for Node {
 
         let mut map = serializer.serialize_map(Some(len))?;
         if has_assignments {
-            map.serialize_entry(&Part::Is, &self.assignments)?;
+            map.serialize_entry(&Part::Is, &*assignments)?;
         }
         if has_fields {
             map.serialize_entry(&Part::Fields, fields)?;
@@ -148,7 +154,7 @@ impl<'de> Visitor<'de> for NodeSeed {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let mut node = Node::default();
+        let mut assignments = DotFun::default();
         let mut inner = Inner::default();
         let mut seen = Vec::new();
         let mut dots = CausalContext::default();
@@ -159,8 +165,8 @@ impl<'de> Visitor<'de> for NodeSeed {
         while let Some(part) = map.next_key::<Part>()? {
             let new = match part {
                 Part::Is => {
-                    node.assignments = map.next_value()?;
-                    DotStore::dots(&node.assignments)
+                    assignments = map.next_value()?;
+                    DotStore::dots(&assignments)
                 }
                 Part::Fields => {
                     inner.0 = map.next_value_seed(MapSeed {
@@ -192,9 +198,24 @@ impl<'de> Visitor<'de> for NodeSeed {
             seen.push(part);
         }
 
-        node.inner = (!DotStore::is_empty(&inner)).then(|| inner.into());
-        Ok(node)
+        let moves = take_moves(&mut assignments);
+        Ok(Node::of(assignments, inner, moves))
     }
+}
+
+/// Separates the moves from the other entries, among which they are encoded.
+#[inline]
+fn take_moves(entries: &mut DotFun<Assignment>) -> DotFun<Assignment> {
+    let mut moves = DotFun::default();
+    for (dot, entry) in entries.iter() {
+        if matches!(entry, Assignment::Move(..)) {
+            moves.insert(dot, entry.clone());
+        }
+    }
+    for (dot, _) in moves.iter() {
+        entries.remove(dot);
+    }
+    moves
 }
 
 /// Decodes the items of a list.

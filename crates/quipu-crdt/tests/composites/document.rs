@@ -1,5 +1,7 @@
 //! The JSON-like document.
 
+#![expect(deprecated, reason = "`remove` keeps its released meaning")]
+
 use quipu_crdt::{
     Causal, Document, DocumentError, DotStore, Float, Json, Lattice, ReplicaId, Step, path,
 };

@@ -53,6 +53,7 @@ fn a_removed_item_is_gone_or_whole() -> Outcome {
 }
 
 #[test]
+#[expect(deprecated, reason = "only `remove` leaves a fragment")]
 fn a_visible_fragment_stays_until_it_is_removed_itself() -> Outcome {
     let [(alice, mut ours), (bob, mut theirs)] = pair();
     ours.remove(alice, &path!["todos", 0])?;
@@ -117,7 +118,7 @@ fn a_wrong_index_changes_nothing() {
         Err(DocumentError::NoSuchPlace)
     );
     assert_eq!(
-        ours.remove_item(alice, &path!["todos"]),
+        ours.remove_item(alice, &path!["todos", 0, 0]),
         Err(DocumentError::NotAList)
     );
     assert_eq!(ours, before);

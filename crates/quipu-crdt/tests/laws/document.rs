@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step};
-use quipu_laws::{Past, Record};
+use quipu_crdt::dynamic::AnyState;
+use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step, wire};
+use quipu_laws::{Operations, Past, Record};
 use serde_json::Value;
 
 use crate::kind::{Args, Command, Kind, number, unknown};
@@ -37,12 +38,11 @@ pub(crate) struct Location {
 type View = BTreeMap<String, Location>;
 
 /// The expected value. A location holds the operations that no known assignment or removal of it or of its parent had
-/// seen. A container exists as long as its assignment or anything in it remains.
-fn view(past: Past<'_, Command>) -> View {
+/// seen. A container exists as long as its assignment or anything in it remains. Beside a [strict](strict_sets)
+/// assignment, it needs its own.
+fn view(past: Past<'_, Command>, strict: Operations) -> View {
     let mut view = View::new();
-    let standing = past
-        .filter(Record::has_delta)
-        .standing(|later, earlier| undoes(later.0, earlier.0));
+    let standing = standing(past);
 
     for args in standing
         .iter()
@@ -64,7 +64,47 @@ fn view(past: Past<'_, Command>) -> View {
         }
     }
 
+    let command = |id| past.record(id).operation.0;
+    for key in standing.and(strict).iter().map(|id| command(id)[1]) {
+        let lacks = |kind| {
+            !standing
+                .iter()
+                .any(|id| command(id) == ["set", key, kind, ""])
+        };
+        let location = view.entry(key.to_owned()).or_default();
+        location.object.take_if(|_| lacks("{}"));
+        location.items.take_if(|_| lacks("[]"));
+        location.counter.take_if(|_| lacks("counter"));
+    }
     view
+}
+
+fn standing(past: Past<'_, Command>) -> Operations {
+    past.filter(Record::has_delta)
+        .standing(|later, earlier| undoes(later.0, earlier.0))
+}
+
+/// The assignments that hide fragments: those that empty an object or a list, and those that replace such an assignment.
+fn strict_sets(past: Past<'_, Command>) -> Operations {
+    let mut strict = Operations::default();
+    for (id, record) in past.whole().iter() {
+        let ["set", key, value, _] = record.operation.0 else {
+            continue;
+        };
+        let before = past.before(id);
+        let empties = matches!(value, "{}" | "[]")
+            && view(before, strict)
+                .get(key)
+                .is_some_and(|old| old.object.is_some() || old.items.is_some());
+        let inherits = standing(before)
+            .and(strict)
+            .iter()
+            .any(|old| past.record(old).operation.0[1] == key);
+        if empties || inherits {
+            strict.insert(id);
+        }
+    }
+    strict
 }
 
 fn should_be_refused(before: &View, args: Args) -> bool {
@@ -100,8 +140,8 @@ fn read(json: &Json, location: &mut Location) {
     }
 }
 
-/// Parses a value in a script: JSON without spaces, or `counter`.
-fn json(word: &str) -> Json {
+/// Parses a value in a script: JSON without spaces, `counter`, or `counter:FIRST`.
+pub(crate) fn json(word: &str) -> Json {
     fn of(value: Value) -> Json {
         match value {
             Value::Null => Json::Null,
@@ -118,6 +158,9 @@ fn json(word: &str) -> Json {
                     .collect(),
             ),
         }
+    }
+    if let Some(first) = word.strip_prefix("counter:") {
+        return Json::Counter(number(first));
     }
     if word == "counter" {
         return Json::Counter(0);
@@ -144,7 +187,9 @@ impl Kind for Causal<Document> {
             r#"remove a.b, remove a.0, increment a.b -1, insert a.1 {"b":1}, insert a.b.0 [1], "#,
             r#"set a.1 {"a":2}, set a.0.b 1, remove a.1, set b.a.0 2, insert b.a.0 3, "#,
             r#"set a [{"b":1},2,3], move a.0 1, move a.2 0, move a.1 0, remove-item a.0, remove-item a.1, "#,
-            r#"set-timed a [{"b":2},4] 5, set-timed a.0.b 7 3, set-timed b 0 9"#,
+            r#"set-timed a [{"b":2},4] 5, set-timed a.0.b 7 3, set-timed b 0 9, "#,
+            r#"ensure a [{"b":1},2], ensure a {"b":["x"]}, ensure a.b counter:3, remove-item a, remove-item a.b, "#,
+            r#"set a [3,{"b":1}], set a {"b":["x"],"x":1}, set a null"#,
         ))
     }
 
@@ -155,6 +200,8 @@ impl Kind for Causal<Document> {
         match args {
             ["set", _, value, _] => self.set(replica, &path, json(value)),
             ["insert", _, value, _] => self.insert(replica, &path, json(value)),
+            ["ensure", _, value, _] => self.ensure(&path, json(value)),
+            #[expect(deprecated, reason = "released programs call it")]
             ["remove", ..] => self.remove(replica, &path),
             ["remove-item", ..] => self.remove_item(replica, &path),
             ["move", _, to, _] => self.move_item(replica, &path, number(to)),
@@ -183,19 +230,27 @@ impl Kind for Causal<Document> {
     }
 
     fn specification(past: Past<'_, Command>) -> View {
+        let strict = strict_sets(past);
         for (id, record) in past.iter() {
-            let refused = should_be_refused(&view(past.before(id)), record.operation.0);
+            let refused = should_be_refused(&view(past.before(id), strict), record.operation.0);
             assert_eq!(record.has_delta(), !refused, "{record:?}");
         }
-        view(past)
+        view(past, strict)
     }
 
     fn check_invariants(&self) -> Result<(), String> {
         let value = self.value();
         let resolved = self.value().resolved();
         let is_empty = DotStore::is_empty(self.store());
-        let sound =
-            (value == Json::object()) == is_empty && resolved.clone().resolved() == resolved;
+        // Only annotations can hide all that a store holds.
+        let has_annotations =
+            || AnyState::decode(&wire::encode(self)).is_ok_and(|state| state.revision() > 0);
+        let agrees = if value == Json::object() {
+            is_empty || has_annotations()
+        } else {
+            !is_empty
+        };
+        let sound = agrees && resolved.clone().resolved() == resolved;
         if sound {
             Ok(())
         } else {

@@ -97,6 +97,8 @@ mod counter_map;
 mod counters;
 mod decoding;
 mod document;
+mod document_merges;
+mod document_model;
 mod examine;
 mod flags;
 mod forms;

@@ -233,7 +233,7 @@ impl Changing for Document {
             Step::At(rng.usize(..3)),
         ];
         let delta = match rng.u8(..16) {
-            0 => self.remove(writer, &path[..1]),
+            0 => self.remove_item(writer, &path[..1]),
             1..3 => self.set(writer, &path[..1], &Json::List(vec![Json::Counter(1); 4])),
             3..5 => self.remove_item(writer, &path),
             5..7 => self.move_item(writer, &path, 0),

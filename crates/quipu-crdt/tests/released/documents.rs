@@ -39,6 +39,7 @@ impl Store for Document {
         .concat();
 
         match rng.below(9) {
+            #[expect(deprecated, reason = "released programs call it")]
             0 => self.remove(writer, &within),
             1 => self.set(writer, &within, &new),
             2 => self.increment(writer, &within, rng.step()),

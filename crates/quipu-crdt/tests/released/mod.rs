@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use quipu_crdt::{Causal, Document};
-use samples::{Kind, Sample, unhex};
+use samples::{Kind, Read, Sample, unhex};
 
 /// The number of random histories of each type in a new set.
 const HISTORIES: u64 = 6;
@@ -91,13 +91,27 @@ fn every_released_state_decodes_to_its_recorded_value() {
                 .unwrap_or_else(|error| panic!("{commit}, {name}, history {history}: {error}"));
             for (then, now) in then.iter().zip(now) {
                 assert_eq!(
-                    now, then.read,
+                    comparable(name, now),
+                    comparable(name, then.read.clone()),
                     "now and then: {commit}, {name}, history {history}: {}",
                     then.json
                 );
             }
         }
     }
+}
+
+/// Leaves out the number of dots that the new changes of a document take. From 0.1.6 on, `set` skips unchanged values and
+/// adds annotations. All values, and the dots of all recorded changes, are compared.
+fn comparable(kind: &str, mut read: Read) -> Read {
+    const NEW_DOTS: &str = r#"("new@1", (1, "#;
+    if kind.contains("Document")
+        && let Some((before, count)) = read.changed.split_once(NEW_DOTS)
+    {
+        let after = count.trim_start_matches(|digit: char| digit.is_ascii_digit());
+        read.changed = [before, NEW_DOTS, after].concat();
+    }
+    read
 }
 
 /// Records the set of the current commit. Panics if it exists.

@@ -117,7 +117,10 @@ fn require_format(store: &Store) -> Result {
 fn require_revision(store: &Store, state: &AnyState) -> Result {
     match state.revision() {
         0 => Ok(()),
-        1 => store.require(REVISED_STATES, "decrement, move, deleteItem or setTimed"),
+        1 => store.require(
+            REVISED_STATES,
+            "decrement, move, deleteItem, setTimed, ensure or set of several fields",
+        ),
         _ => store.require(COUNTER_MAPS, "PnCounterMap"),
     }
 }
