@@ -7,6 +7,7 @@ import { test } from "node:test";
 const readme = readFileSync(new URL("../README.md", import.meta.url), "utf8");
 const examples = [...readme.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
 const outputs = [/^(\[ \{ product: 'milk', quantity: 1, notes: \[\] \} \]\s*){2}$/, /^true\n$/, /^\{ title: 'Shopping', body: '', likes: 1 \}\n$/, /^false\n$/,
+  /^\{ folders: \[ 'Inbox' \], name: 'Ada', notify: true \}\n$/,
   /^\[ \{ title: 'call' \}, \{ title: 'pay' \} \]\n$/, /^\[\]\n$/, /^\[\]\n$/];
 
 test("the README has as many examples as are expected here", () => assert.equal(examples.length, outputs.length));

@@ -79,7 +79,7 @@ fn recorded_states() -> Vec<Vec<Vec<u8>>> {
 #[test]
 fn every_recorded_state_is_decoded_joined_and_synchronized() {
     let files = recorded_states();
-    assert_eq!(files.len(), 18);
+    assert_eq!(files.len(), 19);
     for states in files {
         let mut all = AnyState::decode(&states[0]).unwrap().empty();
         for bytes in states {
