@@ -96,9 +96,9 @@ export function path(name, value) {
 
 /** @type {Check<unknown>} */
 export function order(name, value) {
-  const { id, due } = Object(value);
+  const item = Object(value);
   const isLine = (/** @type {any} */ line) => typeof line?.product === "string" && typeof line.quantity === "number";
-  if (typeof id === "string" && Array.isArray(due) && due.every(isLine)) return value;
+  if (typeof item.id === "string" && Array.isArray(item.due) && item.due.every(isLine)) return value;
   throw wrong(name, value, "an item of a cart's `orders`");
 }
 

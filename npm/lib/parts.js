@@ -85,8 +85,8 @@ export class Parts extends Observable {
 
     // A part cannot be merged without its class. Its first copy is kept, so that saving a loaded state does not erase it.
     const unknown = this[members].unknown;
-    for (const [key, copy] of deltas) {
-      if (!parts.has(key) && !unknown.has(key)) unknown.set(key, Uint8Array.from(copy));
+    for (const key of deltas.keys()) {
+      if (!parts.has(key) && !unknown.has(key)) unknown.set(key, Uint8Array.from(deltas.get(key) ?? []));
     }
 
     const hasNews = known.filter((key) => parts.get(key)[record]({ delta: deltas.get(key), local: false, origin })).length > 0;
@@ -101,7 +101,8 @@ export class Parts extends Observable {
   }
 
   encode() {
-    const { parts, unknown } = this[members];
+    const parts = this[members].parts;
+    const unknown = this[members].unknown;
     return encodeNamed([...parts.keys(), ...unknown.keys()], (key) => unknown.get(key) ?? parts.get(key).encode());
   }
 

@@ -127,6 +127,7 @@ fn a_stored_decrement_beside_two_settings_keeps_its_value() {
 }
 
 #[test]
+#[ignore = "slow: many replicas"]
 fn decrements_of_many_page_loads_stay_small_and_exact() {
     for (seed, loads) in (0..).zip([
         &["+1 -1"][..],

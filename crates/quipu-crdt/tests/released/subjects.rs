@@ -1,6 +1,6 @@
 //! The types with recorded states: a random change of each, and the value that a program reads.
 //!
-//! This file is compiled with the library of every recorded release, so it uses only what all of them have.
+//! The changes must have the same effects and dots as in every recorded release.
 
 use std::fmt::Debug;
 
@@ -405,16 +405,41 @@ impl<K: Element, S: Store> Store for OrMap<K, S> {
     }
 }
 
+/// Has the effect of `set_quantity`, without the annotation of what it has replaced.
+fn set_with_one_dot(
+    cart: &mut Cart<String>,
+    writer: &mut Writer<'_>,
+    product: String,
+    quantity: u32,
+) -> Cart<String> {
+    let live = cart.dots();
+    let mut annotated = Causal::from(cart.clone());
+    annotated
+        .set_quantity(writer.replica(), product.clone(), quantity)
+        .expect("no overflow");
+    let replaced = live.difference(&annotated.store().dots());
+
+    let delta = Cart::<String>::default()
+        .set_quantity(writer, product, quantity)
+        .expect("no overflow");
+    writer.forget_all(&replaced);
+    DotStore::join(cart, &live, &delta, &replaced.joined(&delta.dots()));
+
+    assert!(cart.lines().eq(annotated.lines()));
+    delta
+}
+
+/// The records show the dots of later changes, so these changes write no annotations, which take further dots.
 impl Store for Cart<String> {
     fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         let many = rng.pick(&[0, 1, 2, 3, u32::MAX]);
         let orders: Vec<_> = self.orders().map(|(dot, _)| dot).collect();
         match rng.below(9) {
             0 => Ok(self.remove(writer, &rng.word())),
-            1 => self.set_quantity(writer, rng.word(), many),
+            1 => Ok(set_with_one_dot(self, writer, rng.word(), many)),
             2 => self.set_note(writer, rng.word(), rng.word()),
-            3 => self.checkout(writer),
-            4 if !orders.is_empty() => self.close(writer, rng.pick(&orders)),
+            3 => self.checkout_without_receipts(writer),
+            4 if !orders.is_empty() => self.cancel(writer, rng.pick(&orders)),
             _ => self.add(writer, rng.word(), many),
         }
         .unwrap_or_default()
