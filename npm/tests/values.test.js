@@ -58,3 +58,22 @@ test("a list that was reversed in place stays reversed for its caller, and can b
   document.set(["todos"], reversed);
   assert.deepEqual(document.value.todos, [{ title: "b" }, { title: "a" }]);
 });
+
+test("a loop that reads a large value in each round does not compare it each time", async () => {
+  /** @type {Document<{ numbers: number[] }>} */
+  const document = new Document();
+  document.set(["numbers"], [...Array(5000).keys()]);
+
+  let comparisons = 0;
+  const first = () => {
+    comparisons++;
+    return 0;
+  };
+  Object.defineProperty(document.value.numbers, 0, { get: first });
+  for (let index = 1; index < 5000; index++) assert.equal(document.value.numbers[index], index);
+  assert.ok(comparisons < 100, `${comparisons} comparisons`);
+
+  document.value.numbers.pop();
+  await Promise.resolve();
+  assert.equal(document.value.numbers.length, 5000);
+});
