@@ -227,10 +227,14 @@ function useMembers(source, names, onServer) {
 function reader(source, name) {
   if (name !== "value" || changesOf(source) === undefined) return () => source?.[name];
 
-  /** @type {{ changes: number | undefined, value: unknown } | undefined} */
+  // A windowed counter also changes as time passes. It may be a part of the source.
+  const windows = [source, ...Object.values(source)].filter((replica) => typeof replica?.late === "number");
+
+  /** @type {{ revision: string, value: unknown } | undefined} */
   let last;
   return () => {
-    if (!last || last.changes !== changesOf(source)) last = { changes: changesOf(source), value: source.value };
+    const revision = [changesOf(source), ...windows.map((counter) => counter.value)].join();
+    if (!last || last.revision !== revision) last = { revision, value: source.value };
     return last.value;
   };
 }

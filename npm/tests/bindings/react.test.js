@@ -5,8 +5,9 @@ import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { after, afterEach, beforeEach, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Cart, Document, Text } from "quipu-crdt";
-import { createElement } from "react";
+import { Cart, Document, MinuteCounter, Parts, Text } from "quipu-crdt";
+import { useValue } from "quipu-crdt/react";
+import { createElement, useState } from "react";
 import { renderToString } from "react-dom/server";
 import { Site } from "../../../examples/launcher/site.js";
 import { device, eventually, newStorage, redis, tokenFor } from "../client/support.js";
@@ -271,4 +272,21 @@ test("a component that modifies a value in place does not render for ever", asyn
     render(h(Sorted));
   });
   await shows("1,2 1,2");
+});
+
+test("a later render shows that events have left a window", (context) => {
+  const parts = new Parts({ hits: MinuteCounter });
+  parts.hits.add(3);
+  const later = Date.now() + 120_000;
+
+  const Hits = () => {
+    const hits = `${useValue(parts.hits)} ${useValue(parts).hits}`;
+    const [before, setBefore] = useState("");
+    if (!before) {
+      context.mock.method(Date, "now", () => later);
+      setBefore(hits);
+    }
+    return `${before}, ${hits}`;
+  };
+  assert.equal(renderToString(createElement(Hits)), "3 3, 0 0");
 });
