@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use quipu_crdt::text::Offset;
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
-    CartState, DocumentState, Nested, OrMapState, PnCounterMap, ReplicaId, Text, Versioned,
+    Cart, CartState, DocumentState, Nested, OrMapState, PnCounterMap, ReplicaId, Text, Versioned,
     WindowedCounter,
 };
 
@@ -205,6 +205,21 @@ fn a_cart_keeps_only_the_history_of_its_lines() {
 
 #[test]
 #[ignore = "slow: many edits"]
+fn fulfilled_carts_stay_flat_inside_maps() {
+    type Carts = OrMapState<u8, Cart<u8>>;
+    assert_size("fulfil", Size::Flat, 1, |carts: &mut Carts, id, turn| {
+        let delta = carts.modify(id, 1, |cart, writer| match turn % 4 {
+            0 => cart.add(writer, 7, 1),
+            1 => cart.set_quantity(writer, 7, 3),
+            2 => cart.checkout(writer),
+            _ => cart.fulfil(writer, &cart.shipments()[0]),
+        });
+        Some(delta.expect("each step follows the one before it"))
+    });
+}
+
+#[test]
+#[ignore = "slow: many edits"]
 fn a_document_keeps_only_the_history_of_its_counters() {
     let check = check_cycle::<DocumentState>;
     let counters = "set a counter, set b counter";
@@ -217,6 +232,8 @@ fn a_document_keeps_only_the_history_of_its_counters() {
     for cycle in [
         "set b [1], set b [2], set-timed c 1 5, set-timed c 2 6",
         "insert a.3 7, move a.0 2, move a.2 1, remove-item a.0",
+        r#"ensure d {"list":[1,2]}, insert d.list.2 7, ensure d.n 0, remove-item d.list.0"#,
+        r#"ensure d {"x":0}, set d {"x":1,"y":2}, set d {"x":3,"y":4}, remove-item d"#,
     ] {
         check("set a [1,2,3]", cycle, Size::Flat);
     }

@@ -8,7 +8,7 @@ use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet,
     HyperLogLog, Lattice, LwwRegister, MvRegister, Nested, OrMap, OrSet, PnCounter, PnCounterMap,
-    ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter,
+    ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter, dot_store, lattice,
 };
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -39,7 +39,7 @@ pub enum Encoding {
 }
 
 /// The decoders that are fuzzed. The first byte of an input is an index into this list. New ones go to the end.
-static DECODERS: [Decoder; 23] = [
+static DECODERS: [Decoder; 25] = [
     Decoder::of::<VersionVector>(),
     Decoder::of::<GCounter>(),
     Decoder::of::<PnCounter>(),
@@ -72,7 +72,18 @@ static DECODERS: [Decoder; 23] = [
     Decoder::of::<Causal<OrMap<String, Nested<GCounter>>>>(),
     Decoder::of::<BTreeMap<String, GCounter>>(),
     Decoder::of::<PnCounterMap<String>>(),
+    Decoder::of::<OpenState>(),
+    Decoder::of::<Causal<OrMap<String, OpenStore>>>(),
 ];
+
+lattice! {
+    /// A field of each opaque form. The names are short, so that a fuzzer finds them.
+    struct OpenState { a: GCounter, b: PnCounterMap<String>, c: Text, .. }
+}
+
+dot_store! {
+    struct OpenStore { a: OrSet<String>, b: Nested<GCounter>, .. }
+}
 
 /// A unit for decimal amounts.
 pub enum Euro {}
