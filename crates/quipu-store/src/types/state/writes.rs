@@ -117,10 +117,7 @@ fn require_format(store: &Store) -> Result {
 fn require_revision(store: &Store, state: &AnyState) -> Result {
     match state.revision() {
         0 => Ok(()),
-        1 => store.require(
-            REVISED_STATES,
-            "decrement, move, deleteItem, setTimed, ensure or set of several fields",
-        ),
+        1 => store.require(REVISED_STATES, "such change of a Cart or a Document"),
         _ => store.require(COUNTER_MAPS, "PnCounterMap"),
     }
 }
