@@ -87,9 +87,9 @@ fn assert_no_edit_is_lost(seeds: Range<u64>) {
                 3 => released_edit(map, *id, number),
                 _ => map
                     .edit(*id, 1, |edits, id| record(edits, id, number))
-                    .unwrap(),
+                    .expect("the edit succeeds"),
             });
-            map.join(deltas.last().unwrap());
+            map.join(deltas.last().expect("a delta was just added"));
             map.values().for_each(|edits| all.join(&edits.value()));
 
             for delta in deltas.iter().rev().take(5).filter(|_| rng.bool()) {
