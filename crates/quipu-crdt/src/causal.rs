@@ -411,7 +411,7 @@ impl<S: DotStore> Causal<S> {
     /// ```
     ///
     /// # Errors
-    /// Those of `change`. All of its changes are then rolled back. A panic rolls nothing back.
+    /// Those of `change`. All of its changes are then rolled back, as they are after a panic.
     ///
     /// # Cost
     /// The rollback needs a copy of the store. A store with up to 32 live dots is copied each time. A larger one is copied

@@ -31,9 +31,9 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
                 .to_owned()
         }
         "" => format!("Start a server with --hold {ranges}"),
-        names => format!(
-            "They belong to {names}. Start that server, or a new one with the same --site"
-        ),
+        names => {
+            format!("They belong to {names}. Start that server, or a new one with the same --site")
+        }
     };
     let detail = format!(
         "Their keys fail at {}. {cure}. A running server takes them if you add them with CONFIG SET hold.",

@@ -11,6 +11,7 @@
 //! needs only the methods of [`DotStore`].
 
 use alloc::boxed::Box;
+use core::mem;
 
 use super::{DotStore, Writer};
 use crate::{CausalContext, Lattice};
@@ -39,6 +40,18 @@ struct Transaction<'a, S> {
     removals: Removals,
 }
 
+/// Restores a store if its closure panics. The closure's dots stay in the causal context, as if they had been removed.
+struct RestoreOnPanic<'a, S> {
+    store: &'a mut S,
+    backup: &'a mut S,
+}
+
+impl<S> Drop for RestoreOnPanic<'_, S> {
+    fn drop(&mut self) {
+        mem::swap(self.store, self.backup);
+    }
+}
+
 impl<S: DotStore> Backup<S> {
     /// Runs `change` on the store that this backup belongs to, and returns the store of the delta. `change` may offer
     /// that store, which saves looking it up.
@@ -57,7 +70,13 @@ impl<S: DotStore> Backup<S> {
         let mut removals = Removals::default();
         let mut inner = Writer::new(writer.context, writer.replica);
         inner.removals = Some(&mut removals);
-        let result = change(store, &mut inner);
+
+        let guard = RestoreOnPanic {
+            store: &mut *store,
+            backup: &mut *backup,
+        };
+        let result = change(guard.store, &mut inner);
+        mem::forget(guard);
 
         let mut transaction = Transaction {
             dots: inner.finish(),

@@ -5,6 +5,7 @@
 
 use alloc::boxed::Box;
 use core::borrow::Borrow;
+use core::mem;
 
 use crate::DotStore;
 use crate::causal::Backup;
@@ -24,6 +25,18 @@ struct Rare<K, S> {
     backups: SmallMap<K, Backup<S>>,
 }
 
+/// Keeps a closure that panics from leaving an empty or hidden value among the visible ones.
+struct CloseOnPanic<'a, K: Clone + Ord, S: DotStore> {
+    entries: &'a mut Entries<K, S>,
+    key: &'a K,
+}
+
+impl<K: Clone + Ord, S: DotStore> Drop for CloseOnPanic<'_, K, S> {
+    fn drop(&mut self) {
+        self.entries.close(self.key);
+    }
+}
+
 impl<K: Clone + Ord, S: DotStore> Entries<K, S> {
     /// Runs `change` on the value of a key and its backup. A missing value starts empty, and an empty one is removed.
     pub(super) fn change<R>(
@@ -31,11 +44,14 @@ impl<K: Clone + Ord, S: DotStore> Entries<K, S> {
         key: &K,
         change: impl FnOnce(&mut S, &mut Backup<S>) -> R,
     ) -> R {
-        let (value, mut backup) = self.open(key);
+        let guard = CloseOnPanic { entries: self, key };
+        let (value, mut backup) = guard.entries.open(key);
         let result = change(value, &mut backup);
+        let is_visible = value.shows_value();
+        mem::forget(guard);
 
-        if !value.shows_value() {
-            self.hide(key);
+        if !is_visible {
+            self.close(key);
         } else if backup.exists() {
             self.rare_mut().backups.insert(key.clone(), backup);
         }
@@ -64,8 +80,8 @@ impl<K: Clone + Ord, S: DotStore> Entries<K, S> {
         (value, rare.backups.remove(key).unwrap_or_default())
     }
 
-    /// Hides the value of a key, or removes it if it is empty.
-    fn hide(&mut self, key: &K) {
+    /// Hides the value of a key if it shows nothing, or removes it if it is empty.
+    fn close(&mut self, key: &K) {
         if let Some(value) = self.visible.remove(key).filter(|value| !value.is_empty()) {
             self.insert(key.clone(), value);
         }

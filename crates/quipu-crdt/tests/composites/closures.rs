@@ -1,5 +1,7 @@
 //! Closures with several changes. `tests/laws/transactions.rs` checks their law on random executions.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use quipu_crdt::{
     Cart, CartError, Causal, EwFlag, Lattice, OrMapState, OrSet, OrSetState, Overflow,
 };
@@ -17,6 +19,34 @@ fn an_update_sends_both_of_its_changes() -> Result<(), CartError> {
     let lines: Vec<_> = delta.values().flat_map(Cart::lines).collect();
     assert_eq!(lines, [(&"milk", 1), (&"tea", 2)]);
     assert_eq!(delta, carts);
+    Ok(())
+}
+
+#[test]
+fn a_panic_leaves_no_change_that_peers_lack() -> Result<(), Overflow> {
+    let alice = replica("alice");
+    // The key is new, has a small value, or has one that keeps its backup.
+    for size in [0, 3, 100] {
+        let mut sets = OrMapState::<&str, OrSet<u8>>::new();
+        for element in 0..size {
+            sets.modify(alice, "ada", |set, writer| set.add(writer, element))?;
+        }
+        let mut peer = sets.clone();
+
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            sets.modify(alice, "ada", |set, writer| -> Result<(), Overflow> {
+                set.clear(writer);
+                set.add(writer, 200)?;
+                panic!("a bug in the application");
+            })
+        }));
+        assert!(outcome.is_err());
+        assert_eq!(sets.store(), peer.store());
+
+        sets.modify(alice, "ada", |set, writer| set.add(writer, 201))?;
+        peer.join(&sets.since(&peer.version()));
+        assert_eq!(sets, peer);
+    }
     Ok(())
 }
 
