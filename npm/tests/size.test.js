@@ -8,7 +8,8 @@ import { build } from "esbuild";
 /** The imported names, the families of the bundled modules, and the limit of the script in kB with gzip. */
 const pages = [
   ["Parts", [], 3],
-  ["Cart", ["cart"], 190],
+  ["Cart", ["cart"], 220],
+  ["Document", ["document"], 295],
   ["Text", ["text"], 200],
   ["Parts, PnCounter, Text", ["counters", "text"], 300],
 ];

@@ -24,6 +24,12 @@ const FAMILIES: [&str; 7] = [
     "text",
 ];
 
+/// The arguments that optimize `quipu-crdt` for size too. A cart has much code there, and little work to do.
+const OPTIMIZE_FOR_SIZE: [&str; 2] = [
+    "--config",
+    "profile.release.package.quipu-crdt.opt-level='s'",
+];
+
 /// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
 pub(crate) fn build_tarball(root: &Path) -> Result<String> {
     build(root)?;
@@ -62,11 +68,14 @@ fn build_uncached(root: &Path) -> Result<()> {
     let directory = root.join("npm");
     wasm::build(root, &directory, &[], &directory.join("dist"))?;
     for family in FAMILIES {
-        let features = ["--no-default-features", "--features", family];
+        let mut arguments = vec!["--no-default-features", "--features", family];
+        if family == "cart" {
+            arguments.extend(OPTIMIZE_FOR_SIZE);
+        }
         wasm::build(
             root,
             &directory,
-            &features,
+            &arguments,
             &directory.join("dist").join(family),
         )?;
     }
