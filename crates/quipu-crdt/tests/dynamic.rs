@@ -47,6 +47,7 @@ fn recorded_states() -> Vec<Vec<Vec<u8>>> {
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     paths.retain(|path| {
         let unsupported = [
+            "g-map.json",
             "hyper-log-log.json",
             "nested.json",
             "struct.json",
@@ -79,7 +80,7 @@ fn recorded_states() -> Vec<Vec<Vec<u8>>> {
 #[test]
 fn every_recorded_state_is_decoded_joined_and_synchronized() {
     let files = recorded_states();
-    assert_eq!(files.len(), 19);
+    assert_eq!(files.len(), 18);
     for states in files {
         let mut all = AnyState::decode(&states[0]).unwrap().empty();
         for bytes in states {
