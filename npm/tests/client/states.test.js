@@ -301,17 +301,6 @@ describe("states", { concurrency: true }, () => {
     assert.deepEqual(lines((await stored(paris, "large")).lines), { milk: 1 });
   });
 
-  test("a text is saved after a paste beyond the limit of a request is undone", async (t) => {
-    const client = device(t, paris);
-    const text = await client.open("pasted", Text);
-    text.insert(0, randomBytes(4_000_000).toString("base64"));
-    await assert.rejects(client.sync(), { status: 413 });
-    text.undo();
-    text.insert(0, "hi");
-    await eventually(() => [text.saved, text.error], [true, undefined]);
-    assert.equal(await stored(paris, "pasted"), "hi");
-  });
-
   test("another type is an error, on the server and in the storage", async (t) => {
     const storage = newStorage();
     const client = device(t, paris, { storage });
@@ -361,3 +350,15 @@ function aliasOf(directory) {
   symlinkSync(directory, `${directory}-alias`);
   return `${directory}-alias`;
 }
+
+// The paste blocks the event loop, so concurrent tests would time out on a busy machine.
+test("a text is saved after a paste beyond the limit of a request is undone", async (t) => {
+  const client = device(t, paris);
+  const text = await client.open("pasted", Text);
+  text.insert(0, randomBytes(4_000_000).toString("base64"));
+  await assert.rejects(client.sync(), { status: 413 });
+  text.undo();
+  text.insert(0, "hi");
+  await eventually(() => [text.saved, text.error], [true, undefined]);
+  assert.equal(await stored(paris, "pasted"), "hi");
+});
