@@ -39,6 +39,8 @@ const COUNTER: u8 = 2;
 const WRITTEN_COUNTER: u8 = 3;
 const STRING: u8 = 4;
 const HASH: u8 = 5;
+/// A set with integers in decimal. It is read, but never written.
+const UNENCODED_SET: u8 = 6;
 const SORTED_SET: u8 = 7;
 const SET: u8 = 8;
 
@@ -158,6 +160,7 @@ impl<'a, 'b> PackedKeyReader<'a, 'b> {
             STRING => PackedValue::String(self.string()?),
             HASH => PackedValue::Hash(Fields::of_block(self.block()?)),
             SET => PackedValue::Set(Members::from_block(self.block()?)?),
+            UNENCODED_SET => PackedValue::Set(Members::from_unencoded_block(&self.block()?)),
             SORTED_SET => PackedValue::SortedSet(SortedSet::Small(self.block()?)),
             _ => return None,
         };

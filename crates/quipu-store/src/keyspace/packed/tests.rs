@@ -194,28 +194,30 @@ fn a_block_with_a_repeated_name_is_refused() {
 }
 
 /// Loads a packed set whose block has one name, and returns its members.
-fn members_of(name: [u8; 3]) -> Option<Vec<Vec<u8>>> {
+fn members_of(tag: u8, name: [u8; 3]) -> Option<Vec<Vec<u8>>> {
     // An origin of one byte, and an entry with a name of three bytes and an empty value.
     let block = [&[1, 1, 3 << 2, 0][..], &name].concat();
     // The key `s` with this block of seven bytes, and no expiry.
-    let bytes = [&[1, b's', 8, 7][..], &block, &[0]].concat();
+    let bytes = [&[1, b's', tag, 7][..], &block, &[0]].concat();
 
     let PackedValue::Set(set) = PackedKeyReader::new(&bytes, &[true]).key()?.value else {
-        panic!("the tag 8 is not that of a set");
+        panic!("the tag {tag} is not that of a set");
     };
     assert!(set.names().all(|member| set.contains(&member)));
     Some(set.names().map(Vec::from).collect())
 }
 
 #[test]
-fn the_integers_of_a_set_must_be_binary() {
-    for (name, member) in [
-        (b"\xff\x01\0", Some(b"256")),
-        (b"abc", Some(b"abc")),
+fn the_tag_of_a_set_tells_whether_its_integers_are_binary() {
+    for (tag, name, member) in [
+        (6, b"256", Some(b"256")),
+        (6, b"\xff\x01\0", Some(b"\xff\x01\0")),
+        (8, b"\xff\x01\0", Some(b"256")),
+        (8, b"abc", Some(b"abc")),
         // No lookup would find this member.
-        (b"256", None),
+        (8, b"256", None),
     ] {
         let members = member.map(|member| vec![member.to_vec()]);
-        assert_eq!(members_of(*name), members, "{name:?}");
+        assert_eq!(members_of(tag, *name), members, "{tag} {name:?}");
     }
 }

@@ -133,6 +133,14 @@ impl Members {
         is_valid.then_some(Self::Small(block))
     }
 
+    /// Creates a set from a block whose names are not encoded.
+    pub(crate) fn from_unencoded_block(block: &Block<Additions>) -> Self {
+        let members = block.iter().map(Member::new).collect();
+        let mut set = Self::default();
+        set.restore(members, &|dot| dot, 0);
+        set
+    }
+
     /// Creates a small set of `count` members. Returns `None` if they do not fit into a block.
     fn small<'a>(
         count: usize,
