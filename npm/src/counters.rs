@@ -11,7 +11,7 @@ use crate::replica::{Change, Replica, record, replica_id};
 #[wasm_bindgen]
 pub struct GCounter(Replica<quipu_crdt::GCounter>);
 
-replica!(GCounter);
+replica!(GCounter, Replica);
 
 #[wasm_bindgen]
 impl GCounter {
@@ -32,7 +32,7 @@ impl GCounter {
 #[wasm_bindgen]
 pub struct PnCounter(Replica<quipu_crdt::PnCounter>);
 
-replica!(PnCounter);
+replica!(PnCounter, Replica);
 
 #[wasm_bindgen]
 impl PnCounter {
@@ -57,7 +57,7 @@ impl PnCounter {
 #[wasm_bindgen]
 pub struct BoundedCounter(Replica<quipu_crdt::BoundedCounter>);
 
-replica!(BoundedCounter);
+replica!(BoundedCounter, Replica);
 
 #[wasm_bindgen]
 impl BoundedCounter {
@@ -251,7 +251,7 @@ impl AmountCounter {
 #[wasm_bindgen]
 pub struct HyperLogLog(Replica<quipu_crdt::HyperLogLog>);
 
-replica!(HyperLogLog);
+replica!(HyperLogLog, Replica);
 
 #[wasm_bindgen]
 impl HyperLogLog {
@@ -271,7 +271,7 @@ impl HyperLogLog {
 #[wasm_bindgen]
 pub struct VersionVector(Replica<quipu_crdt::VersionVector>);
 
-replica!(VersionVector);
+replica!(VersionVector, Replica);
 
 #[wasm_bindgen]
 impl VersionVector {

@@ -94,7 +94,7 @@ impl SetMap {
 #[wasm_bindgen]
 pub struct PnCounterMap(Replica<quipu_crdt::PnCounterMap<String>>);
 
-replica!(PnCounterMap);
+replica!(PnCounterMap, Replica);
 
 #[wasm_bindgen]
 impl PnCounterMap {

@@ -52,7 +52,7 @@ impl MvRegister {
 #[wasm_bindgen]
 pub struct LwwRegister(Replica<quipu_crdt::LwwRegister<String>>);
 
-replica!(LwwRegister);
+replica!(LwwRegister, Replica);
 
 #[wasm_bindgen]
 impl LwwRegister {

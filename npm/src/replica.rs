@@ -252,12 +252,9 @@ macro_rules! synchronised {
     };
 }
 
-/// Implements the constructor of a class around a [`Replica`], and the methods of `synchronised!`.
-/// `$inner` names another type with the same methods.
+/// Implements the constructor of a class, and the methods of `synchronised!`.
+/// The class wraps `$inner`, which is [`Replica`] or a type with the same methods.
 macro_rules! replica {
-    ($class:ident) => {
-        replica!($class, Replica);
-    };
     ($class:ident, $inner:ident) => {
         synchronised!($class);
 
@@ -280,7 +277,7 @@ macro_rules! replica {
 /// Like `replica!`, for a type with a causal context, which can forget replicas.
 macro_rules! causal {
     ($class:ident) => {
-        replica!($class);
+        replica!($class, Replica);
 
         #[wasm_bindgen]
         impl $class {

@@ -10,7 +10,7 @@ use crate::replica::{Change, Replica};
 #[wasm_bindgen]
 pub struct GSet(Replica<quipu_crdt::GSet<String>>);
 
-replica!(GSet);
+replica!(GSet, Replica);
 
 #[wasm_bindgen]
 impl GSet {
