@@ -41,7 +41,7 @@ function loro() {
   const list = document.getMovableList("todos");
   /** @type {Uint8Array} */
   let latest;
-  document.subscribeLocalUpdates((update) => (latest = update));
+  document.subscribeLocalUpdates((/** @type {Uint8Array} */ update) => (latest = update));
   return {
     fill() {
       for (const todo of todos) {

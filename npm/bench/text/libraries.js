@@ -32,7 +32,7 @@ const REMOTE = Symbol("remote");
 /** @type {Library} */
 function quipu(send) {
   const text = new Text();
-  text.observe(({ delta, origin }) => {
+  text.observe((/** @type {{ delta: Uint8Array, origin?: unknown }} */ { delta, origin }) => {
     if (origin !== REMOTE) send(delta);
   });
   let hasEditor = false;
@@ -64,7 +64,7 @@ function quipu(send) {
 function yjs(send) {
   const doc = new Y.Doc();
   const text = doc.getText();
-  doc.on("update", (update, origin) => {
+  doc.on("update", (/** @type {Uint8Array} */ update, /** @type {unknown} */ origin) => {
     if (origin !== REMOTE) send(update);
   });
 
