@@ -15,6 +15,9 @@
 //! Releases of an application may have different versions of a default. They share the gates, so an edit of one version
 //! also hides those that its author has never seen. Readers show one version, and prefer an edited one. Each item of a
 //! default list has a *link* to its gate, until its first edit makes it an ordinary item.
+//!
+//! Release 0.1.5 reads a default as a concurrent write. So `ensure` removes the defaults that have yielded to an ordinary
+//! assignment, including those that have not arrived yet.
 
 use alloc::collections::BTreeMap;
 use core::num::NonZeroU64;
@@ -23,7 +26,7 @@ use super::annotation::Stamp;
 use super::digest::{Numbers, combine, digest, digest_key};
 use super::node::{Assignment, Node};
 use super::{Document, DocumentError, Json, Outcome, Position, Step};
-use crate::{CausalContext, Dot, NodeName, OrMap, ReplicaId, Writer};
+use crate::{CausalContext, Dot, DotStore, Lattice, NodeName, OrMap, ReplicaId, Writer};
 
 const PATH: NodeName = name(*b"~path\0\0\0\0\0\0\0\0\0\0\0");
 const VALUE: NodeName = name(*b"~value\0\0\0\0\0\0\0\0\0\0");
@@ -108,6 +111,35 @@ impl Node {
                 }),
                 _ => None,
             })
+    }
+
+    /// The live dots of the defaults that an ordinary assignment of this node hides.
+    #[inline]
+    fn yielded_dots(&self) -> CausalContext {
+        let mut dots = CausalContext::default();
+        for (dot, _) in self.assignments.iter() {
+            if is_default_assignment(dot) || dot.replica.node == ITEM {
+                dots.insert(dot);
+            }
+        }
+
+        let Some((fields, items, steps)) = self.inner.as_deref() else {
+            return dots;
+        };
+        for item in items.values().filter(|item| item.link().is_some()) {
+            dots.join(&item.dots());
+        }
+        for (span, _) in steps.spans() {
+            if self.is_hidden_version(span.0) {
+                dots.insert_span(span);
+            }
+        }
+        if !self.is_object() {
+            for span in fields.spans().filter(|span| is_virtual(span.0)) {
+                dots.insert_span(span);
+            }
+        }
+        dots
     }
 
     #[inline]
@@ -228,17 +260,13 @@ impl Builder<'_> {
         value: &Json,
     ) -> Result<Node, DocumentError> {
         let mut delta = Node::default();
-        let gate = Dot::new(ReplicaId::new(PATH, location), FIRST);
-        let is_new = !self.seen.contains(gate);
-
-        if old.is_some_and(|old| old.assigned().next().is_some()) {
-            // Record the gate as removed, so that no default appears after a removal of this value.
-            if is_new {
-                self.context.insert(gate);
-            }
+        if let Some(old) = old.filter(|old| old.assigned().next().is_some()) {
+            self.remove_yielded(old, location, value)?;
             return Ok(delta);
         }
 
+        let gate = path_gate(location);
+        let is_new = !self.seen.contains(gate);
         if is_new {
             self.mark(&mut delta, gate);
             self.add_version(&mut delta, location, value)?;
@@ -254,6 +282,37 @@ impl Builder<'_> {
             }
         }
         Ok(delta)
+    }
+
+    /// Records the parts of the default `value` as removed wherever `old` has an ordinary assignment. The visible value
+    /// stays the same.
+    #[inline]
+    fn remove_yielded(&mut self, old: &Node, location: u64, value: &Json) -> Outcome {
+        if old.assigned().next().is_some() {
+            let mut version = Builder {
+                seen: self.seen,
+                context: CausalContext::default(),
+            };
+            version.add_version(&mut Node::default(), location, value)?;
+
+            // Of the version's live dots, those of edited items are visible.
+            let absent = version
+                .context
+                .difference(&old.dots_within(&version.context));
+            self.context.join(&absent.joined(&old.yielded_dots()));
+
+            // Without the gate, no default appears after a removal of this value.
+            self.context.insert(path_gate(location));
+        }
+
+        if let Json::Object(values) = value {
+            for (key, value) in values {
+                if let Some(field) = old.stored_field(key) {
+                    self.remove_yielded(field, digest_key(location, key), value)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Adds the dots of `~value`, without the fields of an object.
@@ -320,6 +379,11 @@ fn add_items(list: &mut Node, writer: &mut Writer<'_>, location: u64, values: &[
         previous = Some(key);
     }
     Ok(())
+}
+
+#[inline]
+fn path_gate(location: u64) -> Dot {
+    Dot::new(ReplicaId::new(PATH, location), FIRST)
 }
 
 #[inline]

@@ -9,7 +9,7 @@ use core::fmt;
 use core::slice::from_ref;
 
 use super::annotation::Stamp;
-use super::defaults::Link;
+use super::defaults::{Link, is_virtual};
 use super::moves::{ById, Slot};
 use super::node::{Change, Node, edit_child};
 use super::{DocumentError, Json, Outcome, Position};
@@ -175,6 +175,8 @@ impl Node {
             Some(link) => {
                 default == Some(link.dot.replica) && self.assignments.get(link.gate).is_some()
             }
+            // `ensure` removes the items of a default without a rule, because it has no replica to write one.
+            None if item.node.is_fragment() && is_virtual(item.key.author()) => false,
             None if item.node.is_fragment() => {
                 let id = item.key.item_id();
                 rules.iter().all(|shown| shown.binary_search(&id).is_ok()) && item.node.exists()

@@ -45,7 +45,7 @@ use core::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::ItemId;
-use crate::Dot;
+use crate::{Dot, ReplicaId};
 
 /// The maximum number of steps of a [`Way`]. The steps and two bits for the sides are encoded in one `u64`.
 const MAX_STEPS: u64 = (1 << 62) - 1;
@@ -285,6 +285,11 @@ impl Position {
     /// The dot of the insertion cannot serve as the id, because the positions of release 0.1.0 do not contain it.
     pub(super) fn item_id(&self) -> ItemId {
         ItemId((self.0.digest >> 64) as u64)
+    }
+
+    /// The replica that made this position.
+    pub(super) fn author(&self) -> ReplicaId {
+        self.0.last.run.replica
     }
 
     pub(super) fn depth(&self) -> u32 {

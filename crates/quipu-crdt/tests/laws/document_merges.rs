@@ -119,6 +119,8 @@ fn defaults_count_once_and_yield_to_edits() {
         | set a {"n":1} | ensure a.x.y 0 | {"n":1,"x":{"y":0}}
         | set a counter:2 | ensure a counter:5, increment a 1 | counter:3
         | set a 1 | ensure a {"n":0} | 1
+        | set a [2], ensure a [{"n":1}] | ensure a [{"n":1}], set a.0.s 1 | [2]
+        | set a counter:2, ensure a counter:5 | ensure a counter:5, increment a 1 | counter:3
         | set a 1, ensure a 0, remove-item a | ensure a 0 | gone
         | ensure a {"n":0}, remove a, ensure a.x 1 | ensure a.y 0 | gone
         set a [{}] | ensure a.0.l [1] | insert a.0 2, ensure a.1.l [1] | [2,{"l":[1]}]
@@ -146,4 +148,67 @@ fn other_versions_of_a_default_yield_too() {
         | ensure a [1], insert a.1 2 | ensure a {"n":0} | [1,2]
     "#,
     );
+}
+
+/// Release 0.1.5 reads all live assignments and items as ordinary ones, so none of a yielded default may stay.
+#[test]
+fn ensure_removes_the_defaults_that_have_yielded() {
+    let ada = ReplicaId::new(NodeName::new("ada"), 1);
+    let defaults = json(r#"{"name":"","notify":false,"folders":["Inbox"],"pet":{"age":0}}"#);
+    let user = json(r#"{"name":"Ada","notify":true,"folders":["Inbox"],"pet":null}"#);
+
+    let mut stored = DocumentState::new();
+    stored.set(ada, &path!["user"], user.clone()).unwrap();
+    let mut new_device = DocumentState::new();
+    new_device.ensure(&path!["user"], defaults.clone()).unwrap();
+
+    for is_ensured_before in [false, true] {
+        let mut loaded = stored.clone();
+        if is_ensured_before {
+            loaded.ensure(&path!["user"], defaults.clone()).unwrap();
+        }
+        loaded.join(&new_device);
+        loaded.ensure(&path!["user"], defaults.clone()).unwrap();
+
+        let live = format!("{:?}", loaded.store());
+        assert_eq!(live.matches("Inbox").count(), 1, "{live}");
+        assert!(!live.contains("~value"), "{live}");
+        assert_eq!(loaded.get(&path!["user"]), Some(user.clone()));
+    }
+}
+
+#[test]
+fn a_default_that_arrives_after_an_ensure_of_the_stored_value_is_never_alive() {
+    let ada = ReplicaId::new(NodeName::new("ada"), 1);
+    let defaults = json(r#"{"name":"","folders":["Inbox"]}"#);
+
+    let mut stored = DocumentState::new();
+    let user = json(r#"{"name":"Ada","folders":[]}"#);
+    stored.set(ada, &path!["user"], user).unwrap();
+    stored.ensure(&path!["user"], defaults.clone()).unwrap();
+
+    stored.join(
+        &DocumentState::new()
+            .ensure(&path!["user"], defaults)
+            .unwrap(),
+    );
+    assert!(!format!("{:?}", stored.store()).contains("~value"));
+}
+
+#[test]
+fn ensure_keeps_the_edited_items_of_a_default_that_has_yielded() {
+    let [ada, bob] = ["ada", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
+    let defaults = json(r#"[{"n":1},{"n":2}]"#);
+
+    let mut document = DocumentState::new();
+    document.ensure(&path!["a"], defaults.clone()).unwrap();
+    document.set(ada, &path!["a", 0, "s"], json("1")).unwrap();
+    document.join(
+        &DocumentState::new()
+            .set(bob, &path!["a"], json("[]"))
+            .unwrap(),
+    );
+
+    document.ensure(&path!["a"], defaults).unwrap();
+    assert_eq!(document.get(&path!["a"]), Some(json(r#"[{"n":1,"s":1}]"#)));
 }
