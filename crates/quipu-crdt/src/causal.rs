@@ -87,6 +87,12 @@ pub trait DotStore: Clone + Default + PartialEq {
     fn shows_value(&self) -> bool {
         !self.is_empty()
     }
+
+    /// The live dots that hold no value, and that [`Causal::retire`] may drop.
+    #[doc(hidden)]
+    fn metadata_dots(&self) -> CausalContext {
+        CausalContext::default()
+    }
 }
 
 /// Changes a dot store. It numbers new changes and records removed ones for the delta.

@@ -63,6 +63,10 @@ macro_rules! __lattice_by_parts {
         fn is_bottom(&self) -> bool {
             $($crate::Lattice::is_bottom(&self.$part))&&+
         }
+
+        fn tracks_replicas(&self) -> bool {
+            $($crate::Lattice::tracks_replicas(&self.$part))||+
+        }
     };
 }
 

@@ -50,6 +50,10 @@ impl<K: Clone + Ord, T: Lattice> Lattice for BTreeMap<K, T> {
     fn is_bottom(&self) -> bool {
         self.is_empty()
     }
+
+    fn tracks_replicas(&self) -> bool {
+        self.values().any(T::tracks_replicas)
+    }
 }
 
 impl<K: Clone + Ord, T: Versioned> Versioned for BTreeMap<K, T> {

@@ -146,6 +146,10 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
     fn is_bottom(&self) -> bool {
         self.elements.is_empty()
     }
+
+    fn tracks_replicas(&self) -> bool {
+        false
+    }
 }
 
 impl<T: Ord + Clone> PartialOrd for GSet<T> {

@@ -44,6 +44,13 @@ pub trait Lattice: Clone + Default + PartialEq {
         }
     }
 
+    /// False if no part of this state has an entry for each replica. [`Nested`](crate::Nested) then need not keep the
+    /// ids of its writers stable.
+    #[doc(hidden)]
+    fn tracks_replicas(&self) -> bool {
+        !self.is_bottom()
+    }
+
     /// The join of two states, as a new one.
     #[must_use]
     fn joined(mut self, other: &Self) -> Self {

@@ -145,6 +145,10 @@ impl<T: PartialOrd + Clone> Lattice for LwwRegister<T> {
     fn is_bottom(&self) -> bool {
         self.latest.is_none()
     }
+
+    fn tracks_replicas(&self) -> bool {
+        false
+    }
 }
 
 impl<T: fmt::Debug> fmt::Debug for LwwRegister<T> {

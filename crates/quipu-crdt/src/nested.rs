@@ -7,7 +7,8 @@
 //! *The proof.* Each edit writes these entries, under consecutive dots:
 //! 1. A *snapshot* of the state, which replaces the snapshots and receipts that were seen.
 //! 2. A *receipt* for the claim of each other replica. It says that the snapshot includes that replica's edit.
-//! 3. A *claim* to the inner id. Edits of other replicas leave it alive.
+//! 3. A *claim* to the inner id. Edits of other replicas leave it alive. It is left out until the state has an entry for
+//!    that id, which a last-writer-wins register never has.
 //!
 //! ```text
 //! alice edits   A1 snapshot   A2 claim
@@ -26,12 +27,13 @@
 
 use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
 use core::fmt;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::{Causal, Dot, DotFun, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer};
+use crate::{
+    Causal, CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer,
+};
 
 /// The two highest bits of [`Entry::since`] in a claim.
 const CLAIM: u64 = 0b10 << 62;
@@ -78,9 +80,9 @@ const PAYLOAD: u64 = u64::MAX >> 2;
 /// **Each edit copies the state, and its delta holds all of it.** Use this type for small values. For small deltas,
 /// use [`dot_store!`](crate::dot_store).
 ///
-/// The metadata grows with the replicas that have edited the value, and not with their edits. There are two exceptions,
-/// after which these replicas add new ids to the state: a removal that loses to a concurrent edit, and an edit by
-/// release 0.1.5.
+/// The metadata grows with the replicas that the state itself has entries for, and not with their edits. There are two
+/// exceptions, after which these replicas add new ids to the state: a removal that loses to a concurrent edit, and an
+/// edit by release 0.1.5.
 ///
 /// # Limits
 /// The rights of a [`BoundedCounter`](crate::BoundedCounter) belong to a fixed replica id, so it cannot be nested.
@@ -156,12 +158,14 @@ impl<T: Lattice> Nested<T> {
             claims.clear();
         }
 
+        let needs_claim = own_claim.is_some() || state.difference(&before).tracks_replicas();
+
         let mut entries = DotFun::of(writer.dot()?, Entry { since, state });
         for (claim, since) in claims.into_values() {
             entries.insert(writer.dot()?, Entry::empty(receipt_for(claim)));
             entries.insert(claim, Entry::empty(CLAIM | since));
         }
-        if can_claim {
+        if can_claim && needs_claim {
             entries.insert(writer.dot()?, Entry::empty(CLAIM | since));
         }
 
@@ -173,19 +177,6 @@ impl<T: Lattice> Nested<T> {
         }
         self.entries = entries;
         Ok(self.clone())
-    }
-
-    /// Removes the metadata of a replica that will never edit again, and returns the delta. The value stays the same.
-    ///
-    /// [`Causal::retire`] accepts the replica after this call, once another replica has made the last edit.
-    pub fn release(&mut self, writer: &mut Writer<'_>, ended: ReplicaId) -> Self {
-        let claims = self.with_role(Role::Claim).map(|(dot, _)| dot);
-        let claims: Vec<Dot> = claims.filter(|dot| dot.replica == ended).collect();
-        for claim in claims {
-            self.entries.remove(claim);
-            writer.forget(claim);
-        }
-        Self::default()
     }
 
     /// The state. It is borrowed, except after concurrent edits, whose states are joined on each call.
@@ -303,6 +294,16 @@ impl<T: Lattice> DotStore for Nested<T> {
 
     fn shows_value(&self) -> bool {
         self.with_role(Role::Snapshot).next().is_some()
+    }
+
+    fn metadata_dots(&self) -> CausalContext {
+        let mut dots = CausalContext::default();
+        for (dot, entry) in self.entries.iter() {
+            if entry.role(dot) != Role::Snapshot {
+                dots.insert(dot);
+            }
+        }
+        dots
     }
 }
 

@@ -470,6 +470,16 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
     fn shows_value(&self) -> bool {
         !self.entries.visible().is_empty()
     }
+
+    fn metadata_dots(&self) -> CausalContext {
+        let mut dots = CausalContext::default();
+        for (_, value) in self.entries.iter() {
+            for span in value.metadata_dots().ranges() {
+                dots.insert_span(span);
+            }
+        }
+        dots
+    }
 }
 
 impl<K, S> Default for OrMap<K, S> {

@@ -8,7 +8,7 @@ use crate::DotStore;
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __dot_store_by_parts {
-    // All methods but `shows_value`.
+    // All methods but `shows_value` and `metadata_dots`.
     (@dots $($part:tt)+) => {
         #[inline]
         fn join(&mut self, ours: &$crate::CausalContext, other: &Self, theirs: &$crate::CausalContext) {
@@ -66,6 +66,13 @@ macro_rules! __dot_store_by_parts {
         #[inline]
         fn shows_value(&self) -> bool {
             $($crate::DotStore::shows_value(&self.$part))||+
+        }
+
+        #[inline]
+        fn metadata_dots(&self) -> $crate::CausalContext {
+            let mut dots = $crate::CausalContext::default();
+            $($crate::Lattice::join(&mut dots, &$crate::DotStore::metadata_dots(&self.$part));)+
+            dots
         }
     };
 }

@@ -8,7 +8,7 @@
 
 use core::fmt;
 
-use crate::{Causal, DotStore, ReplicaId, Version};
+use crate::{Causal, CausalContext, DotStore, Lattice, ReplicaId, Version};
 
 impl<S: DotStore> Causal<S> {
     /// True if no member has seen a change of `ended` that this state lacks.
@@ -54,15 +54,23 @@ impl<S: DotStore> Causal<S> {
     /// these versions may arrive later. If such a message does arrive and holds a live value of `ended`, the removed
     /// value returns. You can detect this: `ended` then has an entry in the context again.
     ///
+    /// The replica's metadata is dropped too: its claims in a [`Nested`](crate::Nested), and the receipts of orders
+    /// that it has placed or closed without [`fulfil`](crate::Cart::fulfil). A receipt for shipped goods counts as a value.
+    ///
     /// # Errors
     /// [`StillAlive`] if a value that the replica wrote is alive here or at a member. Nothing is changed
     /// then.
     pub fn retire(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
-        if self.version().has_live_dots(ended)
-            || members.iter().any(|member| member.has_live_dots(ended))
+        if self.version().has_live_values(ended)
+            || members.iter().any(|member| member.has_live_values(ended))
         {
             return Err(StillAlive(ended));
         }
+
+        let metadata = self
+            .store
+            .dots_within(&CausalContext::span(ended, 1, u64::MAX));
+        self.join(&Self::of(S::default(), metadata));
         self.context.forget(ended);
         Ok(())
     }

@@ -81,6 +81,10 @@ pub trait Versioned: Lattice {
 /// The number of changes in a block.
 const BLOCK: u64 = 1024;
 
+/// The last entry in the blocks of a replica whose live dots are all [metadata](DotStore::metadata_dots). Its block is
+/// beyond all dots, so it does not affect the answer to a version, in release 0.1.5 either.
+const ONLY_METADATA: (u64, [u8; 8]) = (u64::MAX / BLOCK + 1, [0; 8]);
+
 /// The version of a causal state: the changes that it has seen, and hashes of those that are alive. It holds
 /// none of the data.
 ///
@@ -134,9 +138,11 @@ impl Version {
         &self.seen
     }
 
-    /// True if a change of `replica` is alive.
-    pub(crate) fn has_live_dots(&self, replica: ReplicaId) -> bool {
-        self.alive.contains_key(&replica)
+    /// True if a change of `replica` is alive, other than metadata.
+    pub(crate) fn has_live_values(&self, replica: ReplicaId) -> bool {
+        self.alive
+            .get(&replica)
+            .is_some_and(|blocks| blocks.last() != Some(&ONLY_METADATA))
     }
 
     /// The dots that may be alive at a peer with this version, but are not in `alive`, the set of live dots here.
@@ -199,9 +205,19 @@ fn differing_ranges(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(
 impl<S: DotStore> Causal<S> {
     /// The version of this state. A peer answers it with [`Causal::since`].
     pub fn version(&self) -> Version {
+        let live = self.store.dots();
+        let mut alive = blocks(&live);
+
+        let metadata = self.store.metadata_dots();
+        for (replica, blocks) in &mut alive {
+            if metadata.includes_all_of(*replica, &live) {
+                blocks.push(ONLY_METADATA);
+            }
+        }
+
         Version {
             seen: self.context.clone(),
-            alive: blocks(&self.store.dots()),
+            alive,
         }
     }
 

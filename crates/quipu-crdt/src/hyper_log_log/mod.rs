@@ -285,6 +285,10 @@ impl<const PRECISION: u8, const KEY: u64> Lattice for HyperLogLog<PRECISION, KEY
     fn is_bottom(&self) -> bool {
         matches!(&self.registers, Registers::Listed(list) if list.len() == 0)
     }
+
+    fn tracks_replicas(&self) -> bool {
+        false
+    }
 }
 
 impl<const PRECISION: u8, const KEY: u64> PartialOrd for HyperLogLog<PRECISION, KEY> {

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use fastrand::Rng;
 use quipu_crdt::{
-    GCounter, GSet, Lattice, MvRegister, Nested, OrMapState, Overflow, ReplicaId, wire,
+    DocumentState, GCounter, GSet, HybridClock, Lattice, LwwRegister, MvRegister, Nested,
+    OrMapState, Overflow, ReplicaId, path, wire,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -171,17 +172,55 @@ fn an_edit_that_overwrites_the_state_ends_the_ids_of_the_others() {
 }
 
 #[test]
-fn a_released_replica_can_retire() {
+fn a_claim_does_not_prevent_retirement() {
     let [alice, bob] = ["alice", "bob"].map(replica);
     let mut counts = Counts::new();
-    increment(&mut counts, "alice");
+    let before = increment(&mut counts, "alice");
     increment(&mut counts, "bob");
+    let member = counts.clone();
 
-    counts
-        .modify(bob, 1, |count, writer| {
-            Ok::<_, Overflow>(count.release(writer, alice))
-        })
+    assert!(counts.since(&member.version()).is_bottom());
+    assert!(counts.retire(bob, &[]).is_err());
+    assert!(counts.retire(alice, &[before.version()]).is_err());
+    for _ in 0..2 {
+        assert_eq!(counts.retire(alice, &[member.version()]), Ok(()));
+    }
+
+    assert_eq!(counts.context().largest(alice), 0);
+    assert_round_trips(&counts);
+    increment(&mut counts, "bob");
+    assert_eq!(counts.joined(&member).get(&1).unwrap().value().value(), 3);
+}
+
+#[test]
+fn restarts_do_not_grow_a_delta_whose_state_has_no_entries_for_them() {
+    let mut todos = OrMapState::<u8, Nested<(LwwRegister<u8>, GCounter)>>::new();
+    todos
+        .edit(replica("bob"), 1, |(_, likes), id| likes.increment(id, 1))
         .unwrap();
-    assert_eq!(counts.retire(alice, &[]), Ok(()));
-    assert_eq!(counts.get(&1).unwrap().value().value(), 2);
+
+    let mut clock = HybridClock::new(1000);
+    let mut sizes = Vec::new();
+    for start in 1..50 {
+        let id = ReplicaId::new(replica("alice").node, start);
+        let delta = todos.edit(id, 1, |(title, _), id| title.set(id, &mut clock, start, 7));
+        sizes.push(wire::encode(&delta.unwrap()).len());
+    }
+    assert!(sizes[48] <= sizes[1] + 4, "{sizes:?}");
+}
+
+#[test]
+fn a_nested_document_is_gone_or_whole() {
+    let [alice, bob] = ["alice", "bob"].map(replica);
+    let mut at_alice = OrMapState::<u8, Nested<DocumentState>>::new();
+    let mut at_bob = at_alice
+        .edit(alice, 1, |mail, id| mail.set(id, &path!["from"], "Ada"))
+        .unwrap();
+
+    at_alice.remove(alice, &1);
+    let starred = at_bob.edit(bob, 1, |mail, id| mail.set(id, &path!["starred"], true));
+    at_alice.join(&starred.unwrap());
+
+    let mail = at_alice.get(&1).unwrap().value();
+    assert_eq!(mail.get(&path!["from"]), Some("Ada".into()));
 }
