@@ -38,6 +38,6 @@ function removeConfirmed() {
   const confirmed = new Cart();
   confirmed.join(JSON.parse(stored));
   confirmed.clear();
-  for (const { id } of confirmed.orders) confirmed.close(id);
+  for (const { id } of confirmed.orders) confirmed.cancel(id);
   cart.join(confirmed.encode());
 }

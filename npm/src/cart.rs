@@ -20,10 +20,10 @@ export interface CartLine {
 
 /** An order: the lines that a checkout took from the cart. */
 export interface CartOrder {
-    /** The name of the order, for `cancel` and `close`. */
+    /** The name of the order, for `cancel`. */
     id: string;
     lines: CartLine[];
-    /** The lines to ship: `lines` without the units that a closed or an earlier order has too. Empty for a duplicate. */
+    /** The lines to ship: `lines` without the units that a fulfilled or an earlier order has too. Empty for a duplicate. */
     due: CartLine[];
     /** The ids of other orders with some of the same goods: open ones, and those closed before this one arrived. */
     overlaps: string[];
@@ -115,10 +115,13 @@ impl Cart {
         self.0.change(|cart, id| cart.cancel(id, dot))
     }
 
-    /// Removes an order, and returns the delta. The lines that are due at this moment count as shipped. Prefer `fulfil`,
-    /// which stays right if another order arrives during the shipping, or `cancel`. Throws if there is no such order.
+    /// Removes an order that was fulfilled or withdrawn, and returns the delta. A late duplicate names it in `overlaps`,
+    /// but is due in full. Throws if there is no such order.
+    ///
+    /// @deprecated Use `fulfil` or `cancel`, which record whether the goods were shipped.
     pub fn close(&mut self, order: &str) -> Change {
         let dot = self.find_order(order)?;
+        #[expect(deprecated, reason = "this method is deprecated too")]
         self.0.change(|cart, id| cart.close(id, dot))
     }
 

@@ -27,6 +27,7 @@ export const types = {
     note: (cart, product, note) => cart.setNote(product, note),
     checkout: (cart) => cart.checkout(),
     close: (cart, index) => cart.close(cart.orders[index % cart.orders.length].id),
+    fulfil: (cart, index) => cart.fulfil(cart.orders[index % cart.orders.length]),
     cancel: (cart, index) => cart.cancel(cart.orders[index % cart.orders.length].id),
     clear: (cart) => cart.clear(),
   }],

@@ -72,8 +72,8 @@ use crate::{
 ///
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
 /// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
-/// O(c log c) for its c changes. A product that was ordered keeps up to 18 receipts of closed orders. The oldest
-/// stands for all before it, with one entry for each replica.
+/// O(c log c) for its c changes. A product keeps up to 18 receipts of fulfilled orders, and as many of other closed ones.
+/// The oldest stands for all before it, with one entry for each replica.
 ///
 /// # Limits
 /// Releases before 0.1.5 cannot decode a cart with a decrement, a replaced quantity or a receipt. Release 0.1.5 erases
@@ -243,7 +243,8 @@ impl<K: Clone + Ord> Cart<K> {
         let goods = self.goods();
 
         let Self { orders, .. } = self.checkout_without_receipts(writer)?;
-        let Self { lines, .. } = self.add_receipts(writer, id, goods, &CausalContext::default())?;
+        let Self { lines, .. } =
+            self.add_receipts(writer, id, false, goods, &CausalContext::default())?;
         Ok(Self { lines, orders })
     }
 
@@ -352,6 +353,7 @@ impl<K: Clone + Ord> Cart<K> {
         &mut self,
         writer: &mut Writer<'_>,
         order: Dot,
+        is_shipped: bool,
         goods: Vec<(K, Goods)>,
         known: &CausalContext,
     ) -> Result<Self, CartError> {
@@ -360,7 +362,7 @@ impl<K: Clone + Ord> Cart<K> {
 
         for (product, goods) in goods {
             let changed = self.update_line(writer, product, |line, writer| {
-                line.add_receipt(writer, order, goods, known.clone(), &open)
+                line.add_receipt(writer, order, is_shipped, goods, known.clone(), &open)
             })?;
             for (product, line) in changed.lines.iter() {
                 delta.lines.insert_new(product.clone(), line.clone());
@@ -492,11 +494,16 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         self.change_unchecked(replica, Cart::checkout)
     }
 
-    /// Removes an order and returns the delta.
+    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
     ///
     /// # Errors
     /// As for [`Cart::close`].
+    #[deprecated(
+        since = "0.1.6",
+        note = "use `fulfil` or `cancel`, which record whether the goods were shipped"
+    )]
     pub fn close(&mut self, replica: ReplicaId, order: Dot) -> Result<Self, CartError> {
+        #[expect(deprecated, reason = "the same method of the store")]
         self.change_unchecked(replica, |cart, writer| cart.close(writer, order))
     }
 }
@@ -507,6 +514,17 @@ impl<K: Clone + Ord> DotStore for Cart<K> {
     /// A map hides a cart of which only receipts are left.
     fn shows_value(&self) -> bool {
         !self.orders.is_empty() || self.lines.values().any(Line::has_content)
+    }
+
+    /// The receipts of ordered goods. Those of shipped goods stay, because a duplicate would be due without them.
+    fn metadata_dots(&self) -> CausalContext {
+        let mut dots = CausalContext::default();
+        for (dot, receipt) in self.lines.values().flat_map(Line::receipts) {
+            if !receipt.is_shipped {
+                dots.insert(dot);
+            }
+        }
+        dots
     }
 }
 

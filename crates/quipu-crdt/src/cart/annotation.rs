@@ -5,7 +5,8 @@
 //! from 1, and each counter holds a byte 1 and then up to seven bytes of the annotation, in big-endian order.
 //!
 //! ```text
-//! annotation   0, origins: dots, settings: dots | 1, order: span, number, known: dots, list of lots
+//! annotation   0, origins: dots, settings: dots | 1, receipt of ordered goods | 2, receipt of shipped goods
+//! receipt      order: span, number, known: dots, list of lots
 //! lot          units, list of (span, units for each dot)
 //! dots         list of spans
 //! span         list of the name's bytes, incarnation, first counter, number of further counters
@@ -25,7 +26,8 @@ const RESERVED: &str = "\u{1}";
 const BYTES_PER_DOT: usize = 7;
 
 const REPLACED: u8 = 0;
-const RECEIPT: u8 = 1;
+const ORDERED: u8 = 1;
+const SHIPPED: u8 = 2;
 
 pub(super) enum Annotation {
     Replaced(Replaced),
@@ -41,9 +43,11 @@ pub(super) struct Replaced {
     pub(super) settings: CausalContext,
 }
 
-/// The goods of one product in one order: those ordered while it is open, and those shipped once it is closed.
+/// The goods of one product in one order.
 pub(super) struct Receipt {
     pub(super) order: Dot,
+    /// True for the goods that were shipped. Otherwise they were ordered, and may have been shipped or withdrawn.
+    pub(super) is_shipped: bool,
     /// Larger than the numbers of the line's receipts that the author had seen.
     pub(super) number: u64,
     /// The overlapping orders that were open when this one was closed.
@@ -103,7 +107,8 @@ impl Encoder {
             }
             Annotation::Receipt(receipt) => {
                 let Dot { replica, counter } = receipt.order;
-                self.0.push(RECEIPT);
+                self.0
+                    .push(if receipt.is_shipped { SHIPPED } else { ORDERED });
                 self.span((replica, counter.get(), counter.get()));
                 self.number(receipt.number.into());
                 self.dots(&receipt.known);
@@ -157,10 +162,11 @@ impl Decoder<'_> {
                 origins: self.dots()?,
                 settings: self.dots()?,
             })),
-            RECEIPT => {
+            tag @ (ORDERED | SHIPPED) => {
                 let (replica, counter, _) = self.span()?;
                 Some(Annotation::Receipt(Receipt {
                     order: Dot::new(replica, NonZeroU64::new(counter)?),
+                    is_shipped: tag == SHIPPED,
                     number: self.number()?,
                     known: self.dots()?,
                     goods: self.goods()?,

@@ -1,6 +1,6 @@
 //! The back end's part of a cart: the goods that each open order still needs, and the closing of orders.
 //!
-//! Orders are settled product by product, the closed ones first, and then the open ones in the order of their dots. Each
+//! Orders are settled product by product, the fulfilled ones first, and then the open ones in the order of their dots. Each
 //! is due only those units that the orders before it do not account for.
 
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, Lattice, ReplicaId, Writer};
 pub struct Shipment<K> {
     /// The dot of the order.
     pub order: Dot,
-    /// The lines of the order, without the units that a closed order or an earlier shipment of the list has too. It is
+    /// The lines of the order, without the units that a fulfilled order or an earlier shipment of the list has too. It is
     /// empty if the whole order is a duplicate.
     pub due: Vec<OrderLine<K>>,
     /// The other orders with some of the same goods, ascending: the open ones, and those that were closed before this
@@ -47,25 +47,10 @@ impl<K: Clone + Ord> Cart<K> {
         writer: &mut Writer<'_>,
         shipment: &Shipment<K>,
     ) -> Result<Self, CartError> {
-        let id = shipment.order;
-        let order = self.orders.get(id).ok_or(CartError::NoSuchOrder)?;
-        let known = self.open_overlaps(id, order);
-
-        let mut shipped = Vec::new();
-        for line in &order.lines {
-            if let Some(due) = shipment.due.iter().find(|due| due.product == line.product) {
-                let ledger = self.ledger(&line.product);
-                let goods = ledger.ordered(id, order, line);
-                shipped.push((
-                    line.product.clone(),
-                    goods.select(due.quantity, &ledger.sources),
-                ));
-            }
-        }
-
-        writer.reserve(Line::DOTS_PER_RECEIPT * shipped.len() as u64)?;
-        self.cancel(writer, id)?;
-        self.add_receipts(writer, id, shipped, &known)
+        self.replace_by_receipts(writer, shipment.order, true, |line| {
+            let due = shipment.due.iter().find(|due| due.product == line.product);
+            due.map(|due| due.quantity)
+        })
     }
 
     /// Removes an order of which nothing was shipped, and returns the delta. A duplicate of it is then due in full.
@@ -91,16 +76,19 @@ impl<K: Clone + Ord> Cart<K> {
         Ok(Self::default())
     }
 
-    /// Removes an order, and returns the delta. The lines that are due at this moment count as shipped.
+    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
     ///
-    /// Prefer [`Cart::fulfil`], which stays right if another order arrives during the shipping, or [`Cart::cancel`].
+    /// The cart does not learn which of the two it was. So a late duplicate names the order in its
+    /// [`overlaps`](Shipment::overlaps), but is due in full.
     ///
     /// # Errors
     /// As for [`Cart::fulfil`].
+    #[deprecated(
+        since = "0.1.6",
+        note = "use `fulfil` or `cancel`, which record whether the goods were shipped"
+    )]
     pub fn close(&mut self, writer: &mut Writer<'_>, order: Dot) -> Result<Self, CartError> {
-        let shipments = self.shipments();
-        let shipment = shipments.iter().find(|shipment| shipment.order == order);
-        self.fulfil(writer, shipment.ok_or(CartError::NoSuchOrder)?)
+        self.replace_by_receipts(writer, order, false, |line| Some(line.quantity))
     }
 
     /// The goods to ship for each of the open [`orders`](Cart::orders). Goods that two devices have ordered are due once.
@@ -126,14 +114,27 @@ impl<K: Clone + Ord> Cart<K> {
     /// # Ok::<(), CartError>(())
     /// ```
     pub fn shipments(&self) -> Vec<Shipment<K>> {
+        self.first_shipments(usize::MAX)
+    }
+
+    /// The shipments of as many of the first orders as `budget` pays for. An order costs its lines times the runs of
+    /// dots that it took. Only one that shares goods also costs a comparison with each other order.
+    pub(crate) fn first_shipments(&self, mut budget: usize) -> Vec<Shipment<K>> {
         let taken_twice = self.taken_twice();
         let mut ledgers: SmallMap<&K, Option<Ledger>> = SmallMap::default();
         let mut shipments = Vec::new();
 
         for (id, order) in self.orders.iter() {
+            let runs = order.taken.ranges().count().max(1);
+            let Some(rest) = budget.checked_sub(runs.saturating_mul(order.lines.len())) else {
+                break;
+            };
+            budget = rest;
+
             let mut overlaps = CausalContext::default();
             if !order.taken.intersection(&taken_twice).is_empty() {
                 overlaps = self.open_overlaps(id, order);
+                budget = budget.saturating_sub(self.orders.len());
             }
 
             let mut due = Vec::new();
@@ -141,7 +142,7 @@ impl<K: Clone + Ord> Cart<K> {
                 let ledger = ledgers.or_default(&line.product);
                 let ledger = ledger.get_or_insert_with(|| self.ledger(&line.product));
                 let goods = ledger.ordered(id, order, line);
-                let quantity = ledger.settle(id, &goods, &mut overlaps);
+                let quantity = ledger.settle(id, &goods, &mut overlaps, &mut budget);
                 if quantity > 0 {
                     due.push(OrderLine {
                         quantity,
@@ -158,6 +159,31 @@ impl<K: Clone + Ord> Cart<K> {
             });
         }
         shipments
+    }
+
+    /// Removes an order, records `units` of each of its lines in a receipt, and returns the delta.
+    fn replace_by_receipts(
+        &mut self,
+        writer: &mut Writer<'_>,
+        id: Dot,
+        is_shipped: bool,
+        units: impl Fn(&OrderLine<K>) -> Option<u128>,
+    ) -> Result<Self, CartError> {
+        let order = self.orders.get(id).ok_or(CartError::NoSuchOrder)?;
+        let known = self.open_overlaps(id, order);
+
+        let mut recorded = Vec::new();
+        for line in &order.lines {
+            if let Some(units) = units(line) {
+                let ledger = self.ledger(&line.product);
+                let goods = ledger.ordered(id, order, line);
+                recorded.push((line.product.clone(), goods.select(units, &ledger.sources)));
+            }
+        }
+
+        writer.reserve(Line::DOTS_PER_RECEIPT * recorded.len() as u64)?;
+        self.cancel(writer, id)?;
+        self.add_receipts(writer, id, is_shipped, recorded, &known)
     }
 
     /// The dots that more than one open order took.
@@ -182,10 +208,10 @@ impl<K: Clone + Ord> Cart<K> {
         overlaps
     }
 
-    /// The ledger of a product, with only the closed orders settled.
+    /// The ledger of a product, with only the fulfilled orders settled.
     fn ledger(&self, product: &K) -> Ledger {
         let mut ledger = Ledger::default();
-        let mut closed = CausalContext::default();
+        let mut fulfilled = CausalContext::default();
 
         for (_, receipt) in self
             .lines
@@ -197,11 +223,15 @@ impl<K: Clone + Ord> Cart<K> {
                 ledger.open.push(receipt);
                 continue;
             }
+            if !receipt.is_shipped {
+                ledger.closed.push(receipt);
+                continue;
+            }
 
-            // An order that two replicas have closed counts once.
+            // An order that two replicas have fulfilled counts once.
             let sources = receipt.goods.sources();
-            if !closed.contains(receipt.order) || !ledger.sources.includes(&sources) {
-                closed.insert(receipt.order);
+            if !fulfilled.contains(receipt.order) || !ledger.sources.includes(&sources) {
+                fulfilled.insert(receipt.order);
                 ledger.sources.join(&sources);
                 ledger.settled.push(receipt);
             }
@@ -237,6 +267,8 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
 struct Ledger {
     /// The receipts of the open orders. They ascend by order, because a checkout writes them right after the order.
     open: Vec<Receipt>,
+    /// The receipts of the orders that were closed without a record of what was shipped.
+    closed: Vec<Receipt>,
     /// The goods that were shipped or are due. No unit is in two of them.
     settled: Vec<Receipt>,
     /// The sources of all settled goods.
@@ -252,32 +284,48 @@ impl Ledger {
         }
     }
 
-    /// Settles the goods of an open order, and returns the quantity that is due. Adds the orders that account for the
-    /// rest to `overlaps`.
-    fn settle(&mut self, order: Dot, goods: &Goods, overlaps: &mut CausalContext) -> u128 {
-        let shared = goods.units_from(&self.sources);
-        let mut accounted_for: u128 = 0;
-
-        if shared > 0 {
-            let sources = goods.sources();
-            for earlier in &self.settled {
-                let units = earlier.goods.units_from(&sources);
-                accounted_for = accounted_for.saturating_add(units);
-                if units > 0 && !earlier.known.contains(order) {
-                    overlaps.insert(earlier.order);
-                }
+    /// Settles the goods of an open order, and returns the quantity that is due. Adds the orders with the same goods to
+    /// `overlaps`, and subtracts the comparisons from `budget`.
+    fn settle(
+        &mut self,
+        order: Dot,
+        goods: &Goods,
+        overlaps: &mut CausalContext,
+        budget: &mut usize,
+    ) -> u128 {
+        let sources = goods.sources();
+        let mut compare = |earlier: &Receipt| {
+            *budget = budget.saturating_sub(1);
+            let units = earlier.goods.units_from(&sources);
+            if units > 0 && !earlier.known.contains(order) {
+                overlaps.insert(earlier.order);
             }
+            units
+        };
+
+        for closed in &self.closed {
+            compare(closed);
+        }
+
+        let shared = goods.units_from(&self.sources);
+        let mut accounted_for = 0;
+        if shared > 0 {
+            let units = self.settled.iter().map(compare);
+            accounted_for = units.fold(0, u128::saturating_add);
         }
 
         let due = goods.units() - shared.min(accounted_for);
-        let goods = goods.select(due, &self.sources);
-        self.sources.join(&goods.sources());
-        self.settled.push(Receipt {
-            order,
-            number: 0,
-            known: CausalContext::default(),
-            goods,
-        });
+        if due > 0 {
+            let goods = goods.select(due, &self.sources);
+            self.sources.join(&goods.sources());
+            self.settled.push(Receipt {
+                order,
+                is_shipped: true,
+                number: 0,
+                known: CausalContext::default(),
+                goods,
+            });
+        }
         due
     }
 }

@@ -57,11 +57,8 @@ const DECODERS: &[Decoder] = decoders! {
 
 type Map<V> = Causal<OrMap<String, V>>;
 
-/// The maximum number of a cart's open orders that are checked for overlaps, which takes quadratic time.
-const MAX_COMPARED_ORDERS: usize = 256;
-
-/// The maximum work for that check: the lines of each order times the runs of dots that it took.
-const MAX_COMPARED_RUNS: usize = 1 << 18;
+/// The budget for the shipments of a cart. Comparing duplicates takes quadratic time, and clients choose their number.
+const MAX_SHIPMENT_COST: usize = 1 << 19;
 
 /// Decodes a state of the class that the bytes name.
 pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
@@ -187,7 +184,7 @@ impl Codec for AmountClass {
 }
 
 /// The plain value of a cart: its lines and its open orders. `due` and `overlaps` of an order are those of its
-/// [`Shipment`](crate::Shipment). They are null if the orders are too many to compare.
+/// [`Shipment`](crate::Shipment). They are null for the last orders if [`MAX_SHIPMENT_COST`] is exceeded.
 fn cart(cart: &Cart<String>) -> Json {
     let line = |product: &str, quantity: u128, notes: Json| {
         record([
@@ -210,11 +207,7 @@ fn cart(cart: &Cart<String>) -> Json {
             .collect()
     };
 
-    let shipments = if can_compare_orders(cart) {
-        cart.shipments()
-    } else {
-        Vec::new()
-    };
+    let shipments = cart.first_shipments(MAX_SHIPMENT_COST);
     let order = |(index, (id, order)): (usize, (Dot, &Order<String>))| {
         let (due, overlaps) = shipments
             .get(index)
@@ -245,15 +238,6 @@ fn counts(map: &PnCounterMap<String>) -> Json {
             .map(|(key, count)| (key.clone(), number(count)))
             .collect(),
     )
-}
-
-fn can_compare_orders(cart: &Cart<String>) -> bool {
-    let runs = cart.orders().map(|(_, order)| {
-        let runs = order.taken().ranges().count();
-        runs.saturating_mul(order.lines().len())
-    });
-    cart.orders().count() <= MAX_COMPARED_ORDERS
-        && runs.fold(0, usize::saturating_add) <= MAX_COMPARED_RUNS
 }
 
 fn version_vector(versions: &VersionVector) -> Json {

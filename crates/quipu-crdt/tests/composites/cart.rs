@@ -1,5 +1,7 @@
 //! The shopping cart.
 
+#![expect(deprecated, reason = "`close` keeps its released meaning")]
+
 use quipu_crdt::{Cart, CartError, Causal, Lattice, ReplicaId};
 
 use crate::composites::permutations;

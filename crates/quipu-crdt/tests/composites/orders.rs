@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{CartError, CartState, Lattice, OrMapState, wire};
+use quipu_crdt::{CartError, CartState, Lattice, OrMapState, ReplicaId, wire};
 use serde_json::{Value, json};
 
 use super::decrement::changed;
@@ -145,25 +145,74 @@ fn the_duplicate_of_a_cancelled_order_is_due() {
 }
 
 #[test]
-fn closing_all_but_one_of_the_overlapping_orders_leaves_no_overlap() {
-    for closed in 0..2 {
+fn fulfilling_all_but_one_of_the_overlapping_orders_leaves_no_overlap() {
+    for fulfilled in 0..2 {
         let [one, other] = double_order();
         let mut shop = one.joined(&other);
-        shop.close(replica("shop"), shop.shipments()[closed].order)
+        shop.fulfil(replica("shop"), &shop.shipments()[fulfilled])
             .unwrap();
 
         let rest = shop.shipments().remove(0);
-        assert_eq!((rest.overlaps, rest.due.len()), (vec![], closed));
+        assert_eq!((rest.overlaps, rest.due.len()), (vec![], fulfilled));
     }
 }
 
 #[test]
-fn an_order_that_two_replicas_close_counts_once() {
+#[expect(deprecated, reason = "`close` keeps its released meaning")]
+fn the_duplicate_of_a_closed_order_is_due_and_names_it_only_if_it_is_late() {
+    let [late, first] = double_order();
+    let id = first.shipments()[0].order;
+
+    for (mut shop, overlaps) in [(first.clone(), vec![id]), (first.joined(&late), vec![])] {
+        shop.close(replica("shop"), id).unwrap();
+        let rest = shop.joined(&late).shipments().remove(0);
+        assert_eq!((rest.overlaps, rest.due.len()), (overlaps, 1));
+    }
+}
+
+#[test]
+#[expect(deprecated, reason = "`close` keeps its released meaning")]
+fn only_a_receipt_for_shipped_goods_prevents_retirement() {
+    let ada = replica("ada");
+    let mut cart = Shop::new();
+    cart.add(ada, "tea".into(), 1).unwrap();
+    cart.checkout(ada).unwrap();
+    let shipment = cart.shipments().remove(0);
+    assert!(cart.retire(ada, &[]).is_err(), "the order is open");
+
+    let mut fulfilled = cart.clone();
+    fulfilled.fulfil(ada, &shipment).unwrap();
+    assert!(fulfilled.retire(ada, &[]).is_err());
+
+    cart.close(ada, shipment.order).unwrap();
+    let member = cart.version();
+    assert_eq!(cart.retire(ada, &[member]), Ok(()));
+    assert_eq!(cart, Shop::new());
+}
+
+#[test]
+fn the_json_has_the_due_lines_of_many_orders() {
+    let ada = replica("ada");
+    let mut shop = Shop::new();
+    for product in 0..300 {
+        let mut cart = Shop::new();
+        let id = ReplicaId::new(ada.node, product);
+        cart.add(id, product.to_string(), 1).unwrap();
+        shop.join(&cart.checkout(id).unwrap());
+    }
+
+    let state = AnyState::decode(&wire::encode(&shop)).unwrap();
+    let value: Value = serde_json::from_str(&state.to_json(0)).unwrap();
+    assert_eq!(value["orders"][299]["due"][0]["quantity"], 1);
+}
+
+#[test]
+fn an_order_that_two_replicas_fulfil_counts_once() {
     let base = changed(Shop::new(), "m", "+1");
     let mut shop = changed(base.clone(), "a", "order");
     let closed = shop
         .clone()
-        .close(replica("other"), shop.shipments()[0].order)
+        .fulfil(replica("other"), &shop.shipments()[0])
         .unwrap();
     ship(&mut shop);
 

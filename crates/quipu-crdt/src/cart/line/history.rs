@@ -10,7 +10,8 @@ use crate::cart::annotation::{Annotation, Receipt, Replaced};
 use crate::cart::goods::{Goods, Lot};
 use crate::{CausalContext, Dot, DotStore, Lattice, Overflow, Writer};
 
-/// The number of closed orders of a product that keep their own receipts. Older receipts are merged into one.
+/// The number of closed orders of a product that keep their own receipts. Older receipts are merged into one. Shipped
+/// goods are counted and merged apart from ordered ones.
 const EXACT_RECEIPTS: usize = 16;
 
 /// The number of oldest, and of newest, runs of one replica's dots that a setting keeps as its origins. An order that
@@ -32,6 +33,7 @@ impl Line {
         &mut self,
         writer: &mut Writer<'_>,
         order: Dot,
+        is_shipped: bool,
         goods: Goods,
         known: CausalContext,
         open: &OpenOrders,
@@ -41,7 +43,9 @@ impl Line {
         let newest = receipts.iter().map(|(_, receipt)| receipt.number).max();
         let number = newest.map_or(0, |newest| newest.saturating_add(1));
 
-        receipts.retain(|(_, receipt)| !open.ids.contains(receipt.order));
+        receipts.retain(|(_, receipt)| {
+            receipt.is_shipped == is_shipped && !open.ids.contains(receipt.order)
+        });
         if receipts.len() > EXACT_RECEIPTS + 1 {
             let (first_dot, mut merged) = take_oldest(&mut receipts);
             self.remove_annotation(writer, first_dot);
@@ -57,6 +61,7 @@ impl Line {
 
         let receipt = Receipt {
             order,
+            is_shipped,
             number,
             known,
             goods,
@@ -208,6 +213,7 @@ fn merge(older: &Receipt, newer: &Receipt, pending: &CausalContext) -> Receipt {
 
     Receipt {
         order: newer.order,
+        is_shipped: newer.is_shipped,
         number: newer.number,
         known: CausalContext::default(),
         goods: Goods::untraced(units, &filled.difference(pending).joined(&sources)),
