@@ -2,6 +2,26 @@
 
 const HEAD = [1, 19];
 
+/** The separator between the name of a part and the number of a further copy of it. */
+const COPY = "\0copy ";
+
+/**
+ * @param {string} part
+ * @param {number} index
+ * @returns {string} the name of the entry for a copy of a part
+ */
+export function entryName(part, index) {
+  return index === 0 ? part : `${part}${COPY}${index}`;
+}
+
+/**
+ * @param {string} entry
+ * @returns {string} the name of the part that an entry is a copy of
+ */
+export function partName(entry) {
+  return entry.split(COPY, 1)[0];
+}
+
 /**
  * @param {string[]} names
  * @param {(name: string) => Uint8Array} bytesOf the encoding of each part
@@ -67,7 +87,7 @@ function leb128(number) {
  * @param {Uint8Array} one
  * @param {Uint8Array} other
  */
-function compare(one, other) {
+export function compare(one, other) {
   const at = one.findIndex((byte, index) => byte !== other[index]);
   return at < 0 ? one.length - other.length : one[at] - (other[at] ?? -1);
 }

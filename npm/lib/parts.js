@@ -1,6 +1,6 @@
 // One state of named parts. It is plain JavaScript, so a page loads only the WebAssembly modules of its parts' types.
 import * as check from "./checks.js";
-import { decodeNamed, encodeNamed } from "./named.js";
+import { compare, decodeNamed, encodeNamed, entryName, partName } from "./named.js";
 import { Observable, announce, deliver, track } from "./observable.js";
 import { core, merge, parent, record, shareHistory } from "./replica.js";
 
@@ -19,7 +19,7 @@ export class Parts extends Observable {
     if (typeof shape !== "object" || shape === null || Array.isArray(shape) || Object.keys(shape).length === 0) {
       throw check.wrong("shape", shape, "an object of classes, such as { title: Text, likes: PnCounter }");
     }
-    /** @type {{ parts: Map<string, any>, unknown: Map<string, Uint8Array>, texts: any[], value: Record<string, unknown> | undefined }} */
+    /** @type {{ parts: Map<string, any>, unknown: Map<string, Uint8Array[]>, texts: any[], value: Record<string, unknown> | undefined }} */
     this[inner] = Object.seal({ parts: new Map(), unknown: new Map(), texts: [], value: undefined });
     for (const key of Object.keys(shape)) {
       const type = shape[key];
@@ -77,19 +77,20 @@ export class Parts extends Observable {
   join(bytes, origin) {
     const whole = check.bytes("bytes", bytes);
     const parts = this[members].parts;
-    const deltas = decodeNamed(whole);
-    const known = [...deltas.keys()].filter((key) => parts.has(key));
-    // The first join checks its own bytes. No other may fail after it.
-    for (const key of known.slice(1)) parts.get(key)[core].check(deltas.get(key));
-    for (const key of known) parts.get(key)[merge](deltas.get(key));
+    const entries = [...decodeNamed(whole)].map(([entry, delta]) => ({ key: partName(entry), delta }));
+    const known = entries.filter(({ key }) => parts.has(key));
 
-    // A part cannot be merged without its class. Its first copy is kept, so that saving a loaded state does not erase it.
-    const unknown = this[members].unknown;
-    for (const key of deltas.keys()) {
-      if (!parts.has(key) && !unknown.has(key)) unknown.set(key, Uint8Array.from(deltas.get(key) ?? []));
+    // The first join checks its own bytes. No other may fail after it.
+    for (const { key, delta } of known.slice(1)) parts.get(key)[core].check(delta);
+
+    let hasNews = false;
+    for (const { key, delta } of known) parts.get(key)[merge](delta);
+    for (const { key, delta } of known) hasNews = Boolean(parts.get(key)[record]({ delta, local: false, origin })) || hasNews;
+
+    for (const { key, delta } of entries) {
+      if (!parts.has(key)) keepCopy(this[members].unknown, key, delta);
     }
 
-    const hasNews = known.filter((key) => parts.get(key)[record]({ delta: deltas.get(key), local: false, origin })).length > 0;
     if (hasNews) this[announce]({ delta: whole, local: false, origin });
     deliver();
     return hasNews;
@@ -97,13 +98,19 @@ export class Parts extends Observable {
 
   /** @param {unknown} bytes */
   knows(bytes) {
-    return [...decodeNamed(check.bytes("bytes", bytes)).keys()].every((key) => this[members].parts.has(key));
+    return [...decodeNamed(check.bytes("bytes", bytes)).keys()].every((entry) => this[members].parts.has(partName(entry)));
   }
 
   encode() {
-    const parts = this[members].parts;
-    const unknown = this[members].unknown;
-    return encodeNamed([...parts.keys(), ...unknown.keys()], (key) => unknown.get(key) ?? parts.get(key).encode());
+    const { parts, unknown } = this[members];
+
+    /** @type {Map<string, Uint8Array>} */
+    const copies = new Map();
+    for (const [key, all] of unknown) {
+      for (const [index, copy] of all.entries()) copies.set(entryName(key, index), copy);
+    }
+
+    return encodeNamed([...parts.keys(), ...copies.keys()], (entry) => copies.get(entry) ?? parts.get(entry).encode());
   }
 
   version() {
@@ -145,4 +152,21 @@ export class Parts extends Observable {
  */
 function encodeParts(parts, encode) {
   return encodeNamed([...parts.keys()], (key) => encode(parts.get(key), key));
+}
+
+/**
+ * Keeps a copy of a part that cannot be merged without its class. The longest copy comes first, because release 0.1.5
+ * reads no other.
+ *
+ * @param {Map<string, Uint8Array[]>} unknown
+ * @param {string} key
+ * @param {Uint8Array} bytes
+ */
+function keepCopy(unknown, key, bytes) {
+  const copies = unknown.get(key) ?? [];
+  if (copies.some((copy) => copy.length === bytes.length && compare(copy, bytes) === 0)) return;
+
+  const index = bytes.length > (copies[0]?.length ?? 0) ? 0 : copies.length;
+  copies.splice(index, 0, Uint8Array.from(bytes));
+  unknown.set(key, copies);
 }

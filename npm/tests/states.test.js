@@ -136,3 +136,21 @@ test("an older release that loads, edits and saves a state keeps the parts that 
   reopened.join(older.encode());
   assert.deepEqual([reopened.title.value, reopened.likes.value], ["Tea", 7]);
 });
+
+test("an older release keeps all deltas and states of a part that it does not know, once each", () => {
+  const [older, reloaded] = [new Parts({ title: Text }), new Parts({ title: Text })];
+  const [newer, reopened] = [new Parts(shape), new Parts(shape)];
+  newer.observe(({ delta }) => older.join(delta));
+  newer.likes.add(1);
+
+  const other = new Parts(shape);
+  other.likes.add(7);
+  older.join(other.encode());
+  newer.likes.add(2);
+
+  reloaded.join(older.encode());
+  reloaded.join(older.encode());
+  assert.equal(reloaded.encode().length, older.encode().length);
+
+  assert.deepEqual([reopened.join(reloaded.encode()), reopened.knows(reloaded.encode()), reopened.likes.value], [true, true, 10]);
+});

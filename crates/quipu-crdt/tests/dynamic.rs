@@ -373,3 +373,16 @@ fn early_events_are_dropped_from_all_windows_and_other_parts_stay() {
     assert_eq!(parts.drop_early_events(0), Some(TIME));
     assert_eq!(parts, named([("title", &title)]));
 }
+
+#[test]
+fn the_copies_of_a_part_are_joined() {
+    let copies = [("likes", "ada"), ("likes\0copy 1", "bob")];
+    let named: Named = copies
+        .into_iter()
+        .map(|(name, who)| (name.into(), counter_state(who).encode()))
+        .collect();
+
+    assert_eq!(named.state::<GCounter>("likes").unwrap().value(), 2);
+    let state = AnyState::decode(&named.encode()).unwrap();
+    assert_eq!(value(&state), json!({ "likes": 2 }));
+}

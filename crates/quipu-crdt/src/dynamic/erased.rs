@@ -48,6 +48,7 @@ pub(super) trait Erased: Any + Send + Sync {
     /// See [`AnyState::drop_early_events`](super::AnyState::drop_early_events).
     fn drop_early_events(&mut self, now_ms: u64) -> Option<u64>;
     fn as_text(&self) -> Option<&crate::Text>;
+    fn as_cart(&self) -> Option<&Causal<Cart<String>>>;
     /// See [`AnyState::revision`](super::AnyState::revision).
     fn revision(&self) -> u8;
 }
@@ -170,16 +171,19 @@ impl<C: Codec> Erased for Typed<C> {
         (&self.state as &dyn Any).downcast_ref()
     }
 
+    fn as_cart(&self) -> Option<&Causal<Cart<String>>> {
+        (&self.state as &dyn Any).downcast_ref()
+    }
+
     fn revision(&self) -> u8 {
         let state: &dyn Any = &self.state;
         if state.is::<PnCounterMap<String>>() {
             return 2;
         }
 
-        let cart = state.downcast_ref::<Causal<Cart<String>>>();
         let document = state.downcast_ref::<Causal<Document>>();
         u8::from(
-            cart.is_some_and(|cart| cart.has_decrements())
+            self.as_cart().is_some_and(|cart| cart.has_decrements())
                 || document.is_some_and(|document| document.has_annotations()),
         )
     }

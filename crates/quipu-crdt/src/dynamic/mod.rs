@@ -28,9 +28,9 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
 
-use crate::Json;
 use crate::padded::padded;
 use crate::wire::{DecodeError, Kind, Named, VERSION};
+use crate::{Cart, Causal, Json};
 use erased::Erased;
 
 /// A state or a delta of any type.
@@ -80,7 +80,8 @@ impl AnyState {
         for (name, bytes) in Named::decode(bytes)?.iter() {
             let part = classes::decode(bytes)?;
             if !part.is_bottom() {
-                parts.insert(name.into(), part);
+                let entry = parts.entry(Named::part_name(name).into());
+                merge(entry.or_insert_with(|| part.empty()), &*part);
             }
         }
         Ok(Self(Shape::Named(parts)))
@@ -265,7 +266,7 @@ impl AnyState {
     ///
     /// | type | JSON |
     /// |---|---|
-    /// | `Cart` | `{"lines": [...], "orders": [...]}`. With more than 256 open orders, their `overlaps` are `null` |
+    /// | `Cart` | `{"lines": [...], "orders": [...]}`. Among hundreds of duplicates, `due` and `overlaps` of the last orders are `null` |
     /// | `AmountCounter` | `{"amount": "12.34", "unit": "EUR"}` |
     /// | `LwwRegister` | `null` before the first write |
     /// | windowed counters | `null` if the window begins before the oldest events that are kept |
@@ -280,6 +281,15 @@ impl AnyState {
                     .collect(),
             ),
         })
+    }
+
+    /// The cart that this state is, or that it has as the named `part`.
+    pub fn cart(&self, part: Option<&str>) -> Option<&Causal<Cart<String>>> {
+        match (&self.0, part) {
+            (Shape::Single(state), None) => state.as_cart(),
+            (Shape::Named(parts), Some(name)) => parts.get(name)?.as_cart(),
+            _ => None,
+        }
     }
 
     /// The name of the npm class, such as `Cart`, `SetMap` or `Parts`.

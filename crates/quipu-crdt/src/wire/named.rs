@@ -5,11 +5,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{DecodeError, Encoded, Kind, VERSION};
+use crate::Lattice;
 
 /// Encoded states, deltas or versions by name: the encoding of `Parts` in the npm package.
 ///
 /// Unlike a struct of [`lattice!`](crate::lattice), it can be read without knowing its parts. A missing part is
 /// empty. So a delta names only the parts that changed, and a later release of an application can add parts.
+///
+/// A JavaScript program cannot merge a part whose class it lacks. It keeps each further *copy* of that part in an entry
+/// of its own, named by the part, `"\0copy "` and a number. [`Named::state`] joins the copies.
 ///
 /// ```
 /// use quipu_crdt::text::Offset;
@@ -94,6 +98,20 @@ impl Named {
             .map_or_else(|| Ok(T::default()), super::decode)
     }
 
+    /// Decodes and joins all copies of a part. A missing part is empty.
+    ///
+    /// # Errors
+    /// As for [`Named::get`].
+    pub fn state<T: Encoded + Lattice>(&self, name: &str) -> Result<T, DecodeError> {
+        let mut state = T::default();
+        for (entry, bytes) in self.iter() {
+            if Self::part_name(entry) == name {
+                state.join(&super::decode(bytes)?);
+            }
+        }
+        Ok(state)
+    }
+
     /// The encoding of one part.
     pub fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.parts.get(name).map(Vec::as_slice)
@@ -111,6 +129,11 @@ impl Named {
         let mut bytes = Vec::from([VERSION, Kind::Named as u8]);
         bytes.extend(super::bytes_of(&self.parts));
         bytes
+    }
+
+    /// The name of the part that an entry is a copy of.
+    pub(crate) fn part_name(entry: &str) -> &str {
+        entry.split_once("\0copy ").map_or(entry, |(name, _)| name)
     }
 }
 
