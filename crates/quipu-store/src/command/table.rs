@@ -28,7 +28,7 @@ use crate::types::hash::commands::expiry as field_expiry;
 use crate::types::hll::commands as hll;
 use crate::types::list::commands as list;
 use crate::types::set::commands as set;
-use crate::types::state::commands as state;
+use crate::types::state::{commands as state, orders};
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands as stream;
 use crate::types::stream::commands::{claims, deletion, groups, info, reading};
@@ -486,6 +486,9 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.state|since", 4, READ).key(2, READS).doc("key version", "Reads what a replica of this version lacks"), OnKeys(state::since)),
     (Spec::new("quipu.state|generation", -3, READ).key(2, INSPECTS).doc("key [known]", "Names the creation of the key, to detect a removal"), OnKeys(state::generation)),
     (Spec::new("quipu.state|changes", 4, READ).key(2, READS).doc("key cursor", "Reads the latest deltas"), OnKeys(state::changes)),
+    (Spec::new("quipu.state|fulfil", -5, GROW).key(2, UPDATES)
+        .doc("key order [PART name] SHIPPED [product quantity ...]", "Closes a cart's order that was shipped"), OnKeys(orders::fulfil)),
+    (Spec::new("quipu.state|cancel", -4, WRITE).key(2, UPDATES).doc("key order [PART name]", "Removes a cart's order that was not shipped"), OnKeys(orders::cancel)),
     (Spec::help("quipu.state|help"), OnKeys(|_, _, out| help("quipu.state", out))),
     (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::is_unforced_change).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),

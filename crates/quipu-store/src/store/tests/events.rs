@@ -28,6 +28,16 @@ fn filled() -> Store {
          GEOADD geo 13 52 a; PFADD hll a; QUIPU.STOCK ADD stock 5; XADD log 1-1 f v; \
          XADD log 2-1 f v; XGROUP CREATE log g 0; XREADGROUP GROUP g c COUNT 1 STREAMS log >",
     );
+
+    let ada = crate::testing::id("ada", 1);
+    let mut cart = quipu_crdt::CartState::<String>::new();
+    cart.add(ada, "tea".into(), 1).unwrap();
+    cart.checkout(ada).unwrap();
+    call(
+        &mut store,
+        &[&b"QUIPU.STATE"[..], b"JOIN", b"cart", &wire::encode(&cart)],
+    );
+
     store.events.set_filter(EventFilter {
         classes: "g$lshzxetn".into(),
         has_remote_writes: false,

@@ -127,7 +127,7 @@ fn join_deltas(deltas: &[&[u8]]) -> Option<Vec<u8>> {
     Some(encode_for_readers(all))
 }
 
-fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
+pub(super) fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
     Ok(store
         .part(key)?
         .and_then(Generations::visible)
@@ -138,7 +138,7 @@ fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
 type Creation = (ReplicaId, u64);
 
 /// Returns the ids of the changes that created a key's generations, sorted.
-fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
+pub(super) fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
     let dots = store
         .part(key)?
         .into_iter()
@@ -166,7 +166,7 @@ fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
 
 /// Returns the string that identifies a key's generations to clients. It is in hex, because the name of a site can be
 /// any text.
-fn generation_name(creations: &[Creation]) -> String {
+pub(super) fn generation_name(creations: &[Creation]) -> String {
     let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
     bytes
         .iter()
