@@ -50,7 +50,8 @@
 //! # Combining types
 //! Make your application's state a struct of [`lattice!`], with one field for each collection. Keep values by key in an
 //! [`OrMap`], and change them with [`modify`](Causal::modify). It returns one delta with all changes of its closure. If
-//! the closure fails, nothing changes.
+//! the closure fails, nothing changes. Wrap a record, such as a struct or a document, in [`Nested`], so that it is gone
+//! or whole after a removal.
 //!
 //! ```
 //! use quipu_crdt::{Cart, CartError, Lattice, OrMapState, PnCounter, fresh_replica_id, lattice};
