@@ -2,7 +2,7 @@ import json
 import sqlite3
 from decimal import Decimal
 
-from sites import Site
+from sites import Site, server_of
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS batches (number INTEGER PRIMARY KEY);
@@ -13,9 +13,9 @@ NEXT_BATCH = """
 local batch, stored = redis.call('GET', KEYS[2]), tonumber(ARGV[1])
 if not batch or cjson.decode(batch).number <= stored then
   batch = cjson.encode({number = stored + 1, rows = redis.call('HGETALL', KEYS[1])})
-  redis.call('SET', KEYS[2], batch)
   redis.call('DEL', KEYS[1])
 end
+redis.call('SET', KEYS[2], batch)  -- WAITAOF covers only what its own connection has written.
 return batch
 """
 
@@ -27,10 +27,17 @@ def record(site: Site, event_id: str, customer: str, amount: Decimal) -> None:
     batch.execute()
 
 
-def flush(site: Site, sql: sqlite3.Connection) -> None:
+def flush(site: Site, sql: sqlite3.Connection, other_sites: int) -> None:
     """Moves one batch into the database. Call it periodically, in every region."""
     [(stored,)] = sql.execute("SELECT coalesce(max(number), 0) FROM batches")
-    batch = json.loads(site.eval(NEXT_BATCH, 2, "usage:{api}:open", "usage:{api}:batch", stored))
+    requests = server_of(site, "usage:{api}:batch").pipeline(transaction=False)
+    requests.eval(NEXT_BATCH, 2, "usage:{api}:open", "usage:{api}:batch", stored)
+    requests.waitaof(1, other_sites, 2000)
+    text, (here, elsewhere) = requests.execute()
+    if not here or elsewhere < other_sites:
+        return  # The batch is not on all disks yet.
+
+    batch = json.loads(text)
     rows = list(batch["rows"])
 
     with sql:

@@ -28,3 +28,11 @@ def is_temporary(error: Exception) -> bool:
     if isinstance(error, exceptions.ResponseError):
         return "TIMEOUT " in str(error) or "LOADING " in str(error)
     return not isinstance(error, exceptions.AuthenticationError | exceptions.DataError)
+
+
+def server_of(site: Site, key: str) -> Redis:
+    """Returns the server that holds a key, for commands that must share a connection."""
+    if isinstance(site, Redis):
+        return site
+    site.exists(key)  # The client learns whether the key has moved.
+    return site.get_redis_connection(site.get_node_from_key(key))

@@ -10,24 +10,24 @@ def group_of(video: str) -> str:
     return GROUPS[zlib.crc32(video.encode()) % len(GROUPS)]
 
 
-def count_view(site: Site, view_id: str, video: str, user: str) -> None:
+def count_view(site: Site, view_id: str, video: str, user: str, period: str) -> None:
     group = group_of(video)
     batch = site.pipeline(transaction=True)
     batch.execute_command("QUIPU.ONCE", f"{group}:ids", view_id)
     batch.incr(f"{group}:total:{video}")
     batch.execute_command("QUIPU.WINDOW", "ADD", f"{group}:recent:{video}", 1)
     batch.zincrby(f"{group}:top", 1, video)
-    batch.pfadd(f"{group}:viewers:{video}", user)
+    batch.pfadd(f"{group}:viewers:{video}:{period}", user)
     batch.execute()
 
 
-def read_views(site: Site, video: str, seconds: int = 3600) -> tuple[int, int, int]:
-    """Returns all views, those of the last seconds, and the unique viewers of this period."""
+def read_views(site: Site, video: str, period: str, seconds: int = 3600) -> tuple[int, int, int]:
+    """Returns all views, those of the last seconds, and the unique viewers of a period."""
     group = group_of(video)
     batch = site.pipeline(transaction=True)
     batch.get(f"{group}:total:{video}")
     batch.execute_command("QUIPU.WINDOW", "COUNT", f"{group}:recent:{video}", "LAST", seconds)
-    batch.execute_command("PFCOUNT", f"{group}:viewers:{video}")  # A cluster's pipeline lacks pfcount().
+    batch.execute_command("PFCOUNT", f"{group}:viewers:{video}:{period}")  # A cluster's pipeline lacks pfcount().
     total, recent, viewers = batch.execute()
     return int(total or 0), recent, viewers
 
@@ -40,11 +40,5 @@ def leaderboard(site: Site, size: int) -> list[tuple[int, str]]:
     return sorted(rows, reverse=True)[:size]
 
 
-def end_period(site: Site, video: str, period: str) -> int:
-    """Returns the unique viewers, and resets them."""
-    group = group_of(video)
-    batch = site.pipeline(transaction=True)
-    batch.execute_command("QUIPU.ONCE", f"{group}:periods", f"{video}:{period}")
-    batch.execute_command("PFCOUNT", f"{group}:viewers:{video}")
-    batch.delete(f"{group}:viewers:{video}")
-    return int(batch.execute()[-2])
+def drop_period(site: Site, video: str, period: str) -> None:
+    site.delete(f"{group_of(video)}:viewers:{video}:{period}")

@@ -32,6 +32,7 @@ def parse_or_lose(client: Redis, connection: Any, command: str, **options: Any) 
     if LOSS.countdown and reply not in ("OK", "QUEUED") and not command.startswith(("CLUSTER", "COMMAND")):
         LOSS.countdown -= 1
         if not LOSS.countdown:
+            connection.disconnect()
             raise LostReply
     return reply
 

@@ -23,7 +23,7 @@ MISTAKES = {
     "the leaderboard is outside the transaction": Mistake(
         "views", "batch.zincrby", "site.zincrby", "leaderboard|views"
     ),
-    "a reset has no ID": Mistake("views", '"QUIPU.ONCE", f"{group}:periods",', '"ECHO",', "viewers"),
+    "all periods share a key": Mistake("views", ":{period}", "", "viewers"),
     "usage has no ID": Mistake("metering", '"QUIPU.ONCE", "usage:{api}:ids",', '"ECHO",', "billed"),
     "a batch is not kept": Mistake("metering", "redis.call('SET', KEYS[2], batch)", "", "billed"),
     "two flushers store one batch": Mistake("metering", "return  # Another", "pass  # Another", "billed"),

@@ -20,7 +20,7 @@ import redis
 
 from clients import Clients
 from cluster import REGIONS
-from waiting import each, spawn
+from waiting import each
 
 # The time between two clicks of a user, in seconds. Clicks at different sites are ordered by their clocks.
 CLICK_INTERVAL = 0.05
@@ -96,16 +96,21 @@ class Likes(Model):
 class Views(Model):
     """Each round has a video of its own, with so few viewers that their estimate is exact."""
 
+    PERIODS = ("may", "june")
+    DROPPED = "dropped"
+
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self.views: dict[str, int] = {}
-        # The viewer of each attempt, and the sum of the ended periods.
-        self.attempts: defaultdict[str, list[str]] = defaultdict(list)
-        self.reported: Counter[str] = Counter()
+        self.viewers: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
 
-    def view(self, site: Any, video: str, user: str, visit: int = 0) -> None:
-        self.attempts[video].append(user)
-        self.recipe.count_view(site, f"{video}/{user}/{visit}", video, user)
+        self.clients.at(0, self.view, self.DROPPED, "ann", "may")
+        self.views[self.DROPPED] = 1
+        self.clients.cluster.sync()
+
+    def view(self, site: Any, video: str, user: str, period: str, visit: int = 0) -> None:
+        self.viewers[video, period].add(user)
+        self.recipe.count_view(site, f"{video}/{user}/{period}/{visit}", video, user, period)
 
     def round(self, number: int) -> None:
         video, visits = f"video{number}", self.random.randint(4, 7)
@@ -113,44 +118,40 @@ class Views(Model):
 
         def watch(region: int) -> None:
             for visit in range(visits):
-                self.clients.call(region, self.view, video, f"user{region}.{visit}", lose=int(number % 2 == visit == 0))
+                user, period = f"user{region}.{visit}", self.PERIODS[visit % 2]
+                self.clients.call(region, self.view, video, user, period, lose=int(number % 2 == visit == 0))
                 time.sleep(CLICK_INTERVAL)
 
-        traffic = spawn(each, REGIONS, watch)
-        for period in REGIONS:
-            time.sleep(CLICK_INTERVAL)
-            self.reported[video] += self.clients.call(period, self.recipe.end_period, video, str(period), lose=period)
-        traffic.result()
+        each(REGIONS, watch)
 
     def partitioned(self, sides: list[int]) -> None:
         if self.is_available:
             for side in sides:
-                self.clients.at(side, self.view, "resent", "ann")
-                self.clients.at(side, self.view, "resent", "bob", side)
+                self.clients.at(side, self.view, "resent", "ann", "may")
+                self.clients.at(side, self.view, "resent", "bob", "may", side)
             self.views["resent"] = 1 + len(sides)
+
+            # A viewer returns in the next period, at a site that has not heard of the previous one's end.
+            self.clients.at(sides[0], self.recipe.drop_period, self.DROPPED, "may")
+            self.viewers[self.DROPPED, "may"].clear()
+            self.clients.at(sides[1], self.view, self.DROPPED, "ann", "june")
+            self.views[self.DROPPED] += 1
 
     def finish(self) -> None:
         for visit, user in enumerate(["ann", "bob", "ann"]):
-            self.clients.at(0, self.view, "last", user, visit)
+            self.clients.at(0, self.view, "last", user, "may", visit)
         self.views["last"] = 3
-        self.clients.cluster.sync()
-
-        ended = [self.clients.call(1, self.recipe.end_period, "last", period, lose=1) for period in ("may", "june")]
-        assert ended == [2, 0], f"viewers: two periods had {ended}"
-        self.reported["last"] = 2
 
         with suppress(redis.ResponseError):
-            answer = self.clients.at(0, self.recipe.read_views, "last", 86_400)
+            answer = self.clients.at(0, self.recipe.read_views, "last", "may", 86_400)
             raise AssertionError(f"span: the window of an hour answers {answer} for a day")
 
     def check(self, region: int) -> None:
-        for video in self.views:
-            total, recent, viewers = self.clients.at(region, self.recipe.read_views, video)
+        for video, period in itertools.product(self.views, self.PERIODS):
+            total, recent, viewers = self.clients.at(region, self.recipe.read_views, video, period)
             assert total == recent == self.views[video], f"views: {video} has {total} and {recent} of {self.views}"
-
-            # A viewer can count in two periods if a resent view reaches two sites.
-            counted, attempts = self.reported[video] + viewers, self.attempts[video]
-            assert len(set(attempts)) <= counted <= len(attempts), f"viewers: {video} has {counted} of {attempts}"
+            users = self.viewers[video, period]
+            assert viewers == len(users), f"viewers: {video} has {viewers} of {users} in {period}"
 
         ranking = sorted(((views, video) for video, views in self.views.items()), reverse=True)
         for size in (2, len(ranking) + 1):
@@ -192,10 +193,27 @@ class Metering(Model):
         self.events[name] = customer, Decimal(self.random.randrange(10**17, 10**18)) / 10**12
         return name, *self.events[name]
 
+    def other_sites(self, site: Any) -> int:
+        cluster = self.clients.cluster
+        return 0 if cluster.setup.modes or site is self.clients.connected.get(cluster.home()) else len(REGIONS) - 1
+
     def flush(self, site: Any, statements: int = -1) -> None:
         with closing(self.connect()) as sql, suppress(FlusherKilled):
             sql.statements = statements
-            self.recipe.flush(site, sql)
+            self.recipe.flush(site, sql, self.other_sites(site))
+
+    def check_durability(self) -> None:
+        """Checks that a fixed home syncs its log before a batch is billed. Nothing else may request a sync meanwhile."""
+        cluster = self.clients.cluster
+        [home] = cluster.servers[cluster.home()]
+        for region, is_fetched in itertools.product(REGIONS, [False, True]):
+            self.clients.at(0, self.recipe.record, *self.new_event(f"durable{region}{is_fetched}", "acme"))
+            if is_fetched:
+                self.clients.at(0, self.flush, 1)
+
+            before = home.info("persistence")["log_fsyncs"]
+            self.clients.at(region, self.flush)
+            assert home.info("persistence")["log_fsyncs"] > before, f"durability: region {region} bills without a sync"
 
     def round(self, number: int) -> None:
         def work(region: int) -> None:
@@ -234,7 +252,7 @@ class Metering(Model):
                 return execute(statement, *values)
 
             sql.execute = overtake
-            self.clients.at(0, self.recipe.flush, sql)
+            self.clients.at(0, self.recipe.flush, sql, 0)
 
     def check(self, region: int) -> None:
         used: defaultdict[str, Decimal] = defaultdict(Decimal)

@@ -15,7 +15,7 @@ import page
 from clients import Clients
 from cluster import NAMES, REGIONS, SETUPS, Cluster
 from mistakes import MISTAKES
-from models import MODELS, Model
+from models import MODELS, Metering, Model
 from waiting import each, eventually, spawn
 
 
@@ -99,6 +99,9 @@ def test(cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
     report("comparison")
     each(models, lambda model: model.finish())
     wrong.run(lambda model: model.finish())
+    for model in models:
+        if isinstance(model, Metering) and not cluster.setup.modes:
+            model.check_durability()
     # Sites correct a resent count when they hear of each other. The second pass shows that the result stays.
     for _ in range(2):
         cluster.sync()
