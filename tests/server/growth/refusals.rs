@@ -1,5 +1,6 @@
 //! The checks before a move or a drain, and the guards that depend on the layout.
 
+use quipu_admin::{Access, sites};
 use quipu_testkit::temp_dir;
 
 use super::{drain, expect_exit, until_field, until_reply};
@@ -129,4 +130,29 @@ fn an_account_that_is_denied_the_layout_still_moves_ranges() {
         drain(&bob, "");
         assert_eq!(cluster_call(ann.port, "INCR foo"), ":2");
     }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_move_keeps_a_range_that_its_target_has_received_since_the_check() {
+    let nats = Nats::start();
+    let [ann, bob, _carl] = [("ann", "0,1,2"), ("bob", "0"), ("carl", "1")].map(|(name, hold)| {
+        let machine = Machine::holding(&nats, name, hold);
+        until_field(&machine, "machine_ranges", hold);
+        machine
+    });
+    let [from, to] = [&ann, &bob].map(|machine| format!("127.0.0.1:{}", machine.port));
+
+    // The first report comes after the move has read the ranges of its target.
+    let mut other_move = Some(format!("move 1 --server {from} --to {to}"));
+    let mut progress = |_: String| {
+        if let Some(line) = other_move.take() {
+            expect_exit(&ann, &line, 0, "");
+        }
+    };
+    let [from, to] = [&from, &to].map(|address| Access::new(address.parse().unwrap()));
+    sites::move_range(2, &from, &to, false, &mut progress).unwrap();
+
+    bob.client(0)
+        .expect(&[("CONFIG GET hold", "*[\"hold\" \"0,1,2\"]")]);
 }

@@ -155,19 +155,29 @@ impl RangeHolder {
 
 /// The steps of a move.
 impl RangeHolder {
-    /// Adds a range to the wanted ones, and waits until the process has its data.
+    /// Adds a range to the wanted ones. The attempt changes nothing if these differ from the ones that were checked.
     ///
-    /// The new set is based on the state that was checked. Of two commands that have counted on the same free memory,
-    /// the later one therefore replaces the range of the earlier one, which fails.
-    pub(super) fn acquire(
+    /// Two commands can still write at the same moment. The later one then replaces the range of the earlier one, which
+    /// fails while it waits for that range.
+    pub(super) fn request_range(&self, range: u16) -> Attempt<()> {
+        let wanted = self.refetch()?.wanted;
+        if wanted != self.state.wanted {
+            let address = self.access.address();
+            return Ok(Err(AdminError::RangeRefused { address, range }));
+        }
+
+        if !wanted.contains(&range) {
+            self.set_hold(&(&wanted | &[range].into()))?;
+        }
+        Ok(Ok(()))
+    }
+
+    /// Waits until the process has the data of a requested range.
+    pub(super) fn await_range(
         &self,
         range: u16,
         progress: &mut dyn FnMut(String),
     ) -> Result<(), AdminError> {
-        if !self.state.wanted.contains(&range) {
-            self.set_hold(&(&self.state.wanted | &[range].into()))?;
-        }
-
         poll(MOVE_TIMEOUT, || {
             let (address, state) = (self.access.address(), self.refetch()?);
             let remark = state

@@ -117,10 +117,16 @@ impl<'a> Mover<'a> {
         from: &Access,
         to: &Access,
     ) -> Result<RangeMoved, AdminError> {
-        let (source, target) = self.until_approved(|mover| mover.check_move(range, from, to))?;
-        let member = poll(ANNOUNCEMENT_TIMEOUT, || Ok(source.member_address()))?;
+        // The check takes time, so it is repeated if another move has changed the target meanwhile.
+        let (source, target, member) = poll(MOVE_TIMEOUT, || {
+            let (source, target) =
+                self.until_approved(|mover| mover.check_move(range, from, to))?;
+            let member = poll(ANNOUNCEMENT_TIMEOUT, || Ok(source.member_address()))?;
+            let request = target.request_range(range)?;
+            Ok(request.map(|()| (source, target, member)))
+        })?;
 
-        target.acquire(range, self.progress)?;
+        target.await_range(range, self.progress)?;
         source.name_successor(range, &target)?;
         let has_stopped = source.release(range, self.progress)?;
         target.await_departure(&member, (!has_stopped).then_some(&source))?;
