@@ -169,7 +169,7 @@ pub(crate) const STOCK_RECOVERY: u8 = 9;
 /// The first format in which the elected home can own units of stocks.
 pub(crate) const ELECTED_SHARES: u8 = 9;
 
-/// The first format whose releases refuse the id of a cancelled sale.
+/// The first format whose releases refuse the id of a cancelled sale, and refund a concurrent one.
 pub(crate) const CANCELLED_SALES: u8 = 9;
 
 /// The first format in which the additions to an HLL keep their dots until they are folded.

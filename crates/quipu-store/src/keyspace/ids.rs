@@ -275,6 +275,14 @@ impl Object {
         excluded.as_integer().map_or(0, i64::saturating_neg)
     }
 
+    /// Returns the name of the stock's share that records a sale, or `None` if the sale is unknown or removed.
+    pub(crate) fn share_of_sale(&self, id: &Digest) -> Option<Vec<u8>> {
+        let sale = self.ids()?.counted(id)?;
+        let shares: Vec<_> = self.part::<Fields>()?.counters().collect();
+        let sums = shares.iter().map(|(field, sums)| (&**field, &**sums));
+        oldest_sum_with(sale, sums).map(|(field, _)| field.to_vec())
+    }
+
     /// Appends a stock with its refunds as RDB, and returns the type byte. Returns `None` if there
     /// are no refunds.
     pub(super) fn put_refunded(&self, bytes: &mut Vec<u8>, history: &History) -> Option<u8> {

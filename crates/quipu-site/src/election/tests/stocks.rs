@@ -92,25 +92,29 @@ fn a_sale_and_its_cancellation_each_happen_once() {
 }
 
 #[test]
-fn a_sale_beyond_a_partition_returns_with_the_next_cancellation() {
+fn a_cancelled_sale_beyond_a_partition_returns_when_it_arrives() {
     let mut cluster = Cluster::with_mode(Mode::Decisions, true);
     cluster.hosts[2].call("QUIPU.STOCK ADD k 2");
     cluster.run(200);
     cluster.isolated.push(2);
     assert_eq!(cluster.take(2, "2 ID ann"), "0");
 
-    for units in [0, 2, 2] {
+    for _ in 0..2 {
         let reply = cluster.decide(1, "QUIPU.STOCK RETURN k 2 ID ann");
-        assert_eq!(reply, Some(Integer(units)));
+        assert_eq!(reply, Some(Integer(0)));
         cluster.isolated.clear();
         (0..300)
             .find(|_| {
                 cluster.run(100);
-                cluster.hosts[0].call("GET k:sold") == cluster.hosts[2].call("GET k:sold")
+                cluster.hosts[0].store.version() == cluster.hosts[2].store.version()
             })
             .expect("the sale is sent again");
+
+        for at in [0, 2] {
+            assert_eq!(stock_of(&cluster.hosts[at].store, b"k").left(), 2);
+            assert_eq!(cluster.hosts[at].call("GET k:sold"), super::bulk("0"));
+        }
     }
-    assert_eq!(stock_of(&cluster.hosts[2].store, b"k").left(), 2);
 }
 
 #[test]

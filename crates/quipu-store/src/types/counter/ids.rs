@@ -6,6 +6,7 @@
 //!
 //! - Of several increments with one id, only the one with the lowest replica id counts.
 //! - If one of them has been removed, none counts: the event was part of the removed value.
+//! - If one of them is the [cancellation](cancellation_of) of a stock's sale, the others do not count.
 //!
 //! Ids outlive the removal or expiry of the counter. They are forgotten once their retention time
 //! is over and every other site has seen them, so that no concurrent duplicate can still arrive. Forgetting
@@ -34,6 +35,13 @@ pub(super) const MAX_FEW_IDS: usize = 64;
 
 /// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
+
+/// Returns the id that marks a sale as cancelled. Since format 9.
+///
+/// Beside this mark, an increment by 0 with the sale's own id wins over all concurrent ones, whatever their replica ids.
+pub(crate) fn cancellation_of(sale: Digest) -> Digest {
+    sale.map(|byte| !byte)
+}
 
 /// An increment with an id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -112,6 +120,12 @@ impl Ids {
     /// Returns the amount that was counted with an id, or `None` if the id is unknown.
     pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
         self.table.get(id)?.first().map(|increment| increment.by)
+    }
+
+    /// Returns the increment with an id that is not excluded.
+    pub(crate) fn counted(&self, id: &Digest) -> Option<Dot> {
+        let mut dots = self.table.get(id)?.iter().map(|increment| increment.dot);
+        dots.find(|dot| !self.excluded.contains_key(dot))
     }
 
     /// Returns the total of the excluded increments that a counter still contains. `sum_of` identifies the
@@ -217,14 +231,15 @@ impl Ids {
             .any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
-    /// Returns the increment at a cell with the lowest replica id, which is the same at every site.
+    /// Returns the increment at a cell that counts, which is the same at every site: a cancellation, or else the one
+    /// with the lowest replica id.
     fn first_at(&self, cell: u32, history: &History) -> Option<Dot> {
-        self.table
-            .at(cell)?
-            .1
-            .iter()
-            .map(|increment| increment.dot)
-            .min_by_key(|dot| history.wire_id(*dot))
+        let (id, increments) = self.table.at(cell)?;
+        let mark = cancellation_of(id.try_into().ok()?);
+        let is_cancelled = self.get(&mark).is_some();
+
+        let rank = |one: &&Counted| (is_cancelled && one.by != 0, history.wire_id(one.dot));
+        increments.iter().min_by_key(rank).map(|first| first.dot)
     }
 
     /// Excludes the duplicate increments at a cell. If one of them is removed, that is all the others. Otherwise it

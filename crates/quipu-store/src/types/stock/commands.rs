@@ -2,7 +2,10 @@
 
 use super::SOLD_SUFFIX;
 use super::writes::owners::Receiver;
-use super::writes::{add_stock, give_stock, linked_directory, record_sale, stock_at, take_stock};
+use super::writes::{
+    add_stock, give_stock, has_sale, linked_directory, record_cancellation, record_sale, stock_at,
+    take_stock,
+};
 use crate::format::{CANCELLED_SALES, ELECTED_SHARES};
 use crate::mode::Mode;
 use crate::protocol::{
@@ -12,13 +15,12 @@ use crate::store::Store;
 use crate::store::class::HASH;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
-use crate::types::counter::ids::Digest;
+use crate::types::counter::ids::{Digest, cancellation_of};
 
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
 
-/// The prefixes of the ids by which `<key>:sold` remembers that a sale is cancelled, and that its units are back.
-const CANCELLED: &[u8] = b"\0cancelled:";
+/// The prefix of the id by which `<key>:sold` remembers that `RETURN` has added the units of a sale.
 const RETURNED: &[u8] = b"\0returned:";
 
 /// `QUIPU.STOCK SHOW|ADD|TAKE|RETURN|GIVE key ...`. If this site has too few units, `TAKE` replies with null, and the
@@ -139,7 +141,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     let id = match options {
         [] => None,
         [arg, id] if is(arg, "id") => {
-            if new_id(store, &sold, 0, &[CANCELLED, id].concat())?.is_none() {
+            if is_cancelled(store, &sold, once::digest(id)) {
                 return Err(ErrorReply::new(
                     "CANCELLED the sale with this id was cancelled: a new sale needs a new id",
                 ));
@@ -164,32 +166,50 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     Ok(Some(count))
 }
 
-/// Runs `RETURN`. Returns the number of units that are back, whichever call has returned them, or 0 for an unknown sale.
+/// Runs `RETURN`. Returns the number of units that the first call has added. That is 0 if the sale's stock was removed,
+/// or if the sale is unknown.
 ///
-/// The id of an unknown sale is cancelled too, because its `TAKE` may still be on its way. If another site has made
-/// the sale meanwhile, a later call returns the units.
+/// An unknown sale is cancelled too. Its `TAKE` fails if it is still on its way, and is refunded if another site has
+/// already run it.
 fn cancel_sale(store: &mut Store, key: &[u8], count: i64, id: &[u8]) -> Result<i64> {
     let sold = [key, SOLD_SUFFIX].concat();
-    let is_sold = new_id(store, &sold, count, id)?.is_none();
-    let cancellation = new_id(store, &sold, 0, &[CANCELLED, id].concat())?;
-    let Some(refund) = new_id(store, &sold, -count, &[RETURNED, id].concat())? else {
+    let sale = once::digest(id);
+    let is_known = new_id(store, &sold, count, id)?.is_none();
+    let Some(returned) = new_id(store, &sold, 0, &[RETURNED, id].concat())? else {
         return Ok(count);
     };
-    check_addition(store, key, count)?;
-
-    store.refresh(&sold);
-    if let Some(cancellation) = cancellation {
-        count_once(store, &sold, cancellation, 0);
+    if is_cancelled(store, &sold, sale) {
+        return Ok(0);
     }
-    if !is_sold {
+    check_addition(store, key, count)?;
+    if !is_known && !record_cancellation(store, key, sale) {
+        return Err(ErrorReply::new(
+            "ERR the home knows neither the sale nor its stock, so nothing is cancelled",
+        ));
+    }
+
+    store.directories.record_trade();
+    store.refresh(&sold);
+    count_once(store, &sold, cancellation_of(sale), -count);
+    if !is_known {
+        // The sale counts once, whether or not it arrives from another site.
+        count_once(store, &sold, sale, count);
+        return Ok(0);
+    }
+    if !has_sale(store, key, &sale) {
         return Ok(0);
     }
 
-    count_once(store, &sold, refund, -count);
+    count_once(store, &sold, returned, 0);
     add_stock(store, key, count);
-    store.directories.record_trade();
     store.raise(HASH, "hincrby", key);
     Ok(count)
+}
+
+/// Returns true if the counter `sold` remembers the cancellation of a sale.
+fn is_cancelled(store: &Store, sold: &[u8], sale: Digest) -> bool {
+    let counter = store.keys.content(sold);
+    counter.is_some_and(|counter| counter.amount_of_id(&cancellation_of(sale)).is_some())
 }
 
 /// Returns the digest of an id, or `None` if the counter `sold` has counted it.

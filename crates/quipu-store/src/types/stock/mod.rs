@@ -16,7 +16,7 @@
 //! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
 //! remembers the [ids](super::counter::ids) of its sales. Every site deterministically ignores the same
 //! duplicate, which returns its units to the site that took them. That needs no further change, and no site
-//! can do it twice.
+//! can do it twice. Since format 9, a cancellation that overtakes its sale makes that sale such a duplicate.
 //!
 //! An operator can *reclaim* the share of a lost directory. If that directory returns with further sales, its share is
 //! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.

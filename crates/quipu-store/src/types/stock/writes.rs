@@ -19,7 +19,7 @@ use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
 use crate::store::parking::is_parking;
 use crate::store::{Store, races};
-use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::counter::ids::{Digest, IdChange, cancellation_of};
 use crate::types::hash::commands::{increment_field, pairs};
 use crate::types::raft_group::ELECTED;
 use crate::types::{Change, Fields, Target};
@@ -184,6 +184,30 @@ pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64
             sale,
         });
     }
+}
+
+/// Records a sale of no units, which wins over a concurrent sale with this id. That one is then refunded like any
+/// duplicate. Returns false and changes nothing if there is no stock.
+pub(crate) fn record_cancellation(store: &mut Store, name: &[u8], id: Digest) -> bool {
+    if !read_stock_fields(store, name).is_ok_and(|fields| !fields.valid.is_empty()) {
+        return false;
+    }
+
+    // A sale is recorded in a sum of this incarnation.
+    add_stock(store, name, 0);
+    record_sale(store, name, cancellation_of(id), 0);
+    record_sale(store, name, id, 0);
+    true
+}
+
+/// Returns true if a sale has taken its units from the present stock, and not from a removed one.
+pub(crate) fn has_sale(store: &Store, name: &[u8], id: &Digest) -> bool {
+    let object = store.keys.object(name);
+    let Some(field) = object.and_then(|object| object.share_of_sale(id)) else {
+        return false;
+    };
+    let valid = read_stock_fields(store, name).unwrap_or_default().valid;
+    valid.iter().any(|share| share.name().as_bytes() == field)
 }
 
 /// Moves units to another site's share. Returns false and changes nothing if that site is not linked or is leaving,

@@ -110,6 +110,105 @@ fn a_sale_at_two_sites_takes_its_units_once() {
 }
 
 #[test]
+fn a_cancellation_returns_no_units_of_a_removed_stock() {
+    for removal in ["DEL k", "PEXPIRE k 1000"] {
+        for (is_concurrent, is_refilled) in [(false, false), (false, true), (true, true)] {
+            for home in 0..2 {
+                let mut sites = shops();
+                sites.call(0, "QUIPU.STOCK TAKE k 2 ID x");
+                if !is_concurrent {
+                    sites.heal();
+                }
+                sites.call(1, removal);
+                sites.heal();
+                sites.set_time(BEGIN + 2000);
+                if is_refilled {
+                    sites.call(0, "QUIPU.STOCK ADD k 10");
+                    sites.heal();
+                }
+
+                for _ in 0..2 {
+                    let reply = sites.call(home, "QUIPU.STOCK RETURN k 2 ID x");
+                    assert_eq!(reply, Reply::Integer(0), "{removal}");
+                }
+                let left = if is_refilled { 10 } else { 0 };
+                assert_eq!(heal_and_count(&mut sites), [(left, left), (0, left)]);
+                let exists = sites.call(home, "EXISTS k");
+                assert_eq!(exists, Reply::Integer(is_refilled.into()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_cancellation_that_overtakes_its_sale_returns_the_units_once() {
+    for (seller, home) in [(0, 1), (1, 0)] {
+        let mut sites = shops();
+        sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+        sites.heal();
+        sites.call(seller, "QUIPU.STOCK TAKE k 2 ID x");
+
+        for _ in 0..2 {
+            let reply = sites.call(home, "QUIPU.STOCK RETURN k 2 ID x");
+            assert_eq!(reply, Reply::Integer(0));
+            assert_eq!(heal_and_count(&mut sites), [(5, 10); 2]);
+            assert_eq!(sites.call(seller, "GET k:sold"), Reply::Bulk(b"0".to_vec()));
+        }
+
+        for store in &mut sites.stores {
+            store.set_time(store.now() + 100_000_000);
+            store.forget_ids(&[], &store.version());
+        }
+        assert_eq!(heal_and_count(&mut sites), [(5, 10); 2]);
+    }
+}
+
+#[test]
+fn a_cancellation_that_overtakes_its_sale_returns_only_what_was_taken() {
+    for (seller, home) in [(0, 1), (1, 0)] {
+        for (at_seller, at_home, left) in [
+            ("", "QUIPU.STOCK RETURN k 4 ID x", 10),
+            (
+                "",
+                "DEL k; QUIPU.STOCK ADD k 7; QUIPU.STOCK RETURN k 2 ID x",
+                7,
+            ),
+            (
+                "DEL k; QUIPU.STOCK ADD k 7",
+                "QUIPU.STOCK RETURN k 2 ID x",
+                7,
+            ),
+        ] {
+            let mut sites = shops();
+            sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+            sites.heal();
+
+            sites.call_all(seller, at_seller);
+            sites.call(seller, "QUIPU.STOCK TAKE k 2 ID x");
+            sites.call_all(home, at_home);
+
+            let counts = heal_and_count(&mut sites).map(|(_, left)| left);
+            assert_eq!(counts, [left; 2], "{at_seller} || {at_home}");
+        }
+    }
+}
+
+#[test]
+fn a_home_without_the_stock_cancels_no_unknown_sale() {
+    let mut sites = shops();
+    sites.call_all(0, "QUIPU.STOCK ADD j 3; QUIPU.STOCK TAKE j 2 ID x");
+
+    let line = "QUIPU.STOCK RETURN j 2 ID x";
+    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    let mut replies = Replies::default();
+    execute(&mut sites.stores[1], Database::STORED, &args, &mut replies);
+    assert!(matches!(replies.take()[..], [Reply::Error(_)]));
+
+    sites.heal();
+    assert_eq!(sites.call(1, line), Reply::Integer(2));
+}
+
+#[test]
 fn a_sale_between_two_transfers_is_refunded_once() {
     let mut sites = shops();
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");

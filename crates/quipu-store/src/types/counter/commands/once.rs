@@ -80,7 +80,7 @@ pub(crate) fn check_id(
 }
 
 /// Returns the first 16 bytes of the SHA-1 hash of an id.
-fn digest(id: &[u8]) -> Digest {
+pub(crate) fn digest(id: &[u8]) -> Digest {
     let hash = sha1_smol::Sha1::from(id).digest().bytes();
     *hash.first_chunk().expect("a hash has 20 bytes")
 }
