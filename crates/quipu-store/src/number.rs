@@ -222,7 +222,12 @@ impl Number {
             return Some(Self::from_units(i128::from(millionths as i64) * MILLIONTH));
         }
 
-        Self::parse(format!("{float:e}").as_bytes()).filter(|number| number.to_float() == float)
+        Self::nearest(float).filter(|number| number.to_float() == float)
+    }
+
+    /// Returns the shortest decimal of a double, rounded to 17 places. Returns `None` unless the double is finite.
+    pub(crate) fn nearest(float: f64) -> Option<Self> {
+        Self::parse(format!("{float:e}").as_bytes())
     }
 
     /// Returns true if a format can encode the number. Format 4 ends at 1.7 · 10^21.

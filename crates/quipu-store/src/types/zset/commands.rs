@@ -208,8 +208,8 @@ pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// Adds to a score, and replies with the result, or with null if the options reject it.
 ///
-/// Concurrent increments add up. If the result is infinite, or [`Number`] cannot represent the amount, the result is
-/// written as a plain score instead.
+/// Concurrent increments add up. If the result is infinite, or there is no [`amount`], the result is written as a plain
+/// score instead.
 fn increment(
     store: &mut Store,
     key: &[u8],
@@ -228,7 +228,7 @@ fn increment(
 
     if by != 0.0 || current.is_none() {
         store.open_for_write(key);
-        match Number::of_float(by) {
+        match amount(store, by) {
             Some(by) if new.is_finite() => increment_score(store, key, member, by),
             _ => write_scores(store, key, Rule::Set, &[(member, new)]),
         }
@@ -241,6 +241,16 @@ fn increment(
         store.raise(SORTED_SET, "zincr", key);
     }
     reply(out, result)
+}
+
+/// Returns the amount that an increment adds to a score's sum. It is rounded to 17 places if other sites can increment
+/// too. Returns `None` if that would leave nothing, or if a single site can keep more digits in a plain score.
+fn amount(store: &Store, by: f64) -> Option<Number> {
+    let exact = Number::of_float(by);
+    if exact.is_some() || store.history.is_alone() {
+        return exact;
+    }
+    Number::nearest(by).filter(|rounded| *rounded != Number::ZERO)
 }
 
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

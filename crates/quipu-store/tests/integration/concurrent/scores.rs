@@ -87,7 +87,7 @@ fn increments_of_scores_add_up() {
         "ZSCORE z x",
         "12",
     );
-    // An increment with an infinite result is a write, and so is one with too many decimal places.
+    // An increment with an infinite result is a write, and so is one that rounds to 0.
     case(
         "ZADD z 1 x",
         "ZINCRBY z +inf x",
@@ -102,6 +102,27 @@ fn increments_of_scores_add_up() {
         "ZRANGEBYSCORE z 2e-30 2e-30",
         "{x}",
     );
+}
+
+#[test]
+fn increments_with_too_many_places_are_rounded_and_add_up() {
+    for (increment, query) in [
+        ("ZINCRBY k # x", "ZSCORE k x"),
+        ("ZADD k INCR # x", "ZSCORE k x"),
+        ("INCRBYFLOAT k #", "GET k"),
+        ("HINCRBYFLOAT k x #", "HGET k x"),
+    ] {
+        let increment = increment.replace('#', "0.0033333333333333335");
+        case("", &increment, &increment, query, "0.00666666666666666");
+    }
+}
+
+#[test]
+fn a_single_site_keeps_all_digits_of_an_increment() {
+    let mut sites = Sites::of(FORMAT);
+    sites.stores[0].update_stable(&[]);
+    let reply = sites.call(0, "ZINCRBY z 0.0033333333333333335 x");
+    assert_eq!(show(&reply), "0.0033333333333333335");
 }
 
 #[test]
