@@ -272,6 +272,23 @@ fn shrinking_frees_the_buffers_of_a_large_frame_and_keeps_the_open_frame() {
     assert_eq!(shrunk, plain);
 }
 
+#[test]
+fn a_large_result_of_bitop_is_not_copied() {
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut store = empty_store();
+    let mut run = |args: &[&[u8]]| {
+        store.take_frames().for_each(drop);
+        let before = ALLOCATOR.allocated();
+        execute(&mut store, Database::STORED, args, &mut Replies::default());
+        ALLOCATOR.allocated().saturating_sub(before)
+    };
+
+    let bitmap = vec![1; quipu_store::SharedBytes::MIN];
+    run(&[b"SET", b"a", &bitmap]);
+    let size = run(&[b"BITOP", b"AND", b"b", b"a", b"a"]);
+    assert!(size < bitmap.len() * 3 / 2, "{size} bytes");
+}
+
 /// Three sites that all write the same keys.
 struct ThreeSites {
     stores: [Store; 3],
@@ -291,7 +308,7 @@ impl ThreeSites {
     }
 
     /// Lets a minute pass, in which each site runs a command `count` times. `#` is the number of the run, and the
-    /// order is random.
+    /// order is random. `%` is a random amount of up to 1,000, and a quarter of the runs with one are left out.
     fn write(&mut self, command: &str, count: usize) {
         self.now += 60_000;
         for store in &mut self.stores {
@@ -306,7 +323,11 @@ impl ThreeSites {
             let [writer, others @ ..] = &mut self.stores;
             rng.shuffle(&mut numbers);
             for number in &numbers {
+                if command.contains('%') && rng.u8(..4) == 0 {
+                    continue;
+                }
                 let line = command.replace('#', &number.to_string());
+                let line = line.replace('%', &rng.u32(1..=1000).to_string());
                 let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
                 execute(writer, Database::STORED, &args, &mut Replies::default());
             }
@@ -355,8 +376,8 @@ fn the_sums_of_three_sites_stay_small_across_restarts() {
         ("ZINCRBY top 0.25 video-#", 2000, 5, 110),
         ("INCRBYFLOAT usage-# 0.137", 2000, 5, 120),
         ("HINCRBYFLOAT usage user-# 0.137", 2000, 5, 120),
-        ("QUIPU.WINDOW ADD hour-# 1", 50, 70, 600),
-        ("QUIPU.WINDOW ADD half-# 1 LAST 1800", 50, 40, 600),
+        ("QUIPU.WINDOW ADD hour-# %", 50, 70, 600),
+        ("QUIPU.WINDOW ADD half-# % LAST 1800", 50, 40, 600),
     ] {
         for restarts in [0, 4] {
             let mut sites = ThreeSites::new();

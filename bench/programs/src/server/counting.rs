@@ -240,23 +240,28 @@ fn add_viewers(Turn { key, number, .. }: Turn, count: u32) -> String {
     format!("PFADD viewers:{key} {}", viewers.join(" "))
 }
 
-/// Adds an event to each minute of the last hour.
+/// Adds random amounts of up to 1,000 to three quarters of the last hour's minutes. Both servers get the same ones.
 fn fill_window(
     Turn {
         key,
+        number,
         is_quipu,
         minute,
-        ..
     }: Turn,
 ) -> Vec<String> {
-    let minutes = minute - 59..=minute;
+    let mut rng = Rng::with_seed(u64::from(key * WRITERS + number));
+    let events = (minute - 59..=minute)
+        .filter_map(|minute| (rng.u8(..4) > 0).then(|| (minute, rng.u32(1..=1000))));
+
     if is_quipu {
-        return minutes
-            .map(|minute| format!("QUIPU.WINDOW ADD recent:{key} 1 AT {}", minute * 60_000))
-            .collect();
+        let add = |(minute, amount): (u64, u32)| {
+            let time = minute * 60_000;
+            format!("QUIPU.WINDOW ADD recent:{key} {amount} AT {time}")
+        };
+        return events.map(add).collect();
     }
-    let increments = minutes.map(|minute| format!("HINCRBY recent:{key} {minute} 1"));
-    increments
+    events
+        .map(|(minute, amount)| format!("HINCRBY recent:{key} {minute} {amount}"))
         .chain([format!("EXPIRE recent:{key} 3660")])
         .collect()
 }

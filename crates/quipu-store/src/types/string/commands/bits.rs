@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use super::bitwise::{count_ones, find_other, join};
 use super::string_range;
+use crate::buffer::SharedBytes;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
@@ -194,7 +195,8 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let [operation, target, keys @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
-    let result = combine(store, operation, keys)?;
+    // The key and the frame share a large result instead of copying it.
+    let result = SharedBytes::new(combine(store, operation, keys)?);
     if !result.is_empty() {
         set_string(store, target, &result);
     } else if store.get(target).is_some() {
