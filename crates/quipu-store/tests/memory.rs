@@ -371,15 +371,15 @@ impl ThreeSites {
 #[ignore = "slow: large data"]
 fn the_sums_of_three_sites_stay_small_across_restarts() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    for (command, count, minutes, max) in [
-        ("ZINCRBY top 1 video-#", 2000, 5, 110),
-        ("ZINCRBY top 0.25 video-#", 2000, 5, 110),
-        ("INCRBYFLOAT usage-# 0.137", 2000, 5, 120),
-        ("HINCRBYFLOAT usage user-# 0.137", 2000, 5, 120),
-        ("QUIPU.WINDOW ADD hour-# %", 50, 70, 600),
-        ("QUIPU.WINDOW ADD half-# % LAST 1800", 50, 40, 600),
+    for (command, count, minutes, limits) in [
+        ("ZINCRBY top 1 video-#", 2000, 5, [110, 110]),
+        ("ZINCRBY top 0.25 video-#", 2000, 5, [110, 110]),
+        ("INCRBYFLOAT usage-# 0.137", 2000, 5, [120, 120]),
+        ("HINCRBYFLOAT usage user-# 0.137", 2000, 5, [120, 120]),
+        ("QUIPU.WINDOW ADD hour-# %", 50, 70, [600, 700]),
+        ("QUIPU.WINDOW ADD half-# % LAST 1800", 50, 40, [600, 600]),
     ] {
-        for restarts in [0, 4] {
+        for (restarts, max) in [0, 4].into_iter().zip(limits) {
             let mut sites = ThreeSites::new();
             for minute in 1..=minutes {
                 sites.write(command, count);

@@ -1,7 +1,7 @@
 //! Stocks that two sites change at the same time.
 
 use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store};
-use quipu_store::{Database, RaceKind, execute};
+use quipu_store::{Database, Mode, RaceKind, execute};
 
 /// Returns two linked sites, of which the first has ten units.
 fn shops() -> Sites {
@@ -109,12 +109,20 @@ fn a_sale_at_two_sites_takes_its_units_once() {
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 1"), Reply::Null);
 }
 
+/// Returns [`shops`] in a mode that allows `RETURN`.
+fn shops_with_returns() -> Sites {
+    let mut sites = shops();
+    sites.stores[0].set_mode(b"", Some(Mode::Decisions));
+    sites.heal();
+    sites
+}
+
 #[test]
 fn a_cancellation_returns_no_units_of_a_removed_stock() {
     for removal in ["DEL k", "PEXPIRE k 1000"] {
         for (is_concurrent, is_refilled) in [(false, false), (false, true), (true, true)] {
             for home in 0..2 {
-                let mut sites = shops();
+                let mut sites = shops_with_returns();
                 sites.call(0, "QUIPU.STOCK TAKE k 2 ID x");
                 if !is_concurrent {
                     sites.heal();
@@ -143,7 +151,7 @@ fn a_cancellation_returns_no_units_of_a_removed_stock() {
 #[test]
 fn a_cancellation_that_overtakes_its_sale_returns_the_units_once() {
     for (seller, home) in [(0, 1), (1, 0)] {
-        let mut sites = shops();
+        let mut sites = shops_with_returns();
         sites.call(0, "QUIPU.STOCK GIVE k 5 b");
         sites.heal();
         sites.call(seller, "QUIPU.STOCK TAKE k 2 ID x");
@@ -179,7 +187,7 @@ fn a_cancellation_that_overtakes_its_sale_returns_only_what_was_taken() {
                 7,
             ),
         ] {
-            let mut sites = shops();
+            let mut sites = shops_with_returns();
             sites.call(0, "QUIPU.STOCK GIVE k 5 b");
             sites.heal();
 
@@ -195,7 +203,7 @@ fn a_cancellation_that_overtakes_its_sale_returns_only_what_was_taken() {
 
 #[test]
 fn a_home_without_the_stock_cancels_no_unknown_sale() {
-    let mut sites = shops();
+    let mut sites = shops_with_returns();
     sites.call_all(0, "QUIPU.STOCK ADD j 3; QUIPU.STOCK TAKE j 2 ID x");
 
     let line = "QUIPU.STOCK RETURN j 2 ID x";
