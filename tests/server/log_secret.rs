@@ -1,11 +1,14 @@
 //! The cluster's secret on the shared log.
 
-use quipu_testkit::{Site, temp_dir, wait_for};
+use std::fs;
+
+use quipu_testkit::{Signal, Site, TempDir, temp_dir, wait_for};
 
 use crate::nats::Nats;
+use crate::nats_setups::start_nats;
 use crate::secrets::{STEPS, replace, start};
 use crate::shared_log::until_all;
-use crate::{run_quipu, spawn_server};
+use crate::{check_concurrently, run_quipu, spawn_server};
 
 const REFUSAL: &str = "does not have the cluster's secret";
 
@@ -20,13 +23,13 @@ fn expect_refusal(nats: &Nats, options: &str) {
     assert!(server.log().contains(REFUSAL), "{}", server.log());
 }
 
-fn until_info(site: &Site, text: &str) {
+pub(crate) fn until_info(site: &Site, text: &str) {
     site.client()
         .until("INFO replication", |info| info.contains(text));
 }
 
 /// Sets a key, and waits until the log has it.
-fn store(site: &Site, key: &str) {
+pub(crate) fn store(site: &Site, key: &str) {
     until_all(&[site], &format!("SET {key} v"), "+OK");
     until_info(site, "shared_log:link=up,lag_bytes=0");
 }
@@ -176,4 +179,76 @@ fn a_split_needs_the_secret() {
         "EXISTS k",
         ":1",
     );
+}
+
+/// Returns the configuration of a NATS server whose user may not publish to a subject.
+fn denying(subject: &str) -> String {
+    let permissions = format!(r#"permissions {{ publish {{ deny: "{subject}" }} }}"#);
+    format!(
+        "jetstream {{ store_dir: one }}\nauthorization {{ users: [{{ user: ann, password: s3cret, {permissions} }}] }}"
+    )
+}
+
+/// Starts a server, and checks that it stops because NATS withholds the keyring.
+#[track_caller]
+fn expect_no_keyring(dir: &TempDir, options: &str) {
+    let server = spawn_server(dir, &format!("--port 0 --data data {options}"));
+    assert_eq!(server.until_exited(), Some(254), "{options}");
+    let remedy = "allow the stream shop-keys (1 MB) and the subject shop.keys";
+    assert!(server.log().contains(remedy), "{}", server.log());
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn without_a_keyring_only_a_member_of_an_unsigned_cluster_works() {
+    let subjects = [
+        "shop.keys",
+        "$JS.API.STREAM.CREATE.shop-keys",
+        "$JS.API.STREAM.MSG.GET.shop-keys",
+    ];
+    check_concurrently(subjects, |subject| {
+        let dir = temp_dir();
+        let (_nats, port) = start_nats(&dir, &denying(subject));
+        let log = Nats::option_at(port);
+        expect_no_keyring(&temp_dir(), &format!("--secret one {log}"));
+
+        let mut paris = Site::start("paris", &log);
+        store(&paris, "before");
+        paris.stop();
+        paris.options = format!("--secret one {log}");
+        paris.restart();
+        until_info(&paris, "may admit servers without the current secret");
+        store(&paris, "after");
+
+        expect_no_keyring(&temp_dir(), &format!("--site rome --secret two {log}"));
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_signed_cluster_does_not_fall_back_if_nats_denies_its_keyring() {
+    let dir = temp_dir();
+    let (nats, port) = start_nats(&dir, &denying("nothing"));
+    let options = format!("--secret one {}", Nats::option_at(port));
+    let mut paris = Site::start("paris", &options);
+    store(&paris, "k");
+    until_stored(&paris, b"signed log");
+
+    let denial = denying("$JS.API.STREAM.MSG.GET.shop-keys");
+    fs::write(dir.path().join(format!("{port}.conf")), denial).unwrap();
+    nats.signal(Signal::HUP);
+    until_info(&paris, "shop-keys");
+    until_info(&paris, "shared_log_signed:1");
+
+    paris.stop();
+    expect_no_keyring(&paris.dir, &options);
+}
+
+/// Waits until the data directory has a metadata field.
+pub(crate) fn until_stored(site: &Site, field: &[u8]) {
+    let has_field = |name: String| {
+        let bytes = fs::read(site.dir.path().join("data").join(name)).unwrap_or_default();
+        bytes.windows(field.len()).any(|window| window == field)
+    };
+    wait_for("the field", || site.files().any(has_field).then_some(()));
 }

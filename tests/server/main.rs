@@ -40,6 +40,7 @@ mod large_values;
 mod log_faults;
 mod log_limits;
 mod log_secret;
+mod log_strangers;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod lua;
 mod messages;

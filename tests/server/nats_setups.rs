@@ -6,6 +6,7 @@ use quipu_testkit::{
     Process, Site, TIMEOUT, TempDir, free_port, free_ports, quipu_command, temp_dir,
 };
 
+use crate::log_secret::store;
 use crate::nats::{Nats, try_request};
 use crate::tls::create_certificates;
 use crate::{check_concurrently, run_quipu_at, spawn_server, spawn_tool};
@@ -187,6 +188,35 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
 
 #[test]
 #[ignore = "needs nats-server"]
+fn a_site_behind_a_leaf_node_connects_after_a_large_message() {
+    let dir = temp_dir();
+    let leaves = free_port();
+    let (_hub, hub) = start_nats(
+        &dir,
+        &format!(
+            "jetstream {{ store_dir: hub, domain: hub }}\nleafnodes {{ listen: \"127.0.0.1:{leaves}\" }}"
+        ),
+    );
+    let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{leaves}\" }}] }}");
+    let (_leaf, port) = start_nats(&dir, &remote);
+
+    let log = Nats::option_at(port);
+    let mut paris = Site::start(
+        "paris",
+        &format!("--secret one {log} --shared-log-domain hub"),
+    );
+    store(&paris, "before");
+    paris.stop();
+
+    // The largest message of 0.1.5 has this size.
+    let stored = try_request(hub, "shop.0.paris", &"x".repeat((768 << 10) + 1), TIMEOUT);
+    assert!(stored.unwrap()["seq"].is_u64());
+    paris.restart();
+    store(&paris, "after");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
 fn streams_get_a_size_if_the_account_requires_one() {
     let dir = temp_dir();
     let account = "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
@@ -229,7 +259,6 @@ fn sites_begin_with_tls_at_any_of_several_addresses_if_nats_does_not_greet() {
 fn a_missing_permission_is_reported_with_its_subject() {
     let cases = [
         ("publish", "shop.0.paris"),
-        ("publish", "shop.keys"),
         ("publish", "$JS.API.STREAM.CREATE.OBJ_shop"),
         ("publish", "$JS.API.CONSUMER.MSG.NEXT.>"),
         ("subscribe", "shop.dial.paris"),

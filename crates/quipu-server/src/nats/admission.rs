@@ -98,12 +98,11 @@ pub(super) async fn screen(
 }
 
 /// Like [`refresh`], but also creates, restores or changes the keyring if that is due. If NATS refuses that, the site
-/// works on with a warning.
+/// [may work on](tolerate).
 pub(super) async fn maintain(api: &JetStream, standing: Standing) -> Result<(), NatsError> {
     match Box::pin(update(api, standing)).await {
         Err(error) if matches!(error.kind, FailureKind::Denied | FailureKind::Refused) => {
-            warn_unprotected(api, &error);
-            Ok(())
+            tolerate(api, &error)
         }
         result => result,
     }
@@ -121,6 +120,10 @@ async fn update(api: &JetStream, standing: Standing) -> Result<(), NatsError> {
             return Ok(());
         };
         let Some(record) = next_record(api, lookup, &own, standing).await? else {
+            if api.signer.lacks_keyring() {
+                check_writable(api).await?;
+            }
+
             let is_open = api.signer.has_secret() && !api.signer.has_keyring();
             let awaits_members =
                 is_open && standing.is_upgraded && standing.claim == Claim::Unlinked;
@@ -161,6 +164,13 @@ async fn update(api: &JetStream, standing: Standing) -> Result<(), NatsError> {
         }
     }
     Ok(())
+}
+
+/// Fails if NATS would refuse a keyring. A site that joins cannot create one, and would not notice otherwise.
+async fn check_writable(api: &JetStream) -> Result<(), NatsError> {
+    provision::create_register(api, REGISTER).await?;
+    let (_, subject) = api.register(REGISTER);
+    api.probe(&subject, CANNOT_WRITE).await.map(drop)
 }
 
 /// Returns the record that should replace the stored one, if any.
@@ -217,7 +227,7 @@ async fn next_record(
 
 /// Returns `None` for a NATS user whose permissions predate the keyring.
 async fn fetch(api: &JetStream) -> Result<Option<Fetched>, NatsError> {
-    if api.is_keyring_denied.get() {
+    if api.is_keyring_denied.get() && !api.signer.lacks_keyring() {
         return Ok(None);
     }
 
@@ -225,8 +235,8 @@ async fn fetch(api: &JetStream) -> Result<Option<Fetched>, NatsError> {
     let message = match api.last_message(&stream, &subject, CANNOT_READ).await {
         Err(error) if error.kind == FailureKind::NoStream => None,
         Err(error) if error.kind == FailureKind::Denied && !api.signer.has_keyring() => {
+            tolerate(api, &error)?;
             api.is_keyring_denied.set(true);
-            warn_unprotected(api, &error);
             return Ok(None);
         }
         result => result?,
@@ -260,9 +270,20 @@ async fn fetch(api: &JetStream) -> Result<Option<Fetched>, NatsError> {
     Err(error.with_kind(kind))
 }
 
-fn warn_unprotected(api: &JetStream, error: &NatsError) {
+/// Turns a refusal of NATS into a warning. Fails instead if the process must not work without a keyring.
+fn tolerate(api: &JetStream, error: &NatsError) -> Result<(), NatsError> {
+    if api.signer.lacks_keyring() {
+        let (stream, subject) = api.register(REGISTER);
+        let error = NatsError::new(format!(
+            "the shared log would admit servers with any secret: allow the stream {stream} (1 MB) and the subject \
+             {subject} in NATS; {error}"
+        ));
+        return Err(error.with_kind(FailureKind::NoKeyring));
+    }
+
     let warning = format!("the shared log may admit servers without the current secret: {error}");
     api.set_warning(Risk::Keyring, api.signer.has_secret().then_some(warning));
+    Ok(())
 }
 
 /// Returns true if some range has messages, and is not known to be upgraded.

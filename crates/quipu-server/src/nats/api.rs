@@ -214,6 +214,19 @@ impl JetStream {
             .await
     }
 
+    /// Returns the sequence number of a subject's last message, or 0, without fetching the message. It sends a write
+    /// whose condition cannot hold, so it needs the permission to publish.
+    pub(super) async fn probe(&self, subject: &str, what: &'static str) -> Result<u64, NatsError> {
+        let mut headers = HeaderMap::new();
+        headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, i64::MAX.to_string());
+        let reply = Box::pin(self.exchange(subject, Some(&headers), &Bytes::new(), what)).await?;
+
+        let text = description(&reply);
+        text.strip_prefix("wrong last sequence: ")
+            .and_then(|sequence| sequence.parse().ok())
+            .ok_or_else(|| NatsError::new(format!("{what}: {text} ({subject})")))
+    }
+
     /// Returns the first message after a sequence number whose subject matches a filter.
     pub(super) async fn next_message(
         &self,

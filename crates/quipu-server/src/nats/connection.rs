@@ -48,7 +48,7 @@ const PUBLISH_DENIED: &str = "Permissions Violation for Publish to ";
 const SUBSCRIPTION_DENIED: &str = "Permissions Violation for Subscription to ";
 
 /// The beginning of the subjects of replies.
-const INBOX: &str = "_INBOX.";
+pub(crate) const INBOX: &str = "_INBOX.";
 
 const NO_THREAD: &str = "cannot run the client of NATS";
 

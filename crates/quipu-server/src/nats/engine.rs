@@ -380,16 +380,23 @@ impl Engine {
     /// Returns the positions of the first message, the last one, and this site's last one.
     pub(crate) async fn positions(&self) -> Result<(u64, u64, u64), NatsError> {
         let (_, state) = self.info(false).await?;
-        let own = self
-            .api
-            .last_message(&self.stream, &self.subject, "NATS")
-            .await?;
-        let own = own.map_or(0, |message| message.sequence);
+        let own = self.own_position().await?;
         Ok((
             state.first_sequence.max(1),
             state.last_sequence.max(own),
             own,
         ))
+    }
+
+    async fn own_position(&self) -> Result<u64, NatsError> {
+        let last = self.api.last_message(&self.stream, &self.subject, "NATS");
+        match last.await {
+            // In Base64, a large message of 0.1.5 exceeds the limit of a leaf node, which drops the reply.
+            Err(error) if error.kind == FailureKind::Other && !self.only_reads => {
+                self.api.probe(&self.subject, "NATS").await
+            }
+            last => Ok(last?.map_or(0, |message| message.sequence)),
+        }
     }
 
     /// Like [`Engine::check_log`], but also checks the snapshot, and removes abandoned ones.

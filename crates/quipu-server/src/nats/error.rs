@@ -23,9 +23,18 @@ pub(crate) enum FailureKind {
     NoStream,
     /// This process lacks the cluster's secret, and must stop.
     WrongSecret,
+    /// NATS withholds the keyring from a process that must not work without one. The process must stop.
+    NoKeyring,
     /// The keyring has admitted this process before, and now needs a secret that it lacks.
     Excluded,
     Other,
+}
+
+impl FailureKind {
+    /// Returns true if the process must stop.
+    pub(crate) const fn is_fatal(self) -> bool {
+        matches!(self, Self::WrongSecret | Self::NoKeyring)
+    }
 }
 
 impl NatsError {

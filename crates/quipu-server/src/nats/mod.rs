@@ -42,6 +42,7 @@ use crate::clock::instant;
 use crate::config::network::{SharedLog, Tls};
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::tasks::spawn;
+pub(crate) use connection::INBOX;
 use connection::NatsConnection;
 use engine::{Engine, parse_address, token};
 use error::NatsError;

@@ -55,19 +55,20 @@ pub(super) async fn get_or_create(
                 let account = context.request("INFO", &()).await.unwrap_or_default();
                 config.max_bytes = default_max_bytes(&account, config.num_replicas, streams);
             }
-            Some(_) if config.max_bytes > 0 => {
-                return Err(NatsError::new(format!(
-                    "{error}; {} needs {} bytes: see --shared-log-max-bytes",
-                    config.name, config.max_bytes
-                ))
-                .with_kind(FailureKind::Refused));
-            }
-            Some(ErrorCode::CLUSTER_NO_PEERS) => {
+            Some(ErrorCode::CLUSTER_NO_PEERS) if !error.to_string().contains("insufficient") => {
                 return Err(NatsError::new(format!(
                     "{error}; it needs {} nodes in JetStream: if this lasts, check that they run, \
                      and restart them or install NATS 2.11 or later",
                     config.num_replicas
                 )));
+            }
+            // An election is no refusal.
+            Some(code) if config.max_bytes > 0 && code != ErrorCode::CLUSTER_NOT_AVAILABLE => {
+                return Err(NatsError::new(format!(
+                    "{error}; {} needs {} bytes: see --shared-log-max-bytes",
+                    config.name, config.max_bytes
+                ))
+                .with_kind(FailureKind::Refused));
             }
             Some(_) => return Err(error),
             None => {

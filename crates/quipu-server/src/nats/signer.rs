@@ -17,8 +17,8 @@ use crate::config::Config;
 use crate::error::StartError;
 use crate::tasks::lock;
 
-/// The first format whose releases sign their messages.
-pub(crate) const SIGNATURES: u8 = 9;
+/// The metadata field of a cluster whose shared log has required signatures. It outlives the access to the keyring.
+pub(crate) const SIGNED: &[u8] = b"\0signed log";
 
 const HEADER: &str = "Quipu-Mac";
 
@@ -40,6 +40,8 @@ struct SignerState {
     /// The newest keyring that the process has seen.
     keyring: Option<Keyring>,
     is_admitted: bool,
+    /// True if the process must not use the log while NATS withholds the keyring.
+    insists_on_keyring: bool,
 }
 
 /// The judgement of a stored message.
@@ -146,6 +148,16 @@ impl Signer {
 
     pub(super) fn has_keyring(&self) -> bool {
         lock(&self.state).keyring.is_some()
+    }
+
+    pub(crate) fn insist_on_keyring(&self, insists: bool) {
+        lock(&self.state).insists_on_keyring = insists;
+    }
+
+    /// Returns true if the process has a secret, insists on a keyring, and has not seen one.
+    pub(super) fn lacks_keyring(&self) -> bool {
+        let state = lock(&self.state);
+        state.insists_on_keyring && !state.own.listed.is_empty() && state.keyring.is_none()
     }
 
     pub(crate) fn has_secret(&self) -> bool {

@@ -42,7 +42,7 @@ use crate::tasks::spawn;
 const MAX_HELLO: usize = 16 << 10;
 
 /// The name under which refused servers are logged. Their own names are not authenticated.
-const STRANGER: &str = "an unknown server";
+pub(super) const STRANGER: &str = "an unknown server";
 
 /// The time for which a stop waits for all links.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +57,8 @@ pub(crate) enum Transport {
     Socket(Option<TlsSession>),
     /// The connections of both sites to the shared log. They are as safe as the operator has made them.
     SharedLog,
+    /// Like [`Self::SharedLog`], but without signatures. It leads only to the witness with this name.
+    OlderWitness(NodeName),
 }
 
 impl Transport {
@@ -66,6 +68,23 @@ impl Transport {
         } else {
             None
         }
+    }
+
+    const fn is_tunnel(&self) -> bool {
+        !matches!(self, Self::Socket(_))
+    }
+
+    /// Fails if the sender of a hello may not use this transport. A proof does not cover the rest of its hello, so on a
+    /// tunnel without signatures, a stranger can attach a member's proof to any hello.
+    fn admit(&self, theirs: &Hello) -> io::Result<()> {
+        let Self::OlderWitness(name) = self else {
+            return Ok(());
+        };
+        if theirs.site == name.as_str() && theirs.role == Role::Witness && !theirs.signs() {
+            return Ok(());
+        }
+        let error = "refused, because it does not sign its messages, and is not the older witness";
+        Err(io::Error::new(ErrorKind::PermissionDenied, error))
     }
 }
 
@@ -87,10 +106,12 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
+    transport.admit(&theirs)?;
     shard.get()?.host.site.on_hello(&theirs, clock::now());
 
-    let is_tunnel = matches!(transport, Transport::SharedLog);
-    if !is_tunnel && !auth::is_transport_allowed(&shard.global().config, transport.tls()) {
+    if !transport.is_tunnel()
+        && !auth::is_transport_allowed(&shard.global().config, transport.tls())
+    {
         let error =
             "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
         shard.get()?.logger.log_link_state(&theirs.site, error);
@@ -203,17 +224,8 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     if let Some((site, _)) = tunnel_address
         && shard.global().config.shared_log.is_some()
     {
-        let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
-        return authenticate(
-            shard,
-            address,
-            reader,
-            writer,
-            Transport::SharedLog,
-            &ours,
-            sent_at,
-        )
-        .await;
+        let ((reader, writer), transport) = tunnel::dial(&shard, site, ours.encode()).await?;
+        return authenticate(shard, address, reader, writer, transport, &ours, sent_at).await;
     }
 
     // After a split, a member has its direct address until its new one arrives through the shared log.
@@ -253,6 +265,7 @@ async fn authenticate(
         .await
         .map_err(|error| auth::explain_first_reply(error, "this is not a Quipu server"))?;
     let theirs = read_hello(&theirs)?;
+    transport.admit(&theirs)?;
     shard.get()?.host.site.on_hello(&theirs, clock::now());
 
     let is_proven =
@@ -347,7 +360,7 @@ async fn run(
     let name = NodeName::new(&theirs.site);
     let begin = instant();
     let mut linked = shard.get()?.host.site.link(theirs);
-    if linked.is_err() && matches!(transport, Transport::SharedLog) {
+    if linked.is_err() && transport.is_tunnel() {
         // A stale link from a killed process ends when the next heartbeat on it fails.
         sleep(3 * HEARTBEAT_INTERVAL).await;
         linked = shard.get()?.host.site.link(theirs);

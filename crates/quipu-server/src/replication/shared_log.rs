@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_site::{EngineReply, EngineRequest, IN_SYNC, Input};
+use quipu_site::{EngineReply, EngineRequest, Hello, IN_SYNC, Input};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
 
@@ -19,7 +19,7 @@ use crate::nats::NatsSession;
 use crate::nats::admission::{Claim, Standing};
 use crate::nats::engine::Engine;
 use crate::nats::error::{FailureKind, NatsError};
-use crate::nats::signer::SIGNATURES;
+use crate::nats::signer::SIGNED;
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
@@ -127,6 +127,7 @@ async fn begin_session(
     let tls = shard.global().config.tls.clone();
     let signer = Arc::clone(&shard.global().signer);
     let is_new = shard.get()?.host.site.cluster() == 0 && !shard.global().config.is_witness();
+    update_keyring_rule(shard)?;
     let connect = async {
         let engine = Box::pin(Engine::connect(shared_log, &tls, &signer, site, range)).await?;
         let state = engine.positions().await?;
@@ -224,6 +225,7 @@ async fn monitor_keyring(shard: ShardHandle, session: Rc<NatsSession>) -> Result
             () = sleep(delay(CHECK_INTERVAL)) => {}
             _ = reloads.changed() => {}
         }
+        update_keyring_rule(&shard)?;
 
         // Once signatures are required, one shard checks for the whole process.
         let is_covered = {
@@ -238,11 +240,33 @@ async fn monitor_keyring(shard: ShardHandle, session: Rc<NatsSession>) -> Result
 
         // The log works on while only the stream of the keyring is unavailable.
         if let Err(error) = session.engine.check_keyring(standing(&shard, false)?).await
-            && matches!(error.kind, FailureKind::WrongSecret | FailureKind::Excluded)
+            && (error.kind.is_fatal() || error.kind == FailureKind::Excluded)
         {
             return Err(error);
         }
     }
+}
+
+/// Records in the site's data that its log is signed, and decides whether the process may work without a keyring. Only
+/// a member of a cluster that has never been signed may, so that an upgrade needs no change of NATS.
+fn update_keyring_rule(shard: &ShardHandle) -> Result<(), ShardMoved> {
+    shard.with(|shard, global| {
+        let site = &shard.host.site;
+        let can_write = site.is_witness()
+            || shard.has_caught_up()
+                && site.format() >= Hello::SIGNATURES
+                && !(site.is_loading() || site.is_read_replica() || site.is_clock_unverified());
+        if can_write && global.signer.requires_signatures() && site.metadata(SIGNED).is_none() {
+            shard.host.site.set_metadata(SIGNED, b"1");
+        }
+    })?;
+
+    let server = shard.server().borrow();
+    let sites = || server.shards.iter().map(|shard| &shard.host.site);
+    let is_new = sites().all(|site| site.cluster() == 0);
+    let was_signed = sites().any(|site| site.metadata(SIGNED).is_some());
+    server.global.signer.insist_on_keyring(is_new || was_signed);
+    Ok(())
 }
 
 /// Describes a site for the keyring. Returns `None` for a witness or a read replica, which never change it.
@@ -265,14 +289,14 @@ fn standing(shard: &ShardHandle, is_log_empty: bool) -> Result<Option<Standing>,
         (!config.is_witness() && !config.is_read_replica()).then(|| Standing {
             range: config.range(shard.range()),
             claim,
-            is_upgraded: site.cluster() == 0 || site.format() >= SIGNATURES,
+            is_upgraded: site.cluster() == 0 || site.format() >= Hello::SIGNATURES,
         })
     })
 }
 
-/// Stops the server if an error says that it lacks the cluster's secret.
+/// Stops the server if an error says that it lacks the cluster's secret, or the keyring.
 fn stop_if_refused(shard: &ShardHandle, error: &NatsError) {
-    if error.kind == FailureKind::WrongSecret {
+    if error.kind.is_fatal() {
         let mut server = shard.server().borrow_mut();
         server.failure = Some(StartError::Secret(error.to_string()));
         server.stop.notify_one();

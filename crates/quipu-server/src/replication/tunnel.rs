@@ -4,28 +4,32 @@
 //!
 //! Each message asks for a reply, only so that NATS reports at once if the other process has ended.
 //!
-//! Messages are signed, because any user of NATS could otherwise write into a tunnel after its handshake. Only a witness,
-//! which has no data, may still run a release that does not sign.
+//! Messages are signed, because any user of NATS could otherwise pass on a member's proof, or write into a tunnel after
+//! its handshake. The one exception is a witness from before the upgrade, until it has linked with a release that signs.
+//!
+//! The other end chooses the subject to which a server sends. That must be an inbox, or the server would sign messages
+//! for the log at a stranger's request.
 //!
 //! A [`NatsSession`] is one connection to NATS, which is replaced after an error. Its tunnels end with it.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
 use quipu_crdt::NodeName;
-use quipu_site::{Hello, Input, Message, Role};
+use quipu_site::{Hello, Input, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
-use super::handshake::{self, Transport};
+use super::handshake::{self, STRANGER, Transport};
 use crate::nats::error::{NatsError, failed};
-use crate::nats::signer::{SIGNATURES, Signer};
-use crate::nats::{NatsSession, SHORT_TIMEOUT};
+use crate::nats::signer::Signer;
+use crate::nats::{INBOX, NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
 use crate::server::ShardHandle;
+use crate::shard::Shard;
 use crate::tasks::spawn;
 
 /// The maximum number of bytes of one message.
@@ -38,12 +42,17 @@ const MAX_RECEIVED: usize = 48 << 20;
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
+const UNSIGNED: &str = "refused, because it does not sign with the cluster's secret: give it that secret and the newer Quipu";
 
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);
 
 /// Opens a tunnel to a site, and sends it the hello.
-pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io::Result<Tunnel> {
+pub(crate) async fn dial(
+    shard: &ShardHandle,
+    site: &str,
+    hello: Vec<u8>,
+) -> io::Result<(Tunnel, Transport)> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client().clone();
@@ -57,9 +66,9 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     })
     .await?;
 
-    let mut headers = async_nats::HeaderMap::new();
-    headers.insert(REPLY_TO, local.as_str());
     let subject = session.dial_subject(site);
+    let mut headers = session.engine.signer().sign(&subject, &hello);
+    headers.insert(REPLY_TO, local.as_str());
     let answer = async {
         let answer = client
             .request_with_headers(subject, headers, hello.into())
@@ -69,13 +78,26 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     let answer = with_timeout(answer).await?;
 
     let remote = String::from_utf8_lossy(&answer.payload).into_owned();
-    let is_witness = !shard.get()?.host.site.members().contains_key(site);
-    Ok(spawn_tunnel(
-        session,
-        messages,
-        [local, remote.into()],
-        is_witness,
-    ))
+    let transport = choose_transport(&*shard.get()?, &session, &answer, site)
+        .filter(|_| remote.starts_with(INBOX))
+        .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, UNSIGNED))?;
+    let tunnel = spawn_tunnel(session, messages, [local, remote.into()], transport);
+    Ok((tunnel, transport))
+}
+
+/// Returns the kind of tunnel that the `first` message of a site allows, if any.
+fn choose_transport(
+    shard: &Shard,
+    session: &NatsSession,
+    first: &async_nats::Message,
+    site: &str,
+) -> Option<Transport> {
+    if session.engine.signer().accepts(first) {
+        return Some(Transport::SharedLog);
+    }
+    let name = NodeName::new(site);
+    let is_older_witness = shard.host.site.has_older_witness(name);
+    is_older_witness.then_some(Transport::OlderWitness(name))
 }
 
 /// Accepts the links of other sites until the session ends. It also receives the requests of read replicas, which
@@ -112,31 +134,42 @@ pub(crate) async fn accept_all(
             }
             continue;
         };
+        if !remote.starts_with(INBOX) || !reply.starts_with(INBOX) {
+            continue;
+        }
+
+        let site = Hello::decode(&call.payload)
+            .map(|hello| hello.site)
+            .unwrap_or_default();
+        let transport = choose_transport(&*shard.get()?, &session, &call, &site);
+        let Some(transport) = transport else {
+            shard.get()?.logger.log_link_state(STRANGER, UNSIGNED);
+            continue;
+        };
 
         let local = Subject::from(client.new_inbox());
         let messages = client
             .subscribe(local.clone())
             .await
             .map_err(failed(CANNOT_LINK))?;
-        client
-            .publish(reply, local.to_string().into())
+        session
+            .engine
+            .publish(reply.to_string(), local.to_string().into())
             .await
             .map_err(failed(CANNOT_LINK))?;
 
-        let is_older_witness = Hello::decode(&call.payload)
-            .is_ok_and(|hello| hello.role == Role::Witness && hello.formats.1 < SIGNATURES);
         let (reader, writer) = spawn_tunnel(
             Rc::clone(&session),
             messages,
             [local, remote.into()],
-            is_older_witness,
+            transport,
         );
         // The other end logs any error.
         spawn(handshake::accept(
             shard.clone(),
             reader,
             writer,
-            Transport::SharedLog,
+            transport,
             call.payload.to_vec(),
         ));
     }
@@ -148,8 +181,9 @@ fn spawn_tunnel(
     session: Rc<NatsSession>,
     messages: Subscriber,
     [local, remote]: [Subject; 2],
-    may_be_unsigned: bool,
+    transport: Transport,
 ) -> Tunnel {
+    let may_be_unsigned = matches!(transport, Transport::OlderWitness(_));
     session.add_tunnel(remote.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);
@@ -211,15 +245,13 @@ async fn send_all(
 async fn receive_all(
     mut messages: Subscriber,
     signer: &Signer,
-    mut may_be_unsigned: bool,
+    may_be_unsigned: bool,
     mut writer: DuplexStream,
 ) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else {
             break;
         };
-        // A witness that has signed once signs always.
-        may_be_unsigned &= message.headers.is_none();
         if !may_be_unsigned && !signer.accepts(&message) {
             break;
         }

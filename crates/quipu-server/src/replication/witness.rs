@@ -26,14 +26,14 @@ pub(super) async fn announce(
     loop {
         let sent = session
             .engine
-            .client()
             .publish(session.witness_subject(), address.clone().into());
         sent.await.map_err(failed("cannot announce this witness"))?;
         sleep(INTERVAL).await;
     }
 }
 
-/// Links to the witnesses that announce themselves, until the session ends. A link needs the cluster's secret.
+/// Links to the witnesses that announce themselves, until the session ends. Only an older witness of the
+/// cluster may omit the signature.
 pub(super) async fn link_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,
@@ -46,9 +46,14 @@ pub(super) async fn link_all(
     while let Some(announcement) = announcements.next().await {
         let address = String::from_utf8_lossy(&announcement.payload);
         let shard = shard.get()?;
-        let is_unlinked = SharedLog::parse(&address)
-            .is_some_and(|(name, _)| shard.links.get(name.into()).is_none());
-        if is_unlinked && !shard.host.site.is_loading() {
+        let Some((name, _)) = SharedLog::parse(&address) else {
+            continue;
+        };
+
+        let site = &shard.host.site;
+        let is_trusted =
+            session.engine.signer().accepts(&announcement) || site.has_older_witness(name.into());
+        if is_trusted && shard.links.get(name.into()).is_none() && !site.is_loading() {
             shard.dial(address.into_owned());
         }
     }

@@ -32,7 +32,7 @@ use crate::config::network::SharedLog;
 use crate::nats::engine::{Engine, NatsReply};
 use crate::nats::error::{NatsError, failed};
 use crate::nats::layout::LayoutStore;
-use crate::nats::signer::Signer;
+use crate::nats::signer::{SIGNED, Signer};
 use crate::slots::{Range, format_ranges};
 
 /// The interval between two reports of a member.
@@ -561,10 +561,12 @@ async fn read_log(parent: &mut ParentRange, plan: &SplitPlan<'_>) -> Result<(), 
         ..settings
     };
     let site = parent.data.store().id().node;
+    let signer = Signer::load(plan.config)?;
+    signer.insist_on_keyring(parent.data.store().reserved_field(SIGNED).is_some());
     let engine = Box::pin(Engine::connect(
         &settings,
         &plan.config.tls,
-        &Signer::load(plan.config)?,
+        &signer,
         site,
         parent.range(),
     ))

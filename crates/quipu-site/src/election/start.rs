@@ -18,7 +18,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     }
     if cx.store.format() >= ELECTIONS {
         for (name, hello) in links.iter() {
-            members::set_witness(cx.store, name, Some(&hello.address));
+            members::record_witness(cx.store, name, hello);
         }
     }
 

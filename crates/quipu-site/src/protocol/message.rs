@@ -361,6 +361,14 @@ impl Hello {
     /// The first format whose releases have a handshake that a dialing site cannot pass without the secret.
     pub(crate) const SECURE_FORMAT: u8 = 8;
 
+    /// The first format whose releases sign their messages in NATS.
+    pub const SIGNATURES: u8 = 9;
+
+    /// Returns true if the sender claims a release that signs its messages in NATS.
+    pub const fn signs(&self) -> bool {
+        self.formats.1 >= Self::SIGNATURES
+    }
+
     /// Returns true if the sender claims a release up to 0.1.4. If it has dialed, its proof can be forged.
     pub const fn has_legacy_handshake(&self) -> bool {
         self.formats.1 < Self::SECURE_FORMAT

@@ -17,6 +17,12 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
 
+/// The beginning of the field for a witness that has linked with a release that signs. Its name follows.
+const SIGNING_WITNESS: &[u8] = b"\0signing witness:";
+
+/// The field of the reserved key with the time at which a restore has made the cluster.
+pub(crate) const RESTORED_AT: &[u8] = b"\0restored at";
+
 /// Returns all members with their addresses.
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -105,11 +111,30 @@ pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&st
         return false;
     }
 
-    match address {
-        Some(address) => store.write_reserved(&field, address.as_bytes()),
-        None => store.remove_reserved(&field),
+    if let Some(address) = address {
+        store.write_reserved(&field, address.as_bytes());
+    } else {
+        store.remove_reserved(&field);
+        store.remove_reserved(&signing_field(name));
     }
     true
+}
+
+/// Records a linked witness, and whether its release signs.
+pub(crate) fn record_witness(store: &mut Store, name: NodeName, hello: &Hello) {
+    set_witness(store, name, Some(&hello.address));
+    if hello.signs() && store.format() >= Hello::SIGNATURES && is_older_witness(store, name) {
+        store.write_reserved(&signing_field(name), b"1");
+    }
+}
+
+/// Returns true if the cluster has this witness, and has not seen it with a release that signs.
+pub(crate) fn is_older_witness(store: &Store, name: NodeName) -> bool {
+    witness_address(store, name).is_some() && store.reserved_field(&signing_field(name)).is_none()
+}
+
+fn signing_field(name: NodeName) -> Vec<u8> {
+    [SIGNING_WITNESS, name.as_str().as_bytes()].concat()
 }
 
 /// Records the cluster's number and the address of a site that has linked to this witness. `store` is the witness's

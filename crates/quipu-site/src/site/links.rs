@@ -16,7 +16,7 @@ use crate::protocol::{
     Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, TransferStatus,
     Trust, WallTime,
 };
-use crate::replica::{Cx, admission};
+use crate::replica::{Cx, admission, members};
 use crate::replication::{Heartbeat, Peer};
 
 impl Site {
@@ -59,6 +59,11 @@ impl Site {
         } else {
             self.cluster() != 0 && self.format() < Hello::SECURE_FORMAT
         }
+    }
+
+    /// Returns true if the cluster has this witness, and has not seen it with a release that [signs](Hello::signs).
+    pub fn has_older_witness(&self, name: NodeName) -> bool {
+        members::is_older_witness(&self.store, name)
     }
 
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
