@@ -1,9 +1,11 @@
 //! `quipu doctor`, `QUIPU.RACES` and the metrics of races, with real sites.
 
-use quipu_testkit::{Proxy, Site, wait_for};
+use std::fs;
+
+use quipu_testkit::{Proxy, Run, Site, free_port, quipu_command, temp_dir, wait_for};
 use serde_json::Value;
 
-use crate::run_quipu_at;
+use crate::{printed, production, run_quipu_at, spawn_server};
 
 /// Runs `quipu` against a site, and returns its exit code and output.
 fn quipu(site: &Site, args: &str) -> (i32, String) {
@@ -13,10 +15,11 @@ fn quipu(site: &Site, args: &str) -> (i32, String) {
 
 /// Returns the exit code of `quipu doctor`, and its findings.
 fn doctor(site: &Site, options: &str) -> (i32, Vec<Value>) {
-    let (code, text) = quipu(site, format!("doctor --json {options}").trim_end());
+    let line = format!("doctor --json --server 127.0.0.1:{} {options}", site.port);
+    let output = quipu_command(line.trim_end()).run();
     (
-        code,
-        serde_json::from_str::<Value>(&text).unwrap()["findings"]
+        output.status.code().unwrap(),
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["findings"]
             .as_array()
             .unwrap()
             .clone(),
@@ -303,4 +306,65 @@ fn the_doctor_logs_in_and_reports_checks_that_it_has_no_permission_for() {
             .unwrap()
             .contains("QUIPU.RACES fails with NOPERM")
     );
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn a_suggested_command_has_the_login_and_the_tls_flags_but_no_password() {
+    let dir = temp_dir();
+    production::install(dir.path());
+    let port = free_port();
+    let start = |name: &str, port: u16, options: &str| {
+        let line = format!("--config quipu.conf --site {name} --data {name} --tls-port {port}");
+        spawn_server(
+            &dir,
+            format!("{line} --announce 127.0.0.1:{port} {options}").trim_end(),
+        )
+    };
+    let settings = dir.path().join("quipu.conf");
+    let fixed = fs::read_to_string(&settings).unwrap() + "\nfailover no\n";
+    fs::write(settings, fixed).unwrap();
+
+    let peer = format!("--peer 127.0.0.1:{port}");
+    let _sites = [
+        start("paris", port, ""),
+        start("tokyo", free_port(), &peer),
+        start("oslo", free_port(), &peer),
+    ];
+
+    let run = |line: &str| {
+        let mut command = quipu_command(line);
+        command.env("QUIPU_REQUIREPASS", "admin-password");
+        command.current_dir(&dir).run()
+    };
+    let fix = |server| format!("home --auto --server {server}:{port} --user admin --cacert ca.crt");
+    for (login, server) in [
+        (
+            "127.0.0.1:PORT --user admin --requirepass admin-password",
+            "127.0.0.1",
+        ),
+        (
+            "rediss://admin:admin-password@127.0.0.1:PORT",
+            "rediss://127.0.0.1",
+        ),
+    ] {
+        let login = login.replace("PORT", &port.to_string());
+        let report = wait_for("the suggestion", || {
+            let report = printed(&run(&format!("doctor --cacert ca.crt --server {login}")));
+            report.contains("home --auto").then_some(report)
+        });
+        assert!(
+            report.contains(&format!("quipu {}\n", fix(server))),
+            "{report}"
+        );
+        assert!(
+            report.contains("set QUIPU_REQUIREPASS") && !report.contains("admin-password"),
+            "{report}"
+        );
+    }
+
+    let output = wait_for("the fix", || {
+        Some(run(&fix("127.0.0.1"))).filter(|output| output.status.success())
+    });
+    assert!(!printed(&output).contains("process list"));
 }

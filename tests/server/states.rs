@@ -5,7 +5,7 @@ use std::io::Read;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use quipu_server::Claims;
-use quipu_testkit::{Proxy, Site, temp_dir, wait_for};
+use quipu_testkit::{Proxy, Run, Site, quipu_command, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use crate::failover::Voters;
@@ -676,11 +676,17 @@ fn rates_sizes_and_streams_are_limited() {
 #[test]
 fn the_program_signs_tokens_that_the_server_accepts() {
     let site = Site::start("paris", OPTIONS);
-    let (code, token) = run_quipu(
-        &temp_dir(),
-        &format!("token --write likes --token-secret {SECRET}"),
+    let mut in_variable = quipu_command("token --write likes");
+    let quiet = in_variable.env("QUIPU_TOKEN_SECRET", SECRET).run();
+    assert!(quiet.status.success() && quiet.stderr.is_empty());
+
+    let output = quipu_command(&format!("token --write likes --token-secret={SECRET}")).run();
+    let [token, warning] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(
+        warning.contains("set QUIPU_TOKEN_SECRET") && !warning.contains(SECRET),
+        "{warning}"
     );
-    assert_eq!(code, Some(0), "{token}");
     Page {
         site: &site,
         token: token.trim().to_owned(),

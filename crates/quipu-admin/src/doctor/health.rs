@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_server::migration::OK_WITH_WARNING;
 
+use super::report::Finding;
 use super::report::Severity::{Note, Unknown, Warning};
-use super::report::{Finding, shell_quote};
 use super::survey::{SiteStatus, Survey};
 use crate::units::format_size;
 
@@ -139,10 +139,7 @@ fn fixed_home(survey: &Survey) -> Option<Finding> {
     let detail = "If it crashes, locks, pops and scripts fail until it restarts or an operator moves it. An \
                   elected home fails over by itself, for a round trip and an fsync in each decision:";
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
-    finding.command = Some(format!(
-        "quipu home --auto --server {}",
-        shell_quote(&site.address)
-    ));
+    finding.command = Some(survey.command("home --auto", &site.address));
     Some(finding)
 }
 

@@ -1,9 +1,10 @@
 //! `quipu doctor`: asks all sites of a cluster, and reports races, faults and unsafe settings.
 //!
 //! - `survey.rs` collects the answers of the sites.
-//! - `report.rs` has the findings, and formats them.
+//! - `report.rs` has the findings, and formats them. `command.rs` builds the commands that they suggest.
 //! - Each other file derives the findings of one topic from the answers, without I/O.
 
+mod command;
 mod health;
 mod races;
 mod ranges;

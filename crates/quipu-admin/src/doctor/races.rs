@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 use quipu_server::{Mode, Preset, RaceKind, presets};
 use serde_json::{Value, json};
 
-use super::report::{Finding, Severity, counted, shell_quote};
+use super::command::shell_quote;
+use super::report::{Finding, Severity, counted};
 use super::survey::{RaceEntry, SiteStatus, Survey};
-
-/// The address that `quipu home` uses without `--server`.
-const DEFAULT_SERVER: &str = "127.0.0.1:6379";
 
 /// The races on the keys with one prefix, at all sites.
 struct RacedPrefix<'a> {
@@ -45,7 +43,7 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 
     let mut findings: Vec<_> = prefixes
         .values()
-        .map(|prefix| prefix.finding(&first.address))
+        .map(|prefix| prefix.finding(survey, &first.address))
         .collect();
 
     let is_sampling = |site: &SiteStatus| {
@@ -110,7 +108,7 @@ impl<'a> RacedPrefix<'a> {
     }
 
     /// Returns the finding for this prefix. `server` is the address for the suggested command.
-    fn finding(&self, server: &str) -> Finding {
+    fn finding(&self, survey: &Survey, server: &str) -> Finding {
         let is_harmless = self.by_kind.keys().all(|kind| self.is_harmless(*kind));
         // The operator has already fixed these races, or has accepted them.
         let is_decided = matches!(
@@ -145,7 +143,7 @@ impl<'a> RacedPrefix<'a> {
         }));
         finding.details.push(self.advice(is_harmless).to_owned());
         if self.mode != Mode::Strong {
-            finding.command = Some(self.command(server));
+            finding.command = Some(survey.command(&self.arguments(), server));
         }
 
         let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
@@ -187,19 +185,14 @@ impl<'a> RacedPrefix<'a> {
         }
     }
 
-    /// Returns the shell command that lets the home order all commands on these keys.
-    fn command(&self, server: &str) -> String {
+    /// Returns the arguments of `quipu` that let the home order all commands on these keys.
+    fn arguments(&self) -> String {
         let choice = match (self.preset, self.prefix) {
             (Some(preset), _) => format!("--for {}", preset.package),
             (None, "") => "--prefix '*' --mode strong".to_owned(),
             (None, prefix) => format!("--prefix {} --mode strong", shell_quote(prefix)),
         };
-        let server = if server == DEFAULT_SERVER {
-            String::new()
-        } else {
-            format!(" --server {}", shell_quote(server))
-        };
-        format!("quipu home {choice}{server}")
+        format!("home {choice}")
     }
 
     fn json(&self, race: &RaceEntry) -> Value {
@@ -278,7 +271,8 @@ const fn explain(kind: RaceKind) -> &'static str {
         }
         RaceKind::Merge => {
             "Two sites merged their snapshots. One had deleted, overwritten or expired a number that the other went \
-             on incrementing, so it still includes the increments from before. Check its value."
+             on incrementing, so it still includes the increments from before. If the other had the old directory of a \
+             replaced site, the number lacks that directory's last increments instead. Check its value."
         }
         RaceKind::Delete => {
             "Two sites deleted the same key, and both replied that it was there. This matters if the reply \

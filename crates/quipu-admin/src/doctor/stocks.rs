@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::report::Severity::{Note, Warning};
-use super::report::{Finding, counted, shell_quote};
+use super::report::{Finding, counted};
 use super::survey::Survey;
 
 /// The number of keys in the text. JSON has all that the sites have listed.
@@ -58,10 +58,7 @@ fn lost_units(survey: &Survey) -> Option<Finding> {
     );
     let mut finding = Finding::new(Warning, "stock", summary, &shown.join(", "));
     finding.details.push(REMEDY.to_owned());
-    finding.command = Some(format!(
-        "quipu reclaim --server {}",
-        shell_quote(&first.address)
-    ));
+    finding.command = Some(survey.command("reclaim", &first.address));
 
     let rows = stocks.iter().map(
         |((database, key), units)| json!({ "database": database, "key": key, "units": units }),

@@ -23,6 +23,8 @@ pub struct Survey {
     pub(super) sites: Vec<SiteStatus>,
     /// The members that have not answered.
     pub(super) unanswered: Vec<SilentSite>,
+    /// The login and the TLS settings with which the sites were queried.
+    pub(super) access: Option<Access>,
 }
 
 /// A member that has not answered.
@@ -84,6 +86,7 @@ impl Survey {
         let mut survey = Self {
             sites: vec![first],
             unanswered: Vec::new(),
+            access: Some(access.clone()),
         };
         for (name, probe) in probes {
             let address = probe.address.clone();

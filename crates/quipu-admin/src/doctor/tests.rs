@@ -15,7 +15,7 @@ fn survey(paris: &str, tokyo: &str) -> Survey {
     };
     Survey {
         sites: vec![site("paris", paris), site("tokyo", tokyo)],
-        unanswered: Vec::new(),
+        ..Survey::default()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The flags with which a command connects to a running server, and the parsing of values that can have a password.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::path::PathBuf;
@@ -12,6 +12,7 @@ use quipu_admin::Access;
 use quipu_server::ServerUrl;
 
 use crate::exit::Exit;
+use crate::terminal::eprint_line;
 
 /// The address of a running server, with the login and the certificates for it.
 #[derive(Args, Clone, Debug)]
@@ -42,7 +43,13 @@ pub(super) struct AccessFlags {
 }
 
 impl AccessFlags {
+    /// Returns the access. Warns about a password on the command line.
     pub(super) fn access(&self) -> Access {
+        warn_if_given("--requirepass", "QUIPU_REQUIREPASS");
+        if !self.server.password.is_empty() {
+            warn_if_given("--server", "QUIPU_REQUIREPASS");
+        }
+
         let flags = self.clone();
         Access {
             server: flags.server,
@@ -52,6 +59,16 @@ impl AccessFlags {
             cert: flags.cert,
             key: flags.key,
         }
+    }
+}
+
+/// Warns if the command line has a flag with a secret, which belongs into the environment `variable`.
+pub(super) fn warn_if_given(flag: &str, variable: &str) {
+    let is_flag = |word: OsString| word.to_string_lossy().split('=').next() == Some(flag);
+    if std::env::args_os().any(is_flag) {
+        eprint_line(format!(
+            "warning: the process list shows the secret in {flag} to other users: set {variable} instead"
+        ));
     }
 }
 

@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args};
 use quipu_server::{Claims, MIN_TOKEN_SECRET};
 use serde_json::json;
 
+use super::connection::warn_if_given;
 use crate::exit::Exit;
 use crate::terminal::print_line;
 
@@ -49,6 +50,7 @@ Examples:
 
 impl TokenCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        warn_if_given("--token-secret", "QUIPU_TOKEN_SECRET");
         if self.token_secret.len() < MIN_TOKEN_SECRET {
             return Err(Exit::usage(format!(
                 "the secret has fewer than {MIN_TOKEN_SECRET} bytes: pass the server's --token-secret"
