@@ -15,25 +15,36 @@ use super::values::{self, ValueError, ValueSink};
 /// The maximum nesting of lists and maps, as in the JSON parser.
 const MAX_DEPTH: u8 = 128;
 
+const TOO_DEEP: ValueError = ValueError {
+    position: None,
+    error: SyntaxError::TooDeep,
+    is_at_end: false,
+};
+
 /// Reads all values of a text, as [`values::read`] does.
 pub(super) fn read_all(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
-    values::read(&normalize_syntax(text), next, sink)
+    let text = normalize_syntax(text);
+    let shallow = shallow_prefix(&text);
+    if shallow.len() < text.len() {
+        let line = 1 + shallow.matches('\n').count();
+        return Err(ParseError::new(line, SyntaxError::TooDeep));
+    }
+    values::read(&text, parse, sink)
 }
 
-/// Parses the first value of a text. Returns it with the remaining text, or `None` at the end.
+/// Parses the first value of a text. Returns it with the remaining text, or `None` at the end. Scans the whole text.
 pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
-    let too_deep = ValueError {
-        position: None,
-        error: SyntaxError::TooDeep,
-        is_at_end: false,
-    };
-    // The reader takes quadratic time for nested sets.
-    if is_too_deep(text) {
-        return Err(too_deep);
+    let shallow = shallow_prefix(text);
+    match parse(shallow) {
+        Err(error) if error.is_at_end && shallow.len() < text.len() => Err(TOO_DEEP),
+        parsed => Ok(parsed?.map(|(value, rest)| (value, &text[shallow.len() - rest.len()..]))),
     }
+}
 
+/// Like [`next`], for a [`shallow_prefix`]. The reader takes quadratic time for nested sets.
+fn parse(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     match edn::read(text) {
-        Ok((value, rest)) => Ok(Some((convert(&value, MAX_DEPTH).ok_or(too_deep)?, rest))),
+        Ok((value, rest)) => Ok(Some((convert(&value, MAX_DEPTH).ok_or(TOO_DEEP)?, rest))),
         // An error without a position means that there is no further value.
         Err(error) if error.ptr.is_none() => Ok(None),
         Err(error) => {
@@ -49,13 +60,13 @@ pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     }
 }
 
-/// Returns true if the first collection of a text has more than [`MAX_DEPTH`] levels of brackets.
-fn is_too_deep(text: &str) -> bool {
-    let mut depth = 0;
+/// Returns the text before the first bracket that opens more than [`MAX_DEPTH`] levels.
+fn shallow_prefix(text: &str) -> &str {
+    let mut depth = 0_u8;
     let mut in_string = false;
-    let mut bytes = text.bytes();
+    let mut bytes = text.bytes().enumerate();
 
-    while let Some(byte) = bytes.next() {
+    while let Some((at, byte)) = bytes.next() {
         match byte {
             b'\\' => {
                 bytes.next();
@@ -63,16 +74,15 @@ fn is_too_deep(text: &str) -> bool {
             b'"' => in_string = !in_string,
             _ if in_string => {}
             b';' => {
-                bytes.find(|byte| *byte == b'\n');
+                bytes.find(|(_, byte)| matches!(byte, b'\n' | b'\r'));
             }
-            b'(' | b'[' | b'{' if depth == MAX_DEPTH => return true,
+            b'(' | b'[' | b'{' if depth == MAX_DEPTH => return &text[..at],
             b'(' | b'[' | b'{' => depth += 1,
-            b')' | b']' | b'}' if depth <= 1 => return false,
-            b')' | b']' | b'}' => depth -= 1,
+            b')' | b']' | b'}' => depth = depth.saturating_sub(1),
             _ => {}
         }
     }
-    false
+    text
 }
 
 /// The first value of a text.
@@ -306,6 +316,22 @@ mod tests {
                 read(&deep).unwrap_err(),
                 "line 1: the value is nested too deeply"
             );
+        }
+    }
+
+    #[test]
+    fn a_discarded_value_or_a_comment_does_not_hide_deep_nesting() {
+        // The reader would report the missing brackets instead.
+        for start in ["#_[]", "#_ #_ [] {} ", "#tag #_()", "#_1 ;\r"] {
+            let deep = start.to_owned() + &"#{".repeat(1000);
+            assert_eq!(
+                read(&deep).unwrap_err(),
+                "line 1: the value is nested too deeply"
+            );
+            assert!(matches!(
+                next(&deep).unwrap_err().error,
+                SyntaxError::TooDeep
+            ));
         }
     }
 
