@@ -87,6 +87,9 @@ fn describe(root: &Path, tool: Tool) -> String {
                 "a link to {program} if that is new enough, or else Debian {release}'s package, unpacked into {TOOLS}"
             )
         }
+        Tool::UnpackedExact(_, version, release) => {
+            format!("version {version}, from Debian {release}'s package, unpacked into {TOOLS}")
+        }
         Tool::Conda(_) | Tool::CondaVersion(..) => {
             format!(
                 "from conda-forge, into {}",
@@ -172,6 +175,10 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
                 None => unpack_from_release(&tools.join(release), program, release)?,
             };
             link(root, &installed, &tool.name())?;
+        }
+        Tool::UnpackedExact(program, _, release) => {
+            let installed = unpack_from_release(&tools.join(release), program, release)?;
+            link(root, &installed, program)?;
         }
         Tool::Conda(program) => install_from_conda(root, program, program, program)?,
         Tool::CondaVersion(program, version) => {
@@ -294,6 +301,12 @@ fn find_version(root: &Path, program: &str, version: &str) -> Option<PathBuf> {
     })
 }
 
+/// Returns true if a program's `--version` begins with the numbers of `version`.
+pub(super) fn has_version(program: &Path, version: &str) -> bool {
+    run_quietly(Command::new(program).arg("--version"), &[0])
+        .is_ok_and(|output| numbers(&output.printed).starts_with(&numbers(version)))
+}
+
 fn numbers(text: &str) -> Vec<u32> {
     let words = text.split(|letter: char| !letter.is_ascii_digit());
     words.filter_map(|word| word.parse().ok()).collect()
@@ -309,7 +322,9 @@ fn unpack_from_release(directory: &Path, program: &str, release: &str) -> Result
     }
     let mirrors = run_quietly(&mut targets, &[0])?.printed;
     let Some(mirror) = mirrors.split_whitespace().next() else {
-        bail!("this system has no Debian mirror: put a newer `{program}` on the PATH");
+        bail!(
+            "this system has no Debian mirror: put the version of `{program}` that Debian {release} has on the PATH"
+        );
     };
 
     let state = directory.join("apt");

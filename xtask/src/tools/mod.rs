@@ -36,6 +36,9 @@ pub(crate) enum Tool {
     /// Like [`Self::Unpacked`], in at least a version such as `2.10`, and linked as `PROGRAM-VERSION`. If the system's
     /// program is older, the package comes from the named Debian release.
     UnpackedVersion(&'static str, &'static str, &'static str),
+    /// Like [`Self::UnpackedVersion`], but in exactly that version, and linked as `PROGRAM`, which hides the system's.
+    /// Only Linux can run Debian's package, so other systems use any version.
+    UnpackedExact(&'static str, &'static str, &'static str),
     /// A program from conda-forge's package of the same name.
     Conda(&'static str),
     /// Like [`Self::Conda`], in a given version such as `7.4`. It is linked as `PROGRAM-VERSION`, so it hides no other
@@ -57,7 +60,7 @@ pub(crate) const CC: Tool = Tool::Debian("cc", "gcc libc6-dev");
 pub(crate) const CHROMIUM: Tool = Tool::Debian("chromium", "chromium");
 pub(crate) const GIT: Tool = Tool::Debian("git", "git");
 pub(crate) const GO: Tool = Tool::Conda("go");
-pub(crate) const NATS: Tool = Tool::Unpacked("nats-server", "nats-server");
+pub(crate) const NATS: Tool = Tool::UnpackedExact("nats-server", "2.9", "bookworm");
 pub(crate) const NATS_CLUSTER: Tool = Tool::UnpackedVersion("nats-server", "2.10", "trixie");
 pub(crate) const NATS_STRICT: Tool = Tool::UnpackedVersion("nats-server", "2.12", "forky");
 pub(crate) const NEXTEST: Tool = Tool::Conda("cargo-nextest");
@@ -76,6 +79,13 @@ impl Tool {
                     .iter()
                     .any(|directory| directory.join(program).is_file())
             }
+            Self::UnpackedExact(program, version, _) => search_path(root)
+                .iter()
+                .map(|directory| directory.join(program))
+                .find(|path| path.is_file())
+                .is_some_and(|path| {
+                    !cfg!(target_os = "linux") || install::has_version(&path, version)
+                }),
             Self::CondaVersion(..) | Self::UnpackedVersion(..) => search_path(root)
                 .iter()
                 .any(|directory| directory.join(self.name()).is_file()),
@@ -102,6 +112,7 @@ impl Tool {
             Self::Debian(name, _)
             | Self::DebianLibrary(name)
             | Self::Unpacked(name, _)
+            | Self::UnpackedExact(name, ..)
             | Self::Conda(name)
             | Self::NpmPackage(name) => name.to_owned(),
             Self::CondaVersion(program, version) | Self::UnpackedVersion(program, version, _) => {
@@ -197,6 +208,27 @@ fn search_path(root: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_newer_nats_does_not_stand_in_for_the_oldest() {
+        for (version, expected) in [("2.9.10", true), ("2.10.7", false)] {
+            let directory = tempfile::tempdir().unwrap();
+            let tools = directory.path().join(TOOLS).join("bin");
+            fs::create_dir_all(&tools).unwrap();
+
+            // A child process writes the script. With an open file, a concurrent fork would make it busy.
+            let script = format!(
+                r"printf '#!/bin/sh\necho nats-server: v{version}' > nats-server && chmod +x nats-server"
+            );
+            run_quietly(
+                Command::new("sh").args(["-c", &script]).current_dir(tools),
+                &[0],
+            )
+            .unwrap();
+            assert_eq!(NATS.is_present(directory.path()), expected, "{version}");
+        }
+    }
 
     #[test]
     fn a_changed_lock_file_needs_a_new_installation() {
