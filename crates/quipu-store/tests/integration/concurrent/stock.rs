@@ -1,7 +1,7 @@
 //! Stocks that two sites change at the same time.
 
 use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store};
-use quipu_store::{Database, Mode, RaceKind, execute};
+use quipu_store::{Database, RaceKind, execute};
 
 /// Returns two linked sites, of which the first has ten units.
 fn shops() -> Sites {
@@ -109,10 +109,10 @@ fn a_sale_at_two_sites_takes_its_units_once() {
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 1"), Reply::Null);
 }
 
-/// Returns [`shops`] in a mode that allows `RETURN`.
+/// Returns [`shops`] with a home, which `RETURN` needs. A store runs the command whichever site that is.
 fn shops_with_returns() -> Sites {
     let mut sites = shops();
-    sites.stores[0].set_mode(b"", Some(Mode::Decisions));
+    sites.stores[0].set_home(b"", "a", false);
     sites.heal();
     sites
 }
