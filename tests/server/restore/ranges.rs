@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quipu_testkit::wait_for;
+use quipu_testkit::{Proxy, wait_for};
 
 use super::files_under;
 use crate::growth::{expect_exit, until_field, until_reply};
@@ -137,4 +137,78 @@ fn machines_with_a_common_range_are_restored_as_one_cluster() {
         "already has a site",
     );
     assert!(files_under(&saved) == before);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
+    let nats = Nats::start();
+    let ann = Machine::holding(&nats, "ann", "0-2");
+    let value = "v".repeat(20_000);
+    for key in 0..100 {
+        assert_eq!(
+            cluster_call(ann.port, &format!("SET {{c}}{key} {value}")),
+            "+OK"
+        );
+    }
+
+    let proxy = Proxy::start();
+    proxy.set_target(nats.port);
+    let log = Nats::option_at(proxy.port);
+    let mut bob = Machine::start(&format!("--site bob --ranges 3 --hold 0 {log}"));
+    until_field(&bob, "ranges_caught_up", "0");
+
+    proxy.shape(0, Some(100_000));
+    bob.client(0).expect(&[("CONFIG SET hold 0,1", "+OK")]);
+    let range = bob.dir.path().join("data/range-1-of-3");
+    wait_for("a part of the range", || {
+        let sizes = fs::read_dir(&range)
+            .ok()?
+            .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
+        (sizes.sum::<u64>() > 50_000).then_some(())
+    });
+    bob.process.kill();
+
+    let lacks = "lacks the ranges 1";
+    expect_exit(&bob, "backup early --data data", 0, lacks);
+    expect_exit(&bob, "restore early --data new --new-cluster", 0, lacks);
+    expect_exit(
+        &bob,
+        "restore --data data --new-cluster",
+        254,
+        "still fetching",
+    );
+
+    proxy.shape(0, None);
+    bob.restart();
+    until_field(&bob, "ranges_caught_up", "0,1");
+    expect_exit(&bob, "backup late --data data", 0, "lacks the ranges 2.");
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn a_restore_that_has_changed_only_some_ranges_can_be_repeated() {
+    for is_repeated_by_start in [false, true] {
+        let mut machine = Machine::start("--site paris --ranges 3");
+        for key in KEYS {
+            assert_eq!(cluster_call(machine.port, &format!("INCRBY {key} 7")), ":7");
+        }
+        machine.stop();
+
+        // The first attempt does not reach the last range.
+        let restore = "restore --data data --new-site lima";
+        let [last, aside] = ["data/range-2-of-3", "aside"].map(|it| machine.dir.path().join(it));
+        fs::rename(&last, &aside).unwrap();
+        expect_exit(&machine, restore, 0, "");
+        fs::rename(&aside, &last).unwrap();
+
+        if is_repeated_by_start {
+            machine.restart_with("--site lima --ranges 3 --beside");
+        } else {
+            expect_exit(&machine, restore, 0, "");
+            expect_exit(&machine, restore, 254, "already has a site");
+            machine.restart_with("--ranges 3");
+        }
+        expect_counts(&machine);
+    }
 }

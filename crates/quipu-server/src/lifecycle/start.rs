@@ -16,6 +16,7 @@ use crate::server::{ServerHandle, Shards};
 use crate::shard::saves::foreign_dump;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
+use crate::storage::ranges::mark_fetching;
 use crate::storage::recovery::{Recovered, WITNESS, recover};
 use crate::storage::start_flags::StartFlags;
 
@@ -104,6 +105,9 @@ pub(crate) fn open(
         site.set_metadata(WITNESS, b"1");
     }
 
+    if is_new && config.ranges.is_some() && config.shared_log.is_some() && !config.is_witness() {
+        mark_fetching(&directory, true).map_err(failed)?;
+    }
     StartFlags::read(&directory).record(config)?;
 
     if let Some(previous_name) = &previous_name {

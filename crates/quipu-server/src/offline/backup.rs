@@ -42,8 +42,11 @@ pub fn backup(
 
     let size = source.copy_to(&target.path, progress)?;
     let copy = SourceDir::open(&target.path)?;
-    checksums::write(&copy, progress)?;
     let coverage = copy.coverage();
+    if coverage.total > 0 && coverage.present.is_empty() {
+        return Err(OfflineError::NoData(data.to_owned()));
+    }
+    checksums::write(&copy, progress)?;
 
     target.finish()?;
     Ok(Backup {

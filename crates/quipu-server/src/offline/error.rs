@@ -44,6 +44,11 @@ pub enum OfflineError {
         "`{0}` has a directory for each range: repair the damaged one, and put the result in its place"
     )]
     Sharded(PathBuf),
+    #[error(
+        "`{0}` is incomplete, because its server was still fetching that range: let the server finish, or delete this \
+         directory"
+    )]
+    PartlyFetched(PathBuf),
     #[error("the cluster already has a site named `{0}`: choose another name")]
     NameTaken(String),
     #[error("{0} and {1} would generate the same stream IDs: choose another name")]

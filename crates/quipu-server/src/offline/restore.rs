@@ -1,6 +1,7 @@
 //! Preparing a data directory from a backup or a copy, so that a server starts from it with its usual settings.
 //!
-//! A restore loads and checks all shards before it changes the first one, so a refusal changes nothing.
+//! A restore loads and checks all shards before it changes the first one, so a refusal changes nothing. An interrupted
+//! restore can be repeated.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -127,6 +128,7 @@ impl PendingRestore {
         let mut unlocked = source.shards();
         unlocked.retain(|dir| !dir.join("lock").exists());
         let locks = source.lock_exclusively()?;
+        source.check_fetched()?;
         verify_locked(&source, progress)?;
         let empty_ranges = source.skip_ranges(&[])?;
 
@@ -148,9 +150,17 @@ impl PendingRestore {
     ) -> Result<Self, OfflineError> {
         let before = allocated(request.allocated);
         let directories = source.shards().into_iter().zip(source.shards_in(root));
-        let shards = directories
+        let mut shards: Vec<_> = directories
             .map(|(origin, dir)| LoadedShard::load(origin, dir, &request.plan))
             .collect::<Result<_, _>>()?;
+
+        // An interrupted restore has given the new name to only some shards.
+        if shards.iter().any(|shard| shard.restore.changes_name()) {
+            let restores = shards.iter_mut().map(|shard| &mut shard.restore);
+            restores
+                .filter(|restore| !restore.changes_name())
+                .for_each(Restore::keep_site);
+        }
 
         let memory = allocated(request.allocated).saturating_sub(before);
         if (1..memory).contains(&request.max_memory) {
@@ -195,18 +205,19 @@ impl PendingRestore {
             notes: notes.into_iter().flatten().collect(),
             ..Restored::default()
         };
-        for shard in self.shards {
+        for shard in &self.shards {
             shard.restore.name().clone_into(&mut restored.site);
             restored.keys += shard.restore.store().len();
-            shard.apply()?;
         }
 
+        // The shards come last, because their names show whether the restore is complete.
         for name in &self.empty_ranges {
             let dir = self.root.join(name);
             create_private_dir(&dir).map_err(unusable(&dir))?;
             File::create(dir.join(SKIPPED)).map_err(unusable(&dir))?;
             save_name(&dir, &restored.site)?;
         }
+        self.shards.into_iter().try_for_each(LoadedShard::apply)?;
         Ok(restored)
     }
 

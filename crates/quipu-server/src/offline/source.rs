@@ -16,7 +16,7 @@ use crate::error::StartError;
 use crate::storage::files::Directory;
 use crate::storage::files::create_private_dir;
 use crate::storage::loading::bytes_to_load;
-use crate::storage::ranges::ASSIGNED;
+use crate::storage::ranges::{ASSIGNED, FETCHING, is_fetching};
 use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
 
@@ -62,13 +62,14 @@ impl<'a> SourceDir<'a> {
         self.ranges.iter().map(|range| root.join(range)).collect()
     }
 
-    /// Returns the ranges with data. The directory of a range that its server was still fetching has none.
+    /// Returns the ranges with data, except for those that their server was still fetching.
     pub(super) fn coverage(&self) -> RangeCoverage {
         let mut coverage = RangeCoverage::default();
         for name in &self.ranges {
             if let Some((range, count)) = parse_directory_name(name) {
                 coverage.total = count;
-                if bytes_to_load(&self.path.join(name)) > 0 {
+                let dir = self.path.join(name);
+                if bytes_to_load(&dir) > 0 && !is_fetching(&dir) {
                     coverage.present.push(range);
                 }
             }
@@ -77,7 +78,16 @@ impl<'a> SourceDir<'a> {
         coverage
     }
 
-    /// Leaves out the ranges in `skipped` and those without data, and returns the names of their directories.
+    /// Fails if a directory has only a part of its range.
+    pub(super) fn check_fetched(&self) -> Result<(), OfflineError> {
+        let mut shards = self.shards().into_iter();
+        match shards.find(|dir| is_fetching(dir) && bytes_to_load(dir) > 0) {
+            Some(dir) => Err(OfflineError::PartlyFetched(dir)),
+            None => Ok(()),
+        }
+    }
+
+    /// Leaves out the ranges in `skipped` and the missing ones, and returns the names of their directories.
     pub(super) fn skip_ranges(&mut self, skipped: &[u16]) -> Result<Vec<String>, OfflineError> {
         let RangeCoverage { total, mut present } = self.coverage();
         if let Some(range) = skipped.iter().find(|range| **range >= total) {
@@ -148,6 +158,8 @@ impl<'a> SourceDir<'a> {
         let mut size = 0;
         for (from, to) in self.shards().iter().zip(&self.shards_in(root)) {
             create_private_dir(to).map_err(unusable(to))?;
+            // The marker comes first, because a running server can finish its fetch during the copy.
+            copy_if_present(from, to, FETCHING)?;
             let [source, target] = [from, to].map(|dir| Directory(dir.clone()));
             size += data_dir::backup(&source, &target, Watermark::read(from), &mut *progress)
                 .map_err(|error| OfflineError::of_copy(error, from, to))?;

@@ -21,6 +21,7 @@
 //! | `open-requests` | Forwarded commands that a shutdown could not finish. |
 //! | `start-flags` | `--alone` and `--moved`, if the latest start had them. It reveals a leftover flag. |
 //! | `quipu-unfinished` | A backup, a restore or a repair has not finished writing the directory. |
+//! | `fetching` | A new range has not yet caught up with its shared log, so backups count it as missing. |
 //! | `SHA256SUMS` | The checksums of a backup's files. They apply until a server has created the file `lock`. |
 //! | `unreported-messages` | Other servers may have missed published messages, so the next start reports a loss on all channels. |
 //! | `replicaof` | The site was replicating a Redis when it stopped. |

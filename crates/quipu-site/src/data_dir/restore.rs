@@ -10,11 +10,9 @@ use super::{
     CopyError, DataDirWriter, Files, Found, OpenError, Tail, WalWriter, append_record, identity,
     open, write_name,
 };
+use crate::replica::members::RESTORED_AT;
 use crate::replica::{configured_modes, members};
 use crate::site::Site;
-
-/// The field of the reserved key with the time at which a restore has made the cluster.
-const RESTORED_AT: &[u8] = b"\0restored at";
 
 /// Returns the time at which a restore has made a site's cluster, in milliseconds since 1970. Each range has its own, so
 /// a range without one was left out.
@@ -85,6 +83,17 @@ impl<F: Files> Restore<F> {
         self.plan.is_new_cluster = false;
     }
 
+    /// Takes the change of the site out of the plan, because an earlier attempt has made it.
+    pub fn keep_site(&mut self) {
+        debug_assert!(!self.changes_name(), "the directory has its old name");
+        self.plan.site = RestoredSite::Same;
+    }
+
+    /// Returns true if the directory has another name than the site will have.
+    pub fn changes_name(&self) -> bool {
+        self.store().id().node != self.previous_name
+    }
+
     /// Returns the changes that [`Self::apply`] will make.
     pub const fn plan(&self) -> &RestorePlan {
         &self.plan
@@ -115,7 +124,7 @@ impl<F: Files> Restore<F> {
         let loses_vote = match self.plan.site {
             _ if self.plan.is_new_cluster => false,
             RestoredSite::New(_) => false,
-            _ if self.store().id().node != self.previous_name => true,
+            _ if self.changes_name() => true,
             _ => !self.plan.has_moved && !identity::is_original(&self.files)?,
         };
 
