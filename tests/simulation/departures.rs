@@ -77,8 +77,22 @@ fn changes() {
     search(SEEDS, &[LEAVING, on_shared_log(&LEAVING), homes]);
 }
 
+/// Slow syncs keep the changes of a site that has left off the other disks until a blackout.
 #[test]
-fn changes_survive_a_blackout_right_after_their_site_has_left() {
+#[ignore = "slow: many seeds"]
+fn changes_in_blackouts() {
+    let profile = Profile {
+        name: "sites that leave before a blackout",
+        durabilities: &[Durability::Written],
+        faults: &[StallAll, Depart, Replace, Blackout],
+        pause: (50, 400),
+        ..LEAVING
+    };
+    search(SEEDS, &[profile]);
+}
+
+#[test]
+fn a_write_survives_a_blackout_right_after_its_site_has_left() {
     let profile = Profile {
         durabilities: &[Durability::Written],
         ..LEAVING
@@ -168,6 +182,34 @@ fn one_site_stays_if_all_leave_at_once() {
         assert!(leave(cluster, &[0, 1, 2])?.contains(&Err(Obstacle::NoSuccessor)));
         cluster.recover()?;
         expect_tickets(cluster, 300, 0)
+    });
+}
+
+/// The giver misses the departure, and its units arrive through a third site, which is slow to confirm.
+#[test]
+fn a_site_hands_over_a_first_stock_that_arrives_while_it_leaves() {
+    let profile = Profile {
+        durabilities: &[Durability::Written],
+        ..LEAVING
+    };
+    play(&profile, |cluster| {
+        cluster.await_links()?;
+        cluster.converge()?;
+        cluster.run(2000)?;
+
+        cluster.delay(1, 0, 500);
+        cluster.call_and_commit(1, "QUIPU.STOCK ADD xt 300");
+        cluster.call_and_commit(1, "QUIPU.STOCK GIVE xt 300 s2");
+        assert_eq!(stock_of(cluster.site(1).inspect(), b"xt").here, 0);
+        for (from, to) in [(1, 2), (2, 1)] {
+            cluster.network.cut(from, to);
+            cluster.unlink(from, to);
+        }
+        cluster.machines[0].stalled_until = cluster.now + 4000;
+
+        assert_eq!(leave(cluster, &[2])?, [Ok(())]);
+        assert_eq!(take(cluster, 0, 300), Reply::Integer(0));
+        Ok(())
     });
 }
 

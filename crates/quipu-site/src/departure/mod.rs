@@ -531,14 +531,14 @@ impl Departure {
         {
             Some(Obstacle::Unanswered(site.peers.linked_names().collect()))
         } else {
-            (may_have_units || self.has_late_units(site)).then_some(Obstacle::StocksKept)
+            (may_have_units || Self::has_late_units(site)).then_some(Obstacle::StocksKept)
         }
     }
 
     /// Returns true if units have arrived since the last pass, as from a member that was cut off.
     /// It reads the whole key table at once, so that no frame comes between this check and the end.
-    fn has_late_units(&self, site: &Site) -> bool {
-        let mut cursor = self.has_stocks.then_some(0);
+    fn has_late_units(site: &Site) -> bool {
+        let mut cursor = Some(0);
         while let Some(scan) = cursor.map(|cursor| scan_stocks(&site.store, cursor)) {
             if scan.stocks.iter().any(|(_, stock)| stock.here > 0) {
                 return true;
