@@ -9,11 +9,19 @@
 //! Only two losses are excused. `random/durability.rs` names the writes that had reached no surviving disk, and
 //! `cluster/memory.rs` allows an eviction while the data itself exceeds the limit.
 //!
-//! An expiry that a client has extended before it passed removes nothing, even if a site has learned that too late.
+//! An expiry that a client has extended before it passed removes nothing, even if a site has learned that too late. In
+//! these cases, some increments from before that expiry may stay or go:
+//!
+//! | case | increments |
+//! |---|---|
+//! | A site resets the counter after the expiry. | those that it has, even if it hides them |
+//! | A site increments after the expiry, and knows neither the TTL nor its extension. | those of that site |
+//! | A site writes after the expiry, and lacks the extension, whose author is not among its members. | all |
+//! | A reset or an eviction removes the extension, but not the TTL. | those that the extension had not seen |
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::{Lattice as _, ReplicaId};
+use quipu_crdt::{Lattice as _, NodeName, ReplicaId};
 use quipu_site::Outcome;
 use quipu_site::forwarding::ForwardError;
 use quipu_store::{Frame, Reply, Version, results_of};
@@ -72,15 +80,18 @@ struct Counter {
     /// The command that has set a late expiry, and the one that has extended it.
     setter: Option<TtlCommand>,
     extender: Option<TtlCommand>,
-    /// True if a site has counted after the expiry, and knew neither of these commands.
-    has_blind_increment: bool,
+    /// The increments that may expire despite the extension.
+    unprotected: u64,
+    /// True if a command may have removed the extension, and left the TTL.
+    may_lose_extension: bool,
 }
 
 #[derive(Clone, Copy)]
 struct TtlCommand {
     /// The index of its event.
     event: usize,
-    /// The directory of its site.
+    /// The name and the directory of its site.
+    site: NodeName,
     directory: u64,
     /// The increments that it has seen.
     seen: u64,
@@ -169,6 +180,8 @@ struct Event {
 pub(crate) struct Counts {
     counters: Vec<Counter>,
     events: Vec<Event>,
+    /// The increments from before an expiry, by counter and by the machine that has made them.
+    expiring_by_machine: BTreeMap<(usize, usize), u64>,
     /// The events that wait for a home, each with its connection, by request.
     open: BTreeMap<(ReplicaId, u64), (usize, Connection)>,
 }
@@ -176,13 +189,11 @@ pub(crate) struct Counts {
 impl Counts {
     /// Excuses the loss of a key's increments so far.
     pub(crate) fn record_eviction(&mut self, key: &[u8]) {
-        if let Some(counter) = self.counters.iter().find(|it| it.key().as_bytes() == key) {
-            let increments = ALL % 4_u64.pow(counter.increments);
-            self.record(
-                counter.number,
-                Effect::Remove(increments),
-                Evidence::Unknown,
-            );
+        let mut counters = self.counters.iter_mut();
+        if let Some(counter) = counters.find(|it| it.key().as_bytes() == key) {
+            counter.may_lose_extension |= counter.extender.is_some();
+            let (number, increments) = (counter.number, ALL % 4_u64.pow(counter.increments));
+            self.record(number, Effect::Remove(increments), Evidence::Unknown);
         }
     }
 
@@ -247,6 +258,7 @@ impl Cluster {
 
         let (line, effect) = if self.rng.u8(..6) == 0 {
             let reset = self.rng.choice(counter.resets()).expect("there are resets");
+            self.record_reset(at, counter);
             (reset, Effect::Remove(shown))
         } else {
             let by = 4_u64.pow(counter.increments);
@@ -268,6 +280,8 @@ impl Cluster {
                 self.call(at, &format!("PEXPIREAT {} {expiry}", counter.key()));
             }
             self.counts.counters[counter.number].expiring |= by;
+            let by_machine = &mut self.counts.expiring_by_machine;
+            *by_machine.entry((counter.number, at)).or_default() |= by;
         }
         self.acknowledge_operations(at);
     }
@@ -280,6 +294,23 @@ impl Cluster {
         for (request, _) in results_of(&frame.bytes) {
             if let Some(&(index, _)) = self.counts.open.get(&request) {
                 self.record_event(home, index, before.clone());
+            }
+        }
+    }
+
+    /// Records that a site with this version has made a frame. It may have purged a counter whose extension it lacks,
+    /// because it waits only for its members.
+    pub(crate) fn record_unawaited_extensions(&mut self, at: usize, version: &Version) {
+        let site = self.machines[at].site().expect("the site runs");
+        for counter in &mut self.counts.counters {
+            if let (Some(setter), Some(extender)) = (counter.setter, counter.extender)
+                && counter.expiry <= Some(site.now())
+                && !site.members().contains_key(extender.site.as_str())
+            {
+                let known = self.history.known_events(version, site.id());
+                if known.contains(&setter.event) && !known.contains(&extender.event) {
+                    counter.unprotected = ALL;
+                }
             }
         }
     }
@@ -347,7 +378,8 @@ impl Cluster {
             expiring: 0,
             setter: None,
             extender: None,
-            has_blind_increment: false,
+            unprotected: 0,
+            may_lose_extension: false,
         };
         self.counts.counters.push(counter);
         counter
@@ -363,6 +395,7 @@ impl Cluster {
 
         let command = Some(TtlCommand {
             event: self.counts.events.len(),
+            site: self.machines[at].name,
             directory: self.site(at).inspect().directories.own(),
             seen: shown,
         });
@@ -391,6 +424,23 @@ impl Cluster {
         true
     }
 
+    /// Records the effect of a reset on an extension, before the reset runs.
+    fn record_reset(&mut self, at: usize, counter: Counter) {
+        let (Some(setter), Some(extender)) = (counter.setter, counter.extender) else {
+            return;
+        };
+
+        let known = self.known_counts(at);
+        if known.contains(&extender.event) {
+            let keeps_ttl = !known.contains(&setter.event);
+            self.counts.counters[counter.number].may_lose_extension |= keeps_ttl;
+        } else if counter.expiry <= Some(self.site(at).now()) {
+            let (_, possible) = self.balances(at, counter, false);
+            self.counts.counters[counter.number].unprotected |= possible.added;
+        }
+    }
+
+    /// Records an increment that continues an expired sum. A site that knows only the TTL removes that sum for good.
     fn record_if_blind(&mut self, at: usize, counter: Counter) {
         if counter.setter.is_none() || counter.expiry > Some(self.site(at).now()) {
             return;
@@ -399,7 +449,8 @@ impl Cluster {
         let known = self.known_counts(at);
         let mut commands = counter.setter.iter().chain(&counter.extender);
         if !commands.any(|command| known.contains(&command.event)) {
-            self.counts.counters[counter.number].has_blind_increment = true;
+            let own = self.counts.expiring_by_machine.get(&(counter.number, at));
+            self.counts.counters[counter.number].unprotected |= own.copied().unwrap_or(0);
             self.count_event("increments after an unknown expiry");
         }
     }
@@ -436,28 +487,21 @@ impl Cluster {
         let (certain, possible) = match (counter.ttl, setter, extender) {
             (Ttl::Repeated, ..) => (counter.expiring, counter.expiring),
             (_, None, _) => (0, 0),
-            (_, _, Some(extender)) if self.is_extension_safe(counter) => {
-                (0, counter.expiring & !extender.seen)
+            (_, _, Some(extender)) if counter.may_lose_extension => {
+                (0, counter.expiring & (counter.unprotected | !extender.seen))
             }
+            (_, _, Some(_)) => (0, counter.expiring & counter.unprotected),
             (_, Some(setter), None) if has_heard(setter) => (setter.seen, counter.expiring),
             _ => (0, counter.expiring),
         };
         (if expiry <= now { certain } else { 0 }, possible)
     }
 
-    /// Returns false if a site may have made an expiry final before the extension arrived: because it did not wait for a
-    /// forgotten site, or because of a reset or a blind increment.
-    fn is_extension_safe(&self, counter: Counter) -> bool {
-        let mut events = self.counts.events.iter();
-        let is_reset =
-            events.any(|it| it.counter == counter.number && matches!(it.effect, Effect::Remove(_)));
-        !is_reset && !counter.has_blind_increment && !self.profile.forgets_sites()
-    }
-
     fn flush_counters(&mut self, at: usize) {
         let mut effects = Vec::new();
         for counter in self.counts.counters.clone() {
             let shown = self.read_counter(at, counter, false);
+            self.record_reset(at, counter);
             effects.push((counter.number, Effect::Remove(shown)));
         }
         self.excuse_events(at, None);

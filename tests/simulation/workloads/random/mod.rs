@@ -536,6 +536,7 @@ impl Cluster {
                     self.record_orphaned_expiries(site, &version);
                 }
                 self.record_decisions(site, frame, &version);
+                self.record_unawaited_extensions(site, &version);
                 let is_later =
                     |other: &Frame| other.incarnation == incarnation && other.last > frame.last;
                 self.history
