@@ -7,11 +7,16 @@
 //! one of them. So only the majority side of a partition applies that limit. The other side retains frames while its disk
 //! has room. Where a merge would not be exact, it retains them even on a full disk, and the host then refuses writes.
 //!
+//! A site that was forgotten before format 9 keeps no tombstones, so a merge with it is never exact. It still counts for the
+//! majority while it may return. It may also be gone for good, so frames are retained for it only while the disk has room.
+//!
 //! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
 //! at every site. Those that it has not confirmed are never dropped.
 
+use std::collections::BTreeSet;
+
 use quipu_crdt::NodeName;
-use quipu_store::TOMBSTONES;
+use quipu_store::{ELECTED, Store, TOMBSTONES};
 
 use crate::protocol::{Effect, MonotonicTime, WalOffset};
 use crate::replica::{Cx, members};
@@ -97,6 +102,16 @@ impl WalRetention {
         }
 
         self.limit = limit;
+        if log.is_none()
+            && let Some(confirmed) = confirmed_with_former_members(others, peers, cx)
+            && confirmed < needed
+        {
+            let former_limit = self::disk_limit(retained_from(confirmed), cx);
+            if retained_from(confirmed) <= former_limit {
+                needed = confirmed;
+                self.limit = former_limit;
+            }
+        }
         if let Some(log) = log {
             let unsynced = retained_from(log.synced);
             let log_limit = self::disk_limit(unsynced, cx).min(dataset_limit(snapshot_size, cx));
@@ -146,6 +161,39 @@ fn can_merge_exactly(cx: &Cx<'_>) -> bool {
     cx.store.format() >= TOMBSTONES && members::on_shared_log(cx.store).is_empty()
 }
 
+/// Returns the WAL position before which a majority has every frame, if the sites count that were forgotten before format
+/// 9 and may return. Returns `None` if there are none.
+fn confirmed_with_former_members(
+    others: &[NodeName],
+    peers: &Peers,
+    cx: &Cx<'_>,
+) -> Option<WalOffset> {
+    let former = forgotten_without_standing(others, cx.store);
+    (!former.is_empty())
+        .then(|| confirmed_by_majority(cx.name(), &[others, &former].concat(), peers))
+}
+
+/// Returns the sites that were forgotten before format 9, and may return.
+fn forgotten_without_standing(others: &[NodeName], store: &Store) -> Vec<NodeName> {
+    // The members of a restored cluster's backup belong to another cluster.
+    if store.reserved_field(members::RESTORED_AT).is_some() {
+        return Vec::new();
+    }
+
+    let authors: BTreeSet<_> = store.version().iter().map(|(id, _)| id.node).collect();
+    let may_return = |site: &NodeName| {
+        let rest: Vec<_> = authors.iter().copied().filter(|it| it != site).collect();
+        store.former_members_may_return(&rest)
+    };
+
+    let sites = authors.iter().copied();
+    sites
+        .filter(|site| *site != store.id().node && site.as_str() != ELECTED)
+        .filter(|site| !others.contains(site) && store.standing(*site).is_none())
+        .filter(may_return)
+        .collect()
+}
+
 /// Returns the WAL position before which a majority has every frame.
 fn confirmed_by_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> WalOffset {
     let confirmed = |name| {
@@ -176,10 +224,10 @@ fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> boo
 #[cfg(test)]
 mod tests {
     use quipu_crdt::ReplicaId;
-    use quipu_store::Store;
+    use quipu_store::RETURN_WINDOW_MS;
 
     use super::*;
-    use crate::testing::TestSite;
+    use crate::testing::{TestSite, store, write};
     use crate::{Input, Settings, Wal};
 
     /// Returns a site with a full disk, and a snapshot that covers this many frames which tokyo lacks.
@@ -228,6 +276,34 @@ mod tests {
             paris.store.write_reserved(b"oslo", address.as_bytes());
             assert_eq!(paris.store.format(), format);
             assert_eq!(retains(&mut paris, 0), is_retained, "{format}, {address}");
+        }
+    }
+
+    #[test]
+    fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_while_it_can() {
+        let (roomy, full) = (1 << 30, 0);
+        for (format, free_space, time, is_retained) in [
+            (TOMBSTONES - 1, roomy, 0, true),
+            (TOMBSTONES - 1, roomy, RETURN_WINDOW_MS, false),
+            (TOMBSTONES - 1, full, 0, false),
+            (TOMBSTONES, roomy, 0, false),
+        ] {
+            let settings = Settings {
+                format,
+                ..Settings::new("paris")
+            };
+            let mut paris = fill_disk(TestSite::open(store("paris", 1), settings, 7), 500);
+            paris.wal.free_space = Some(free_space);
+            for name in ["oslo", "tokyo"] {
+                paris.learn(write(&mut store(name, 1), "INCR n"));
+                paris.add_member(name);
+                assert_eq!(paris.forget(name), Ok(true));
+            }
+            assert_eq!(
+                retains(&mut paris, time),
+                is_retained,
+                "{format}, {free_space}, {time}"
+            );
         }
     }
 
