@@ -2,6 +2,7 @@
 
 mod blocked;
 mod limits;
+mod orphans;
 mod pipelines;
 mod watches;
 
