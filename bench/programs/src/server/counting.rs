@@ -251,7 +251,8 @@ fn fill_window(
 ) -> Vec<String> {
     let mut rng = Rng::with_seed(u64::from(key * WRITERS + number));
     let events = (minute - 59..=minute)
-        .filter_map(|minute| (rng.u8(..4) > 0).then(|| (minute, rng.u32(1..=1000))));
+        .map(|minute| (minute, rng.u8(..4) > 0, rng.u32(1..=1000)))
+        .filter_map(|(minute, has_events, amount)| has_events.then_some((minute, amount)));
 
     if is_quipu {
         let add = |(minute, amount): (u64, u32)| {
