@@ -163,6 +163,25 @@ fn the_old_directory_can_return_in_time_after_a_new_site_has_taken_its_name() {
 
 #[test]
 #[ignore = "slow: long simulation"]
+fn the_old_directory_of_a_replaced_site_brings_no_removed_increments_back() {
+    let scenario = |cluster: &mut Cluster| {
+        diverge(cluster)?;
+        drop_own_frames(cluster)?;
+
+        let old = reuse_name(cluster)?;
+        await_standing(cluster, None)?;
+        overwrite(cluster, 0)?;
+        swap_disk(cluster, old);
+        expect(cluster, &[("GET own", "1"), ("EXISTS n", "0")])?;
+
+        assert!(cluster.nemesis.has_merged);
+        Ok(())
+    };
+    search(4, &[Profile { scenario, ..LINKS }]);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
 fn a_renamed_copy_of_a_refused_site_is_refused_too() {
     let scenario = |cluster: &mut Cluster| {
         diverge(cluster)?;

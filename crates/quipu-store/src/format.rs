@@ -8,7 +8,7 @@
 //! - Format 8: delta heartbeats, and a separate key for the dialing site's proof of the secret. Two sites that can both
 //!   read it use these even while their cluster writes an older format.
 //! - Format 9: resumable transfers of snapshots, inquiries, and signatures in NATS. A site tells its witnesses which
-//!   format it writes.
+//!   format it writes. The reserved key records that the shared log is signed, and which witnesses sign.
 //!
 //! Sites report their formats over links, and not in the replicated member list, because an earlier release would
 //! mistake such an entry for a site.

@@ -181,6 +181,9 @@ impl<F: Files> Restore<F> {
 
         self.found.content.store.set_time(now);
         self.change_members(now);
+        if was_copy && !plan.has_moved {
+            members::record_replacement(&mut self.found.content.store);
+        }
         self.assert_members(previous_cluster);
         self.save()?;
 

@@ -4,7 +4,7 @@ use quipu_crdt::NodeName;
 use quipu_store::Standing;
 
 use crate::protocol::{Effect, MonotonicTime};
-use crate::replica::{Cx, admission};
+use crate::replica::{Cx, admission, members};
 use crate::replication::{Peer, Peers};
 
 /// The time for which a site must be in contact with all members before each step of an expulsion, in milliseconds. After
@@ -56,6 +56,9 @@ impl Standings {
         // A site that is cut off from the log must not expel those that use it.
         if !follows_log {
             return;
+        }
+        if cx.replica.admission.is_joining() && cx.store.version().of(cx.store.id()) == 0 {
+            members::record_replacement(cx.store);
         }
         cx.replica.admission.confirm(cx.store);
 

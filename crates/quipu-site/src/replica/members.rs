@@ -214,6 +214,15 @@ pub(super) fn has_address(store: &Store, address: &str) -> bool {
         == Some(address.as_bytes())
 }
 
+/// Writes a member's entry again, at a site that takes the place of another data directory. That directory lacks this
+/// change, by which a merge recognizes it as replaced.
+pub(crate) fn record_replacement(store: &mut Store) {
+    let me = store.id().node;
+    if let Some(address) = addresses(store).get(me.as_str()) {
+        set_address(store, address);
+    }
+}
+
 /// Makes this site a member with this address.
 pub(crate) fn set_address(store: &mut Store, address: &str) {
     store.write_reserved(store.id().node.as_str().as_bytes(), address.as_bytes());

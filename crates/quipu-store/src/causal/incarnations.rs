@@ -11,7 +11,7 @@
 //! the baselines, and messages can omit the entries that they imply.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::OnceLock;
@@ -778,9 +778,21 @@ pub(crate) struct Sides {
     pub(crate) theirs: Known,
     /// Set when a merged counter keeps increments that one of the stores had removed. A tombstone must remove them.
     pub(crate) has_revived: Cell<bool>,
+    /// The last increment of each sum that has caused this.
+    pub(crate) revived_sums: RefCell<Vec<Dot>>,
 }
 
 impl Sides {
+    /// Returns true if an incarnation's data directory was replaced: the store that lacks its last changes has changes
+    /// of its site that the other store lacks. The changes from a single directory are in one sequence.
+    pub(crate) fn is_replaced(&self, incarnation: Incarnation, history: &History) -> bool {
+        let order = |at| self.ours.of(at).cmp(&self.theirs.of(at));
+        let mut of_site = (0..)
+            .zip(history.ids())
+            .filter(|(_, id)| id.node == history.id(incarnation).node);
+        of_site.any(|(at, _)| order(at).is_ne() && order(at) != order(incarnation))
+    }
+
     /// Returns the entries that both stores have, and those that one has and the other has never
     /// seen. `dot` returns the id of an entry.
     pub(crate) fn merge<T: Clone>(
@@ -846,6 +858,7 @@ impl History {
             ours: Known(ours),
             theirs: Known(theirs),
             has_revived: Cell::default(),
+            revived_sums: RefCell::default(),
         })
     }
 }

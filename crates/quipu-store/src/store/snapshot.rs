@@ -28,6 +28,7 @@ use super::homes::HomeMap;
 use super::omissions::Omissions;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
+use super::sums::SumReader;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
@@ -432,14 +433,22 @@ impl Store {
             history: &self.history,
             seed,
         };
+        let sums = SumReader::new(&self.history, self.me, &[]);
         let mut merge_key = |keys: &mut Keyspace, name: &[u8], theirs: Object| {
             let mut has_tombstones = false;
             keys.restore(name, |ours| {
                 ours.merge(theirs, &sides, env);
                 has_tombstones = tombstones.apply(name, ours, env.history, seed);
             });
+
+            let revived = sides.revived_sums.take().into_iter();
+            let replaced = revived
+                .filter(|last| sides.is_replaced(last.incarnation(), env.history))
+                .collect();
+            let has_lost = tombstones.remove_uncovered(name, &replaced, keys, &sums, env.history);
+
             self.missing.record(keys, name);
-            if sides.has_revived.take() && !has_tombstones {
+            if sides.has_revived.take() && !has_tombstones || has_lost {
                 record_inexact(&mut self.races, RaceKind::Merge, name, partner, self.now);
             }
         };

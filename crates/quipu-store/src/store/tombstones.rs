@@ -8,8 +8,12 @@
 //! A tombstone is needed only while some site may have a longer version of the sum, and lack the removal. It usually
 //! lives until the next heartbeat of the sum's author. An absent author adds no sums here, so its tombstones are
 //! limited by the counters that existed when it left. Each takes about 24 bytes, and the name of its field.
+//!
+//! Nobody waits for the old directory of a replaced site, which counts as lost. If it returns after all, the removal
+//! of a sum may have left no tombstone. A merge then removes the whole sum: the increments that only this directory
+//! had stay lost, and no others return.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use quipu_crdt::{NodeName, ReplicaId};
@@ -17,9 +21,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::sums::{OwnedIncrements, SumReader};
 use super::{RETURN_WINDOW_MS, Store};
-use crate::causal::{Author, History, Version};
-use crate::keyspace::Object;
+use crate::causal::{Author, Dot, History, Version};
+use crate::keyspace::{Content, Keyspace, Object};
 use crate::types::Change;
 use crate::types::raft_group::ELECTED;
 use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
@@ -185,7 +190,7 @@ impl Tombstones {
 /// Tombstones that are sorted by key, each with the author of its sum.
 pub(super) struct TombstonesByKey<'a>(Vec<(&'a ReplicaId, Tombstone<'a>)>);
 
-impl TombstonesByKey<'_> {
+impl<'a> TombstonesByKey<'a> {
     /// Repeats the removals of a key on its merged content. Returns false if the key has no tombstone.
     pub(super) fn apply(
         &self,
@@ -194,18 +199,94 @@ impl TombstonesByKey<'_> {
         history: &History,
         seed: u64,
     ) -> bool {
+        let tombstones = self.of_key(key);
+        for (of, tombstone) in tombstones {
+            if let Some(of) = history.find(**of) {
+                object.remove_sum(of, &tombstone.sum, seed);
+            }
+        }
+        !tombstones.is_empty()
+    }
+
+    /// Removes the sums of a merged key that end with one of the increments `revived`, unless they had a tombstone.
+    /// Returns true if it has removed any.
+    pub(super) fn remove_uncovered(
+        &self,
+        key: &[u8],
+        revived: &BTreeSet<Dot>,
+        keys: &mut Keyspace,
+        sums: &SumReader<'_>,
+        history: &History,
+    ) -> bool {
+        let Some(content) = keys.content(key).filter(|_| !revived.is_empty()) else {
+            return false;
+        };
+        let whole = WholeSums::of(content, sums, |last| revived.contains(&last));
+
+        let covered = self.of_key(key).iter();
+        let covered: BTreeSet<_> = covered.map(|(of, it)| (**of, it.sum.place)).collect();
+        let uncovered: Vec<_> = whole
+            .iter()
+            .filter(|(of, sum)| !covered.contains(&(*of, sum.place)))
+            .filter_map(|(of, sum)| Some((history.find(of)?, sum)))
+            .collect();
+
+        let seed = keys.seed();
+        keys.restore(key, |object| {
+            for (of, sum) in &uncovered {
+                object.remove_sum(*of, sum, seed);
+            }
+        });
+        !uncovered.is_empty()
+    }
+
+    fn of_key(&self, key: &[u8]) -> &[(&'a ReplicaId, Tombstone<'a>)] {
         let key = hash(key);
         let begin = self.0.partition_point(|(_, tombstone)| tombstone.key < key);
         let end = self
             .0
             .partition_point(|(_, tombstone)| tombstone.key <= key);
+        &self.0[begin..end]
+    }
+}
 
-        for (of, tombstone) in &self.0[begin..end] {
-            if let Some(of) = history.find(**of) {
-                object.remove_sum(of, &tombstone.sum, seed);
-            }
+/// Sums of one key that are removed up to their last increment.
+struct WholeSums {
+    in_scalars: OwnedIncrements,
+    in_scores: OwnedIncrements,
+}
+
+impl WholeSums {
+    /// Copies the sums of other incarnations whose last increment passes `test`.
+    fn of(content: Content<'_>, sums: &SumReader<'_>, test: impl Fn(Dot) -> bool) -> Self {
+        Self {
+            in_scalars: sums.in_scalars(content, &test),
+            in_scores: sums.in_scores(content, &test),
         }
-        begin < end
+    }
+
+    /// Returns each sum with its author.
+    fn iter(&self) -> impl Iterator<Item = (ReplicaId, RemovedSum<'_>)> {
+        let in_scalars = self
+            .in_scalars
+            .iter()
+            .map(|(field, last, total)| (Place::of(field.as_deref().map(Bytes::new)), last, total));
+        let in_scores = self.in_scores.iter().map(|(member, last, total)| {
+            let member = Bytes::new(member.as_deref().unwrap_or_default());
+            (Place::Score(member), last, total)
+        });
+
+        in_scalars
+            .chain(in_scores)
+            .map(|(place, &(of, until), total)| {
+                let total = total.clone();
+                let sum = RemovedSum {
+                    place,
+                    until,
+                    total,
+                };
+                (of, sum)
+            })
     }
 }
 
@@ -273,23 +354,8 @@ impl Store {
         let is_removed = |last| author.has_seen(last);
 
         for (key, content) in self.keys.iter() {
-            let mut add = |place: Place<'_>, (of, until), total| {
-                let sum = RemovedSum {
-                    place,
-                    until,
-                    total,
-                };
+            for (of, sum) in WholeSums::of(content, &sums, is_removed).iter() {
                 tombstones.add(key, of, sum, removal, self.now);
-            };
-            for (field, last, total) in sums.in_scalars(content, is_removed) {
-                add(Place::of(field.as_deref().map(Bytes::new)), last, total);
-            }
-            for (member, last, total) in sums.in_scores(content, is_removed) {
-                add(
-                    Place::Score(Bytes::new(&member.unwrap_or_default())),
-                    last,
-                    total,
-                );
             }
         }
         self.tombstones = tombstones;

@@ -12,7 +12,7 @@ use crate::causal::{Author, History};
 use crate::number::Number;
 
 /// The position of a counter inside its key.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Place<'a> {
     String,
     Field(#[serde(borrow)] &'a Bytes),

@@ -146,6 +146,60 @@ fn no_removed_increment_returns_in_a_merge() {
     }
 }
 
+/// Returns Paris, and Oslo's old directory with one increment that Paris lacks. Paris has run `removal`, and freed its
+/// tombstones because Oslo's replacement has confirmed it.
+fn with_replaced_directory(increment: &str, removal: &str) -> [Store; 2] {
+    let [mut old, mut paris] = ["oslo", "paris"].map(|name| store(name, 1));
+    say_all(&mut old, &increment.replace('?', "1000"));
+    pass(&mut old, &mut paris);
+    say_all(&mut old, &increment.replace('?', "1"));
+    frames_of(&mut old);
+
+    say(&mut paris, removal);
+    frames_of(&mut paris);
+    let mut new = restored(&paris, "oslo", 2);
+    say(&mut new, "INCR other");
+    pass(&mut new, &mut paris);
+
+    paris.free_tombstones(&["oslo".into()], &new.version(), |_| None);
+    assert_eq!(paris.tombstone_bytes(), 0);
+    [paris, old]
+}
+
+#[test]
+fn no_removed_increment_returns_with_the_old_directory_of_a_replaced_site() {
+    for (increment, read, removals) in COUNTERS {
+        for removal in ["DEL k", "FLUSHALL"].iter().chain(removals) {
+            let [mut paris, old] = with_replaced_directory(increment, removal);
+            let removed = say(&mut paris, read);
+
+            for (one, other) in [(&old, &paris), (&paris, &old)] {
+                let mut merged = restored(one, "copy", 1);
+                merged.merge(other.snapshot()).unwrap();
+                assert_eq!(say(&mut merged, read), removed, "{increment}, {removal}");
+                assert_eq!(merged.races.found.total(crate::RaceKind::Merge), 1);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_replaced_directory_loses_only_the_sums_that_have_no_tombstone() {
+    let increments = "HINCRBY k early ?; HINCRBY k late ?; HINCRBY k kept ?";
+    let [mut paris, old] = with_replaced_directory(increments, "HDEL k early");
+    say(&mut paris, "HDEL k late");
+    frames_of(&mut paris);
+
+    for (one, other) in [(&old, &paris), (&paris, &old)] {
+        let mut merged = restored(one, "copy", 1);
+        merged.merge(other.snapshot()).unwrap();
+        assert_eq!(say(&mut merged, "HEXISTS k early"), Reply::Integer(0));
+        assert_eq!(say(&mut merged, "HGET k late"), bulk("1"));
+        assert_eq!(say(&mut merged, "HGET k kept"), bulk("1001"));
+        assert_eq!(merged.races.found.total(crate::RaceKind::Merge), 1);
+    }
+}
+
 /// Returns Paris and Tokyo after Paris has deleted this many counters of Tokyo, which does not know that yet.
 fn with_deleted_counters(count: usize) -> [Store; 2] {
     let [mut paris, mut tokyo] = pair();

@@ -189,6 +189,7 @@ impl Increments {
             let removed = known.of(self.last.incarnation());
             if self.first <= removed && self.removed.0 == 0 && !known.has(self.last) {
                 sides.has_revived.set(true);
+                sides.revived_sums.borrow_mut().push(self.last);
             }
             return (!known.has(self.last)).then(|| self.clone());
         };
