@@ -28,7 +28,7 @@ use crate::types::hash::commands::expiry as field_expiry;
 use crate::types::hll::commands as hll;
 use crate::types::list::commands as list;
 use crate::types::set::commands as set;
-use crate::types::state::{commands as state, orders};
+use crate::types::state::commands::{self as state, orders};
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands as stream;
 use crate::types::stream::commands::{claims, deletion, groups, info, reading};

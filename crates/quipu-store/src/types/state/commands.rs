@@ -1,5 +1,7 @@
 //! `QUIPU.STATE`: joins into a state, and reads it as a version, a delta or JSON.
 
+pub(crate) mod orders;
+
 use quipu_crdt::ReplicaId;
 use quipu_crdt::dynamic::AnyState;
 
@@ -127,7 +129,7 @@ fn join_deltas(deltas: &[&[u8]]) -> Option<Vec<u8>> {
     Some(encode_for_readers(all))
 }
 
-pub(super) fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
+fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
     Ok(store
         .part(key)?
         .and_then(Generations::visible)
@@ -138,7 +140,7 @@ pub(super) fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a An
 type Creation = (ReplicaId, u64);
 
 /// Returns the ids of the changes that created a key's generations, sorted.
-pub(super) fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
+fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
     let dots = store
         .part(key)?
         .into_iter()
@@ -166,7 +168,7 @@ fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
 
 /// Returns the string that identifies a key's generations to clients. It is in hex, because the name of a site can be
 /// any text.
-pub(super) fn generation_name(creations: &[Creation]) -> String {
+fn generation_name(creations: &[Creation]) -> String {
     let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
     bytes
         .iter()

@@ -4,13 +4,13 @@ use quipu_crdt::wire::{self, Named};
 use quipu_crdt::{CartError, CartState, OrderLine, ReplicaId, Shipment};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::commands::{creations_at, generation_name, state_at};
-use super::writes::join_state;
+use super::{creations_at, generation_name, state_at};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, STATE_MISMATCH, reply, unsigned,
 };
 use crate::store::Store;
 use crate::store::class::GENERIC;
+use crate::types::state::writes::join_state;
 
 type Cart = CartState<String>;
 
