@@ -53,11 +53,20 @@ pub(crate) fn check<T: Kind>(name: &str) {
         );
     };
 
+    // A cart has separate limits for the receipts of `close` and `fulfil`, and 1,000 random edits do not reach both.
+    // The cycles of `a_cart_keeps_only_the_history_of_its_lines` do.
     let mut commands = T::commands();
-    check_with(&commands, true);
+    for command in &mut commands {
+        if command.0[0] == "close" {
+            command.0[0] = "fulfil";
+        }
+    }
+
+    let all = commands.clone();
+    check_with(&all, true);
 
     commands.retain(|command| !command.0.iter().any(|word| REMOVALS.contains(word)));
-    if commands != T::commands() {
+    if commands != all {
         check_with(&commands, false);
     }
 }
@@ -201,6 +210,11 @@ fn a_cart_keeps_only_the_history_of_its_lines() {
         Size::Flat,
     );
     check("", "add 1 1, add 2 1, checkout, close 0", Size::Flat);
+    check(
+        "",
+        "add 1 1, checkout, close 0, add 1 1, checkout, fulfil 0",
+        Size::Flat,
+    );
 }
 
 #[test]
