@@ -331,7 +331,7 @@ impl AnyState {
     /// | revision | read by | adds |
     /// |---|---|---|
     /// | 0 | all releases with `AnyState` | |
-    /// | 1 | 0.1.5 and later | the changes under "Limits" of [`Cart`](crate::Cart) and [`Document`](crate::Document) |
+    /// | 1 | 0.1.5 and later | the changes under "Limits" of [`Cart`] and [`Document`](crate::Document) |
     /// | 2 | 0.1.6 and later | `PnCounterMap` |
     pub fn revision(&self) -> u8 {
         match &self.0 {
