@@ -77,18 +77,18 @@ export class Parts extends Observable {
   join(bytes, origin) {
     const whole = check.bytes("bytes", bytes);
     const parts = this[members].parts;
-    const entries = [...decodeNamed(whole)].map(([entry, delta]) => ({ key: partName(entry), delta }));
-    const known = entries.filter(({ key }) => parts.has(key));
+    const entries = [...decodeNamed(whole)].map((pair) => ({ key: partName(pair[0]), delta: pair[1] }));
+    const known = entries.filter((entry) => parts.has(entry.key));
 
     // The first join checks its own bytes. No other may fail after it.
-    for (const { key, delta } of known.slice(1)) parts.get(key)[core].check(delta);
+    for (const entry of known.slice(1)) parts.get(entry.key)[core].check(entry.delta);
 
     let hasNews = false;
-    for (const { key, delta } of known) parts.get(key)[merge](delta);
-    for (const { key, delta } of known) hasNews = Boolean(parts.get(key)[record]({ delta, local: false, origin })) || hasNews;
+    for (const entry of known) parts.get(entry.key)[merge](entry.delta);
+    for (const entry of known) hasNews = Boolean(parts.get(entry.key)[record]({ delta: entry.delta, local: false, origin })) || hasNews;
 
-    for (const { key, delta } of entries) {
-      if (!parts.has(key)) keepCopy(this[members].unknown, key, delta);
+    for (const entry of entries) {
+      if (!parts.has(entry.key)) keepCopy(this[members].unknown, entry.key, entry.delta);
     }
 
     if (hasNews) this[announce]({ delta: whole, local: false, origin });
@@ -102,13 +102,13 @@ export class Parts extends Observable {
   }
 
   encode() {
-    const { parts, unknown } = this[members];
+    const parts = this[members].parts;
 
     /** @type {Map<string, Uint8Array>} */
     const copies = new Map();
-    for (const [key, all] of unknown) {
-      for (const [index, copy] of all.entries()) copies.set(entryName(key, index), copy);
-    }
+    this[members].unknown.forEach((all, key) => {
+      all.forEach((copy, index) => copies.set(entryName(key, index), copy));
+    });
 
     return encodeNamed([...parts.keys(), ...copies.keys()], (entry) => copies.get(entry) ?? parts.get(entry).encode());
   }
