@@ -393,7 +393,7 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
 
     let space = cluster
         .host(follower)
-        .wal
+        .wal()
         .space()
         .expect("the disk has a size");
     let open_segment = file_name("log", space.last_segment.0);

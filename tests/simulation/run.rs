@@ -72,8 +72,11 @@ impl Cluster {
                 let host = cluster.host(at);
                 let outstanding = [
                     (host.has_held_replies(), "a held reply"),
-                    (host.site.is_snapshot_in_progress(), "a snapshot"),
-                    (!host.site.keys_with_missing_values().is_empty(), "a value"),
+                    (host.site().is_snapshot_in_progress(), "a snapshot"),
+                    (
+                        !host.site_mut().keys_with_missing_values().is_empty(),
+                        "a value",
+                    ),
                     (cluster.history.has_barrier(at), "a barrier"),
                 ];
                 outstanding.into_iter().try_for_each(|(is_open, what)| {
@@ -217,8 +220,11 @@ impl Cluster {
             self.trace(|| state);
 
             let host = self.host(at);
-            let (space, confirmed) = (host.space_status(), host.site.shared_log_confirmed_offset());
-            let wal = host.wal.begin()..host.wal.end();
+            let (space, confirmed) = (
+                host.space_status(),
+                host.site().shared_log_confirmed_offset(),
+            );
+            let wal = host.wal().begin()..host.wal().end();
             self.trace(|| {
                 format!("s{at} has {space:?}, the WAL {wal:?}, and {confirmed:?} in the shared log")
             });

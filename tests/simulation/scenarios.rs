@@ -221,7 +221,7 @@ fn the_wal_for_an_absent_site_is_limited_by_the_dataset_and_by_the_disk() {
             cluster.disconnect(&[2]);
             cluster.call_and_commit(2, "INCRBY n 1");
             cluster.call_and_commit(0, "INCRBY n 10");
-            let written = cluster.host(0).wal.end();
+            let written = cluster.host(0).wal().end();
             overwrite(cluster, 0)?;
             let disk = &cluster.machines[0].disk;
             assert!(
@@ -384,7 +384,7 @@ fn a_write_of_a_third_site_is_confirmed_at_once_to_a_client_that_waits() {
 
             let barrier = Barrier::Replicated { sites: 2 };
             let position = cluster.drive(1, |host, cx| {
-                host.begin_barrier(barrier, host.wal.end(), cx)
+                host.begin_barrier(barrier, host.wal().end(), cx)
             });
             cluster.run(10)?;
             assert!(cluster.host(1).has_passed(barrier, position));

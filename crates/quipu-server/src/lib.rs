@@ -240,14 +240,14 @@ fn run(
         return Ok(());
     };
 
-    let delays = shards.iter().map(|shard| shard.host.site.start_delay());
+    let delays = shards.iter().map(|shard| shard.host.site().start_delay());
     if let Some(millis @ 1..) = delays.max() {
         early_clients.clear();
         early_clients = loading::back_off(&runtime, &ports, &logger, Duration::from_millis(millis));
     }
 
     if lacks_secret {
-        if shards.first().host.site.members().len() > 1 {
+        if shards.first().host.site().members().len() > 1 {
             return Err(StartError::Open);
         }
         notes.push("other sites cannot join, because --secret is not set".to_owned());
@@ -276,13 +276,20 @@ fn run(
     }
 
     let long_names = server.borrow().shards.long_names();
-    let site = server.borrow().shards.first().host.site.name().to_string();
+    let site = server
+        .borrow()
+        .shards
+        .first()
+        .host
+        .site()
+        .name()
+        .to_string();
     let others = server
         .borrow()
         .shards
         .first()
         .host
-        .site
+        .site()
         .members()
         .into_keys()
         .filter(|name| *name != site)

@@ -27,8 +27,8 @@ impl Cluster {
         let has_source = self.network.has_connection(at)
             || self.machines[at].is_on_shared_log && !self.network.is_isolated(at);
         let host = self.host(at);
-        let is_loading = host.site.is_loading();
-        let awaits_disk = host.site.is_snapshot_in_progress() || host.wal.has_error();
+        let is_loading = host.site().is_loading();
+        let awaits_disk = host.site().is_snapshot_in_progress() || host.wal().has_error();
 
         let state = &mut self.machines[at].availability;
         state.has_served |= !is_loading;

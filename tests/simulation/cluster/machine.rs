@@ -79,7 +79,7 @@ impl Machine {
     }
 
     pub(crate) fn site(&self) -> Option<&Site> {
-        self.host.as_ref().map(|host| &host.site)
+        self.host.as_ref().map(SimulatedHost::site)
     }
 
     /// Returns the incarnation to which the site's open requests belong.

@@ -57,14 +57,14 @@ impl Process for EvictionCycle<'_> {
     }
 
     fn must_yield(&mut self) -> bool {
-        self.data = memory_of(self.host.site.inspect());
+        self.data = memory_of(self.host.site().inspect());
         self.turns += 1;
         self.turns > TIME_SLICE
     }
 
     fn on_evicted(&mut self, _: u16, key: &[u8]) {
         self.evicted.push((key.to_vec(), self.data));
-        self.data = memory_of(self.host.site.inspect());
+        self.data = memory_of(self.host.site().inspect());
     }
 }
 
@@ -141,7 +141,7 @@ impl Cluster {
 
         let host = self.host(at);
         let used = if host.is_catching_up() {
-            total_memory(&host.site)
+            total_memory(host.site())
         } else {
             0
         };
@@ -153,7 +153,7 @@ impl Cluster {
 
 /// Returns the memory that counts against the limit.
 fn used_memory(host: &SimulatedHost) -> u64 {
-    let site = &host.site;
+    let site = host.site();
     let allocated = total_memory(site) + (site.spare_memory() + site.uncommitted_bytes()) as u64;
     allocated.saturating_sub(host.excluded_memory())
 }

@@ -272,7 +272,7 @@ impl Cluster {
     }
 
     pub(crate) fn site(&mut self, at: usize) -> &mut Site {
-        &mut self.host(at).site
+        self.host(at).site_mut()
     }
 
     /// Returns the time that a correct wall clock shows.

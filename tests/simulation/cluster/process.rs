@@ -277,7 +277,7 @@ impl Cluster {
     /// Commits, and puts the WAL on disk without letting time pass.
     pub(crate) fn sync(&mut self, at: usize) {
         self.commit(at);
-        self.host(at).wal.sync_blocking();
+        self.host(at).wal_mut().sync_blocking();
         self.drive(at, Host::on_disk_progress);
     }
 
@@ -309,7 +309,7 @@ impl Cluster {
             Task::SaveChunk => self.save_chunk(at),
             Task::Write => self.write(at),
             Task::EndSync => {
-                if !self.host(at).wal.end_sync() {
+                if !self.host(at).wal_mut().end_sync() {
                     self.count_event("failed syncs");
                 }
                 self.drive(at, Host::on_disk_progress);
@@ -348,11 +348,11 @@ impl Cluster {
         // The server's disk syncs by itself: within a tick with `--fsync always`, and otherwise about once a second.
         if self.timing.durability == Durability::Synced || self.rng.u64(..1000) < self.profile.tick
         {
-            self.host(at).wal.request_sync();
+            self.host(at).wal_mut().request_sync();
             self.wake_disk(at);
         }
         if self.sabotage == Some(Sabotage::DropsWal) {
-            self.host(at).wal.drop_before_snapshot();
+            self.host(at).wal_mut().drop_before_snapshot();
         }
         self.continue_stop(at);
     }
@@ -377,7 +377,7 @@ impl Cluster {
 
     /// Schedules the disk's work, if it has any.
     fn wake_disk(&mut self, at: usize) {
-        let wal = &self.host(at).wal;
+        let wal = self.host(at).wal();
         let delay = if wal.has_error() { RETRY_DELAY } else { 0 };
         if wal.has_work() && !std::mem::replace(&mut self.machines[at].will_write, true) {
             self.schedule_task(at, delay, Task::Write);
@@ -386,7 +386,7 @@ impl Cluster {
 
     fn write(&mut self, at: usize) {
         self.machines[at].will_write = false;
-        if self.host(at).wal.work() {
+        if self.host(at).wal_mut().work() {
             let stall = self.machines[at].stalled_until.saturating_sub(self.now);
             let delay = self.rng.u64(1..=self.timing.sync).max(stall);
             self.schedule_task(at, delay, Task::EndSync);
@@ -474,7 +474,7 @@ impl Cluster {
             Effect::Answer(number, outcome) => self.route_answer(at, number, &outcome),
             Effect::Publish { payload, .. } => self.check_published(at, &payload),
             Effect::Snapshot(step) => self.save_snapshot(at, step),
-            Effect::DropWalBefore(position) => self.host(at).wal.drop_before(position),
+            Effect::DropWalBefore(position) => self.host(at).drop_wal_before(position),
             Effect::SharedLog(request) => self.ask_engine(at, request),
             Effect::Confirmed => self.pass_barriers(at),
             Effect::LinkState(name, state) => {
@@ -507,14 +507,14 @@ impl Cluster {
             SnapshotStep::End(_) => self.schedule_task(at, 0, Task::Write),
             _ => {}
         }
-        self.host(at).wal.save(step);
+        self.host(at).wal_mut().save(step);
     }
 
     /// Returns the frames that the checks have not seen, after checking them against the decisions of all sites.
     fn take_new_frames(&mut self, at: usize) -> Vec<Frame> {
         let mut frames = Vec::new();
         let mut position = self.machines[at].checked;
-        while let Some(entry) = self.host(at).wal.read(position) {
+        while let Some(entry) = self.host(at).wal_mut().read(position) {
             position = entry.next;
             frames.push(entry.frame.clone());
         }

@@ -142,21 +142,9 @@ impl Storage {
         }
     }
 
-    /// Deletes the segments that only hold frames before a position.
-    pub(super) fn drop_before(&mut self, position: WalOffset) {
-        let begin = self.begin();
-        self.writer.drop_before(position.0);
-
-        let kept = self.begin();
-        if kept != begin {
-            self.write_manifest();
-            self.frames.retain(|stored| stored.at >= kept);
-        }
-    }
-
     /// Deletes the segments that a snapshot covers, whether or not other sites need them.
     pub(super) fn drop_before_snapshot(&mut self) {
-        self.drop_before(self.last_snapshot);
+        quipu_site::Disk::drop_before(self, self.last_snapshot);
     }
 
     /// Returns true if [`Storage::work`] has something to do.
@@ -317,6 +305,17 @@ impl quipu_site::Disk for Storage {
     }
 
     fn free_frames(&mut self, _: WalOffset) {}
+
+    fn drop_before(&mut self, position: WalOffset) {
+        let begin = self.begin();
+        self.writer.drop_before(position.0);
+
+        let kept = self.begin();
+        if kept != begin {
+            self.write_manifest();
+            self.frames.retain(|stored| stored.at >= kept);
+        }
+    }
 
     fn has_room(&self) -> bool {
         true

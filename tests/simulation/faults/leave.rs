@@ -59,7 +59,7 @@ impl Cluster {
 
         // The workloads can drop a client with an open reply only together with its process.
         let host = self.host(at);
-        if host.has_held_replies() || host.site.undrained_requests().next().is_some() {
+        if host.has_held_replies() || host.site().undrained_requests().next().is_some() {
             return self.crash(at, false, Some(1));
         }
         let killed_pops = self.home_clients.killed_pops;

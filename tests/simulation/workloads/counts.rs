@@ -232,7 +232,7 @@ impl Cluster {
         }
 
         let host = self.host(at);
-        if host.site.rejection(true).is_some() || host.is_backlogged() {
+        if host.site().rejection(true).is_some() || host.is_backlogged() {
             return self.count_event("refused or delayed counts");
         }
 

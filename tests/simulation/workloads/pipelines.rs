@@ -204,7 +204,7 @@ impl Cluster {
 
     fn client_and_site(&mut self, at: usize) -> (&mut Client, &mut Site) {
         let host = self.machines[at].host.as_mut().expect("the site runs");
-        (self.pipelines.client(at), &mut host.site)
+        (self.pipelines.client(at), host.site_mut())
     }
 
     /// Adds one to three random commands to the input of a site's connection.

@@ -45,7 +45,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
-        && let Err(error) = session.client().check_rate(max, shard.host.site.now())
+        && let Err(error) = session.client().check_rate(max, shard.host.site().now())
     {
         return Ok(Admission::Refuse(error.into()));
     }
@@ -83,7 +83,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     let may_pause = global.pause.may_be_active()
         || shard.is_evicting()
         || shard.host.is_backlogged()
-        || shard.host.site.is_clock_unverified();
+        || shard.host.site().is_clock_unverified();
     Ok(if may_pause && is_paused(shard, global, session, command) {
         Admission::Wait
     } else if global.broker.congestion().is_congested()
@@ -121,7 +121,8 @@ fn check_availability(
     let Routed { command, args, .. } = call;
 
     // The argument of a command that moves a home is a key prefix, which spans all ranges.
-    if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.host.site.is_witness() {
+    if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.host.site().is_witness()
+    {
         server.check_keys(session.client(), command.keys_of(args))?;
     }
 
@@ -161,7 +162,7 @@ fn is_for_witness(command: &CommandSpec) -> bool {
 fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
     let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
     if shard.is_evicting() && command.may_grow()
-        || uses_time && shard.host.site.is_clock_unverified() && !shard.host.site.is_loading()
+        || uses_time && shard.host.site().is_clock_unverified() && !shard.host.site().is_loading()
     {
         return true;
     }
@@ -183,7 +184,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;
-    let site = &shard.host.site;
+    let site = shard.host.site();
     if command.has(flag::RUNS_QUEUE) {
         session
             .transaction()
@@ -196,9 +197,9 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
         let bypasses = !shard.feeds(global).any(Feed::blocks_publishers)
             && shard
                 .links
-                .bypasses_full_queues(message, shard.host.site.audience());
+                .bypasses_full_queues(message, shard.host.site().audience());
         let pressure = global.broker.congestion().pressure();
-        let is_forwarded = || shard.host.site.placement_of_pubsub(args) != Placement::Everywhere;
+        let is_forwarded = || shard.host.site().placement_of_pubsub(args) != Placement::Everywhere;
         pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
     } else {
         may_publish(site, command, args)

@@ -342,7 +342,7 @@ impl<'a> Connection<'a> {
         let range = expected_range(&server, self.session);
         let (shard, global) = server.shard_mut(range)?;
         shard.set_time(global);
-        Ok(shard.host.site.now())
+        Ok(shard.host.site().now())
     }
 
     /// Sends all pending replies. It keeps reading meanwhile, because a client may write a whole pipeline before it

@@ -126,7 +126,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
                     && server
                         .shards
                         .iter()
-                        .any(|shard| shard.host.site.may_forward())
+                        .any(|shard| shard.host.site().may_forward())
                 || !session.transaction().is_running() && flushes_strong_keys(server, call) =>
         {
             session.run_at_each_home(server, call)?;
@@ -156,7 +156,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
 /// Returns true if a command that changes all keys, such as `FLUSHALL`, must run at the home of at least one shard.
 fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
     let is_at_home = |shard: &Shard| {
-        let site = &shard.host.site;
+        let site = shard.host.site();
         site.may_forward()
             && site.placement(Database::STORED, command, &args[1..], true) != Placement::Everywhere
     };
@@ -186,7 +186,7 @@ pub(super) fn read_across_shards(
                 session,
                 range,
                 |shard, _| {
-                    let site = &mut shard.host.site;
+                    let site = shard.host.site_mut();
                     let database = site.database(database)?;
                     Ok(site.count_keys(database))
                 },
@@ -200,7 +200,7 @@ pub(super) fn read_across_shards(
                 session,
                 range,
                 |shard, _| {
-                    let site = &mut shard.host.site;
+                    let site = shard.host.site_mut();
                     let keys = site.matching_keys(site.database(database)?, args[1]);
                     Ok(keys.into_iter().map(Response::from).collect::<Vec<_>>())
                 },
@@ -230,7 +230,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
 
     let first = u64::from(range) << CURSOR_BITS;
     let within = cursor.saturating_sub(first).to_string();
-    let site = &session.use_shard(server, range)?.0.host.site;
+    let site = session.use_shard(server, range)?.0.host.site();
     let database = site.database(session.database())?;
     let args = [&[within.as_bytes()], &args[1..]].concat();
     let (next, keys) = site.scan_keys(database, &args)?;
@@ -247,7 +247,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
 
 /// Chooses a listed range with a probability proportional to its number of keys.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
-    let size = |shard: &Shard| shard.host.site.database_stats(database).keys;
+    let size = |shard: &Shard| shard.host.site().database_stats(database).keys;
     let listed = server.listed_ranges();
     let shards = listed.iter().filter_map(|range| server.shards.get(*range));
     let total: usize = shards.clone().map(size).sum();

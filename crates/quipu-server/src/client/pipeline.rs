@@ -91,12 +91,22 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
         }
 
         if !server.shards.has_several() {
-            server.shards.first_mut().host.site.prefetch(&batch.names);
+            server
+                .shards
+                .first_mut()
+                .host
+                .site_mut()
+                .prefetch(&batch.names);
         }
         for (index, (args, length)) in batch.commands().enumerate() {
             session.client().set_pending_input(input.len() - at);
             if !server.shards.has_several() {
-                server.shards.first_mut().host.site.expect_prefetched(index);
+                server
+                    .shards
+                    .first_mut()
+                    .host
+                    .site_mut()
+                    .expect_prefetched(index);
             }
 
             if length > server.tunables.max_bulk

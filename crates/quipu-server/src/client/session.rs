@@ -297,12 +297,12 @@ impl Session {
     pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), ErrorReply> {
         let name = shard
             .host
-            .site
+            .site()
             .database(self.database)?
             .name_of(key)
             .into_owned();
         self.transaction
-            .watch(shard.range(), &mut shard.host.site, name);
+            .watch(shard.range(), shard.host.site_mut(), name);
         self.report_state();
         Ok(())
     }
@@ -501,7 +501,7 @@ impl Session {
     fn request_saves(&mut self, shards: &mut Shards, sends_file: bool) {
         let saves = shards
             .iter_mut()
-            .map(|shard| (shard.range(), shard.saves.request(&mut shard.host.site)));
+            .map(|shard| (shard.range(), shard.saves.request(shard.host.site_mut())));
         self.stop = Some(Stop::Saves(saves.collect(), sends_file));
     }
 

@@ -92,7 +92,7 @@ impl Subscriptions {
 
         let shard = server.shards.first_mut();
         for home in homes {
-            if let Some(barrier) = shard.host.site.audience_mut().add_barrier(home) {
+            if let Some(barrier) = shard.host.site_mut().audience_mut().add_barrier(home) {
                 change.barriers.insert(home, barrier);
             }
             shard.requests.link_waker(home).notify_one();
@@ -234,7 +234,7 @@ fn homes_to_ask(
     names: &[Vec<u8>],
 ) -> Result<BTreeSet<NodeName>> {
     let shard = server.shards.first();
-    let site = &shard.host.site;
+    let site = shard.host.site();
 
     // The leader confirms for an elected home. Published messages are not relayed, so it must be linked.
     let is_reachable =

@@ -149,7 +149,7 @@ impl Transaction {
     pub(super) fn unwatch(&mut self, shards: &mut Shards) {
         if let Some(shard) = shards.get_mut(self.range) {
             for watched in &self.watched {
-                shard.host.site.unwatch(watched);
+                shard.host.site_mut().unwatch(watched);
             }
         }
         self.watched.clear();

@@ -70,11 +70,11 @@ impl WaitFor {
             }),
             Self::LostStock => shards
                 .iter()
-                .find(|shard| shard.host.site.is_counting_lost_stock()),
+                .find(|shard| shard.host.site().is_counting_lost_stock()),
             Self::Reclaimed(ranges) => ranges
                 .iter()
                 .filter_map(|range| shards.get(*range))
-                .find(|shard| shard.host.site.reclaimed().is_none()),
+                .find(|shard| shard.host.site().reclaimed().is_none()),
             _ => None,
         }
     }
@@ -92,13 +92,15 @@ impl WaitFor {
         let Self::Element(number) = *self else {
             return None;
         };
-        if shard.requests.answer(number).is_some() || !shard.host.site.time_out_blocked(number) {
+        if shard.requests.answer(number).is_some()
+            || !shard.host.site_mut().time_out_blocked(number)
+        {
             return None;
         }
 
         // Wakes the links, so that the cancellation is sent to the home.
         shard.notify_progress();
-        Some(if shard.host.site.awaits_elected_home(number) {
+        Some(if shard.host.site().awaits_elected_home(number) {
             LATE_ELECTED_ANSWER
         } else {
             LATE_ANSWER
@@ -120,7 +122,7 @@ impl WaitFor {
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
             }
             Self::LostStock => {
-                let all = server.shards.iter().map(|it| it.host.site.lost_stock());
+                let all = server.shards.iter().map(|it| it.host.site().lost_stock());
                 write_stocks(
                     &all.collect::<Vec<_>>(),
                     !self.is_reached(server, shard),
@@ -130,7 +132,7 @@ impl WaitFor {
             Self::Reclaimed(ranges) => {
                 let result = |range: &u16| {
                     let shard = server.shards.get(*range);
-                    let result = shard.and_then(|it| it.host.site.reclaimed());
+                    let result = shard.and_then(|it| it.host.site().reclaimed());
                     result.ok_or(&ReclaimError::NotReady)?.as_ref()
                 };
                 match ranges.iter().map(result).collect::<Result<Vec<_>, _>>() {
@@ -150,7 +152,7 @@ impl WaitFor {
             // client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
-                None if shard.host.site.awaits_elected_home(*number) => {
+                None if shard.host.site().awaits_elected_home(*number) => {
                     out.error(&ForwardError::Indeterminate.to_string());
                 }
                 None | Some(Ok([])) => out.null_array(),
@@ -189,7 +191,7 @@ fn write_stocks(all: &[&LostStock], is_counting: bool, out: &mut Writer) {
 
 /// Returns true if a shard has all changes of a version, and is not loading.
 pub(super) fn knows(shard: &Shard, version: &Version) -> bool {
-    !shard.host.site.is_loading() && shard.host.site.knows(version)
+    !shard.host.site().is_loading() && shard.host.site().knows(version)
 }
 
 /// Returns the lowest result of a function among the positions. A shard that has moved away counts as 0 or false.

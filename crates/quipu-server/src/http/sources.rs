@@ -77,7 +77,7 @@ pub(super) fn slot_suffix(server: &Server, key: &[u8]) -> String {
 
 /// Returns true if sources may have inherited positions. A server that is still loading cannot rule that out.
 pub(super) fn inherits_positions(server: &Server) -> bool {
-    let mut sites = server.shards.iter().map(|shard| &shard.host.site);
+    let mut sites = server.shards.iter().map(|shard| shard.host.site());
     server.ranges.is_some()
         && sites
             .find(|site| !site.is_loading())

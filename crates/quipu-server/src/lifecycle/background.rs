@@ -135,7 +135,7 @@ fn chunk_size(turn: Duration) -> usize {
 
 /// Resumes replies, writes and links whenever the disk thread reports progress.
 async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
-    let mut progress = shard.get()?.host.wal.disk().progress();
+    let mut progress = shard.get()?.host.wal().disk().progress();
     while progress.changed().await.is_ok() {
         shard.drive(ShardHost::on_disk_progress)?;
     }
@@ -177,7 +177,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
         while shard.get()?.saves.is_running() {
             // A snapshot must not contain only part of a script's changes.
             wait_for_script(shard.server()).await;
-            shard.with(|shard, _| shard.saves.begin(&mut shard.host.site))?;
+            shard.with(|shard, _| shard.saves.begin(shard.host.site_mut()))?;
             let result = save(&shard).await;
             shard.with(|shard, _| {
                 shard.saves.end(result);
@@ -191,7 +191,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 /// Exports a shard in chunks to a thread that writes `dump.rdb`. Commits before each chunk.
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
-    let version = shard.get()?.host.site.export_version();
+    let version = shard.get()?.host.site().export_version();
     let (sender, chunks) = chunk_queue();
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
 
@@ -200,7 +200,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         // The committing task yields several times before it commits. Replies would wait for a chunk each time.
         shard.with(Shard::commit)?;
 
-        let chunk = shard.get()?.host.site.export_chunk(size);
+        let chunk = shard.get()?.host.site_mut().export_chunk(size);
         let (mut bytes, is_last) = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
@@ -210,7 +210,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         }
         if !sender.send(bytes, is_last).await {
             // The thread has failed, and returns the reason.
-            shard.get()?.host.site.cancel_export();
+            shard.get()?.host.site_mut().cancel_export();
             return file.await?;
         }
         if is_last {
@@ -222,7 +222,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
 
 /// Names the state that an export has left out: at the end of its last chunk, and in the log.
 fn note_omissions(shard: &mut Shard, chunk: &mut Vec<u8>) {
-    let omissions = shard.host.site.take_export_omissions();
+    let omissions = shard.host.site_mut().take_export_omissions();
     for omission in &omissions {
         omission.put(chunk);
     }

@@ -45,7 +45,7 @@ pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
         return false;
     };
 
-    let members = shard.host.site.members().into_iter();
+    let members = shard.host.site().members().into_iter();
     let names = members
         .filter(|(_, address)| {
             ranges
@@ -53,7 +53,7 @@ pub(super) fn prefer_successors(shard: &ShardHandle) -> bool {
                 .is_successor(SharedLog::direct(address), range, &view)
         })
         .map(|(name, _)| name.as_str().into());
-    shard.host.site.prefer_successors(names.collect())
+    shard.host.site_mut().prefer_successors(names.collect())
 }
 
 async fn run(shard: &ShardHandle, kind: DepartureKind) -> Result<Result<(), Obstacle>, ShardMoved> {
@@ -65,7 +65,7 @@ async fn run(shard: &ShardHandle, kind: DepartureKind) -> Result<Result<(), Obst
         shard.with(|shard, global| {
             shard
                 .election
-                .update(&shard.host.site, global, &shard.logger);
+                .update(shard.host.site(), global, &shard.logger);
         })?;
 
         match step {
@@ -94,7 +94,7 @@ async fn send_replies(shard: &ShardHandle, kind: DepartureKind) -> Result<(), Sh
     }
 
     let mut are_served = |shard: &Shard, _: &Global| {
-        let are_released = !shard.host.has_held_replies() || shard.host.wal.disk().has_error();
+        let are_released = !shard.host.has_held_replies() || shard.host.wal().disk().has_error();
         !shard.requests.has_answers()
             && are_released
             && (!redirects || shard.requests.blocked_clients() == 0)

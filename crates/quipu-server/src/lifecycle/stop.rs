@@ -76,7 +76,7 @@ async fn close_clients(server: &ServerHandle) {
             client.kill();
         }
         remaining = clients.count();
-        remaining == 0 || server.shards.first().host.wal.disk().has_error()
+        remaining == 0 || server.shards.first().host.wal().disk().has_error()
     };
 
     if !poll_until(FLUSH_TIMEOUT, &mut is_done).await {
@@ -89,7 +89,7 @@ async fn close_clients(server: &ServerHandle) {
 /// Reads the requests that the previous stop could not finish.
 fn load_orphans(shard: &mut Shard) {
     let error = match fs::read(shard.directory().join(ORPHANS)) {
-        Ok(bytes) if shard.host.site.adopt_orphans(&bytes, &shard.host.wal) => return,
+        Ok(bytes) if shard.host.adopt_orphans(&bytes) => return,
         Ok(_) => "it is damaged".to_owned(),
         Err(error) if error.kind() == ErrorKind::NotFound => return,
         Err(error) => error.to_string(),
@@ -109,7 +109,7 @@ fn save_orphans(shard: &Shard) {
             .and_then(|()| directory.sync())
     };
 
-    let result = match shard.host.site.save_orphans() {
+    let result = match shard.host.site().save_orphans() {
         Some(bytes) => save(bytes),
         None => directory.remove(ORPHANS),
     };
@@ -133,7 +133,7 @@ async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
 /// Commits a shard's changes, and waits until the disk has them. A shard that has moved away has none.
 pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     _ = shard.with(Shard::commit);
-    let Ok(disk) = shard.get().map(|shard| shard.host.wal.disk().clone()) else {
+    let Ok(disk) = shard.get().map(|shard| shard.host.wal().disk().clone()) else {
         return Ok(());
     };
     if disk.finish().await {

@@ -107,7 +107,7 @@ pub(crate) async fn accept(
         }
     };
     transport.admit(&theirs)?;
-    shard.get()?.host.site.on_hello(&theirs, clock::now());
+    shard.get()?.host.site_mut().on_hello(&theirs, clock::now());
 
     if !transport.is_tunnel()
         && !auth::is_transport_allowed(&shard.global().config, transport.tls())
@@ -123,7 +123,7 @@ pub(crate) async fn accept(
     let ours = shard
         .get()?
         .host
-        .site
+        .site()
         .hello(auth::challenge()?, answer.into_vec());
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
 
@@ -138,7 +138,7 @@ pub(crate) async fn accept(
     }
 
     let is_forgeable = theirs.has_legacy_handshake() && !secret.is_empty();
-    if is_forgeable && !shard.get()?.host.site.accepts_legacy_handshake() {
+    if is_forgeable && !shard.get()?.host.site().accepts_legacy_handshake() {
         return refuse_legacy(&shard, reader, writer, &ours, &theirs).await;
     }
 
@@ -196,7 +196,7 @@ fn record_mismatch(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> Result<
         (0, 0) => shard.global().config.peers.len().max(2),
         // A server that has not joined yet has no say.
         (0, _) => 1,
-        (own, other) if own == other => shard.get()?.host.site.servers().len(),
+        (own, other) if own == other => shard.get()?.host.site().servers().len(),
         _ => return Ok(()),
     };
 
@@ -217,7 +217,11 @@ fn record_mismatch(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> Result<
 /// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
 /// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = shard.get()?.host.site.hello(auth::challenge()?, Vec::new());
+    let ours = shard
+        .get()?
+        .host
+        .site()
+        .hello(auth::challenge()?, Vec::new());
     let sent_at = clock::now();
 
     let tunnel_address = SharedLog::parse(address);
@@ -266,7 +270,7 @@ async fn authenticate(
         .map_err(|error| auth::explain_first_reply(error, "this is not a Quipu server"))?;
     let theirs = read_hello(&theirs)?;
     transport.admit(&theirs)?;
-    shard.get()?.host.site.on_hello(&theirs, clock::now());
+    shard.get()?.host.site_mut().on_hello(&theirs, clock::now());
 
     let is_proven =
         |secret: &String| acceptor_proof(secret, ours, transport).matches(&theirs.proof);
@@ -290,7 +294,7 @@ async fn authenticate(
     shard
         .get()?
         .host
-        .site
+        .site_mut()
         .on_answer(address, &theirs, sent_at, clock::now());
     if ends_after_hellos(&shard, ours, &theirs) {
         return Ok(());
@@ -359,11 +363,11 @@ async fn run(
 ) -> Result<(), ShardMoved> {
     let name = NodeName::new(&theirs.site);
     let begin = instant();
-    let mut linked = shard.get()?.host.site.link(theirs);
+    let mut linked = shard.get()?.host.site_mut().link(theirs);
     if linked.is_err() && transport.is_tunnel() {
         // A stale link from a killed process ends when the next heartbeat on it fails.
         sleep(3 * HEARTBEAT_INTERVAL).await;
-        linked = shard.get()?.host.site.link(theirs);
+        linked = shard.get()?.host.site_mut().link(theirs);
     }
 
     let mut writer = shard.global().keepalives.share(writer);
@@ -374,7 +378,7 @@ async fn run(
             let wake = shard.with(|shard, global| {
                 shard.begin_link(global, theirs, transport.tls().is_some())
             })?;
-            if theirs.role == Role::Witness || shard.get()?.host.site.is_witness() {
+            if theirs.role == Role::Witness || shard.get()?.host.site().is_witness() {
                 // There is nothing to replicate.
                 shard.get()?.logger.log_link_state(name.as_str(), IN_SYNC);
             }
@@ -391,7 +395,7 @@ async fn run(
             let has_link = links.get(name).is_some();
             if !links
                 .refusals
-                .record(&host.site, theirs, has_link, clock::monotonic())
+                .record(host.site(), theirs, has_link, clock::monotonic())
             {
                 return Ok(());
             }

@@ -58,7 +58,7 @@ pub(crate) async fn answer(server: &ServerHandle, mut writer: WriteEnd) -> io::R
 fn identity(server: &Server) -> String {
     match &server.ranges {
         Some(ranges) => ranges.address(),
-        None => server.shards.first().host.site.name().to_string(),
+        None => server.shards.first().host.site().name().to_string(),
     }
 }
 
@@ -77,7 +77,7 @@ fn targets(server: &Server) -> Vec<Target> {
     }
 
     let shard = server.shards.first();
-    let site = &shard.host.site;
+    let site = shard.host.site();
     let mut servers = site.servers();
     servers.retain(|name, address| {
         let is_linked = shard.links.get(name.as_str().into()).is_some();

@@ -75,7 +75,7 @@ pub(crate) async fn publish_all(
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
-    let site = shard.get()?.host.site.name();
+    let site = shard.get()?.host.site().name();
 
     let inbox = session.engine.client().new_inbox();
     let replies = session
@@ -99,7 +99,7 @@ pub(crate) async fn publish_all(
         feed.ready().await;
         wait_for_script(shard.server()).await;
 
-        let format = shard.get()?.host.site.format();
+        let format = shard.get()?.host.site().format();
         // Each sequence of messages has a stamp, because a read replica can begin to listen at any time.
         let stamp = shard.with(|shard, global| {
             shard.commit(global);

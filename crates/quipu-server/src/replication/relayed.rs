@@ -75,7 +75,7 @@ pub(crate) async fn deliver_all(
 /// Returns the shard of a range if its clients could read data that is older than a stamp.
 fn stale_shard<'a>(server: &'a Server, range: u16, stamp: &Version) -> Option<&'a Shard> {
     let shard = server.shards.get(range)?;
-    (!shard.host.site.is_loading() && !shard.host.site.knows(stamp)).then_some(shard)
+    (!shard.host.site().is_loading() && !shard.host.site().knows(stamp)).then_some(shard)
 }
 
 async fn wait_for_writes(server: &ServerHandle, range: u16, stamp: &Version) {

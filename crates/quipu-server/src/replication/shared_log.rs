@@ -122,11 +122,11 @@ async fn begin_session(
     was_down: bool,
     previous: Option<&NatsSession>,
 ) -> Result<Option<Rc<NatsSession>>, ShardMoved> {
-    let site = shard.get()?.host.site.name();
+    let site = shard.get()?.host.site().name();
     let range = shard.global().config.range(shard.range());
     let tls = shard.global().config.tls.clone();
     let signer = Arc::clone(&shard.global().signer);
-    let is_new = shard.get()?.host.site.cluster() == 0 && !shard.global().config.is_witness();
+    let is_new = shard.get()?.host.site().cluster() == 0 && !shard.global().config.is_witness();
     update_keyring_rule(shard)?;
     let connect = async {
         let engine = Box::pin(Engine::connect(shared_log, &tls, &signer, site, range)).await?;
@@ -251,18 +251,18 @@ async fn monitor_keyring(shard: ShardHandle, session: Rc<NatsSession>) -> Result
 /// a member of a cluster that has never been signed may, so that an upgrade needs no change of NATS.
 fn update_keyring_rule(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.with(|shard, global| {
-        let site = &shard.host.site;
+        let site = shard.host.site();
         let can_write = site.is_witness()
             || shard.has_caught_up()
                 && site.format() >= Hello::SIGNATURES
                 && !(site.is_loading() || site.is_read_replica() || site.is_clock_unverified());
         if can_write && global.signer.requires_signatures() && site.metadata(SIGNED).is_none() {
-            shard.host.site.set_metadata(SIGNED, b"1");
+            shard.host.site_mut().set_metadata(SIGNED, b"1");
         }
     })?;
 
     let server = shard.server().borrow();
-    let sites = || server.shards.iter().map(|shard| &shard.host.site);
+    let sites = || server.shards.iter().map(|shard| shard.host.site());
     let is_new = sites().all(|site| site.cluster() == 0);
     let was_signed = sites().any(|site| site.metadata(SIGNED).is_some());
     server.global.signer.insist_on_keyring(is_new || was_signed);
@@ -272,7 +272,7 @@ fn update_keyring_rule(shard: &ShardHandle) -> Result<(), ShardMoved> {
 /// Describes a site for the keyring. Returns `None` for a witness or a read replica, which never change it.
 fn standing(shard: &ShardHandle, is_log_empty: bool) -> Result<Option<Standing>, ShardMoved> {
     shard.with(|shard, global| {
-        let site = &shard.host.site;
+        let site = shard.host.site();
         let claim = if is_log_empty {
             Claim::EmptyLog
         } else if site.is_loading() || !shard.follows_shared_log() {
@@ -374,7 +374,7 @@ async fn supervise(
     shard.with(|shard, global| {
         // A last append of this site's killed process can arrive while the session begins, and looks like a second site
         // with the same name. So that error is logged only once the session is open.
-        let has_worked = shard.host.site.shared_log_confirmed_offset().is_some();
+        let has_worked = shard.host.site().shared_log_confirmed_offset().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;
         session.set_back_off(

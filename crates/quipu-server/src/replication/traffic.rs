@@ -129,7 +129,7 @@ pub(crate) async fn read_all(
         let size = size_of::<u32>() + message.len();
         received += size;
         if received / HEARTBEAT_BYTES != (received - size) / HEARTBEAT_BYTES {
-            shard.with(|shard, _| shard.host.site.record_traffic(name))?;
+            shard.with(|shard, _| shard.host.site_mut().record_traffic(name))?;
         }
         if received >= BATCH {
             received = 0;
@@ -184,7 +184,7 @@ fn next_batch(
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
         let backlog = link.offer(now);
-        let size = BATCH.max(shard.host.site.min_snapshot_chunk());
+        let size = BATCH.max(shard.host.site().min_snapshot_chunk());
         shard.fill_link(global, name, size, backlog);
         shard.stamp_link(name);
     }
@@ -193,7 +193,7 @@ fn next_batch(
         is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
         may_evict: shard.may_evict(&global.config),
-        is_idle: is_busy || shard.host.site.peer(name).is_none_or(Peer::is_idle),
+        is_idle: is_busy || shard.host.site().peer(name).is_none_or(Peer::is_idle),
         held: shard.held_from(name),
     };
 
@@ -226,7 +226,7 @@ fn receive(
     match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {
-                shard.host.site.mark_alive(name);
+                shard.host.site_mut().mark_alive(name);
             }
             shard.update_congestion(global);
         }

@@ -96,7 +96,7 @@ fn choose_transport(
         return Some(Transport::SharedLog);
     }
     let name = NodeName::new(site);
-    let is_older_witness = shard.host.site.has_older_witness(name);
+    let is_older_witness = shard.host.site().has_older_witness(name);
     is_older_witness.then_some(Transport::OlderWitness(name))
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn accept_all(
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
     let client = session.engine.client().clone();
-    let subject = session.dial_subject(shard.get()?.host.site.name().as_str());
+    let subject = session.dial_subject(shard.get()?.host.site().name().as_str());
     let mut calls = client
         .subscribe(subject)
         .await

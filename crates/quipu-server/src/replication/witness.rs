@@ -22,7 +22,7 @@ pub(super) async fn announce(
     shard: ShardHandle,
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
-    let address = shard.get()?.host.site.hello(0, Vec::new()).address;
+    let address = shard.get()?.host.site().hello(0, Vec::new()).address;
     loop {
         let sent = session
             .engine
@@ -50,7 +50,7 @@ pub(super) async fn link_all(
             continue;
         };
 
-        let site = &shard.host.site;
+        let site = shard.host.site();
         let is_trusted =
             session.engine.signer().accepts(&announcement) || site.has_older_witness(name.into());
         if is_trusted && shard.links.get(name.into()).is_none() && !site.is_loading() {

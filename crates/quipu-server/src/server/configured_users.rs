@@ -74,10 +74,10 @@ impl Server {
         };
         let pending = Pending {
             source,
-            is_new: shard.host.site.is_loading(),
+            is_new: shard.host.site().is_loading(),
         };
-        if !pending.is_new && pending.must_replace_stored(&shard.host.site) {
-            Self::check_format(&shard.host.site)?;
+        if !pending.is_new && pending.must_replace_stored(shard.host.site()) {
+            Self::check_format(shard.host.site())?;
         }
 
         self.pending_users.insert(range, pending);
@@ -100,9 +100,9 @@ impl Server {
 
             // A restored directory has an old record of the file, so it would mistake an outdated file for a newly
             // edited one.
-            let is_restored = shard.host.site.is_behind() && !self.pending_users[&range].is_new;
-            let is_ready = !shard.host.site.is_loading()
-                && (shard.host.site.is_read_replica() || !is_restored && shard.accepts_writes());
+            let is_restored = shard.host.site().is_behind() && !self.pending_users[&range].is_new;
+            let is_ready = !shard.host.site().is_loading()
+                && (shard.host.site().is_read_replica() || !is_restored && shard.accepts_writes());
             if is_ready && let Some(pending) = self.pending_users.remove(&range) {
                 self.apply_pending(range, &pending);
             }
@@ -158,12 +158,12 @@ impl Server {
     /// Replaces the stored users if the source has changed, or else only records the source as applied. Then propagates
     /// a changed `requirepass`. Does nothing at a read replica.
     fn apply_to_store(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
-        let site = &self
+        let site = self
             .shards
             .get(range)
             .ok_or(UserError::RangeMoved)?
             .host
-            .site;
+            .site();
         let source = &pending.source;
 
         if site.is_read_replica() {
@@ -191,7 +191,7 @@ impl Server {
         if self
             .shards
             .get(range)
-            .is_some_and(|shard| !shard.host.site.is_loading())
+            .is_some_and(|shard| !shard.host.site().is_loading())
         {
             self.pending_users.remove(&range);
         }
@@ -200,12 +200,12 @@ impl Server {
 
     /// Replaces all stored users with those of a source, and records the source as the latest.
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
-        let site = &self
+        let site = self
             .shards
             .get(range)
             .ok_or(UserError::RangeMoved)?
             .host
-            .site;
+            .site();
         let before = stored_users(self.acl.catalog(), site);
         let removed: Vec<_> = before
             .keys()
@@ -243,7 +243,7 @@ impl Server {
     pub(crate) fn changed_user_lines(&self) -> Option<String> {
         let catalog = self.acl.catalog();
         let config = &self.global.config;
-        let site = &self.shards.first().host.site;
+        let site = self.shards.first().host.site();
         if config.acl_file.is_some() || site.is_loading() {
             return None;
         }
@@ -266,7 +266,7 @@ impl Server {
     /// Without `requirepass`, the user becomes `nopass`.
     pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
-        let stored = stored_users(self.acl.catalog(), &first.host.site).remove(DEFAULT);
+        let stored = stored_users(self.acl.catalog(), first.host.site()).remove(DEFAULT);
         let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else {
             return Ok(());
         };
@@ -281,7 +281,7 @@ impl Server {
         let Some(password) = &self.global.config.password else {
             return Ok(());
         };
-        let Some(site) = self.shards.get(range).map(|shard| &shard.host.site) else {
+        let Some(site) = self.shards.get(range).map(|shard| shard.host.site()) else {
             return Ok(());
         };
         let Some(mut default) = stored_users(self.acl.catalog(), site).remove(DEFAULT) else {
@@ -309,18 +309,18 @@ impl Server {
             return;
         };
 
-        let default = stored_users(self.acl.catalog(), &shard.host.site).remove(DEFAULT);
+        let default = stored_users(self.acl.catalog(), shard.host.site()).remove(DEFAULT);
         if default.is_some_and(|default| default.has_password(password)) {
-            file::record_password(&mut shard.host.site, password);
+            file::record_password(shard.host.site_mut(), password);
         }
     }
 
     /// Records a source as the cluster's latest one, and as applied by this site. Does nothing at a read replica.
     fn record_latest(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range)
-            && !shard.host.site.is_read_replica()
+            && !shard.host.site().is_read_replica()
         {
-            file::record_latest(&mut shard.host.site, source);
+            file::record_latest(shard.host.site_mut(), source);
             self.record_applied(range, source);
         }
     }
@@ -328,7 +328,7 @@ impl Server {
     /// Records that this site has applied a source, so that a restart does not apply it again.
     fn record_applied(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range) {
-            file::record_applied(&mut shard.host.site, source);
+            file::record_applied(shard.host.site_mut(), source);
             shard.request_commit();
         }
     }

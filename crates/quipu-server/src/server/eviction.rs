@@ -131,7 +131,7 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
         if let Some(began) = began {
             global
                 .latency
-                .record("eviction-cycle", began.elapsed(), shard.host.site.now());
+                .record("eviction-cycle", began.elapsed(), shard.host.site().now());
         }
     }
 }

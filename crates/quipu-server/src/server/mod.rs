@@ -159,17 +159,17 @@ impl Server {
 
     #[inline]
     pub(crate) fn site(&self, range: u16) -> Result<&Site, ShardMoved> {
-        Ok(&self.shard(range)?.host.site)
+        Ok(self.shard(range)?.host.site())
     }
 
     #[inline]
     pub(crate) fn site_mut(&mut self, range: u16) -> Result<&mut Site, ShardMoved> {
-        Ok(&mut self.shard_mut(range)?.0.host.site)
+        Ok(self.shard_mut(range)?.0.host.site_mut())
     }
 
     /// Returns the time of the first shard, in milliseconds since 1970.
     pub(crate) const fn now(&self) -> u64 {
-        self.shards.first().host.site.now()
+        self.shards.first().host.site().now()
     }
 
     /// Does the periodic work of one shard. The tick of the first shard also does the server-wide work.
@@ -182,9 +182,10 @@ impl Server {
         }
 
         if let Some(shard) = self.shards.get_mut(range) {
-            let is_new = shard.host.site.is_loading() && shard.host.site.cluster() == 0;
+            let is_new = shard.host.site().is_loading() && shard.host.site().cluster() == 0;
             shard.tick(&mut self.global);
-            if is_new && !shard.host.site.is_loading() && self.global.config.shared_log.is_none() {
+            if is_new && !shard.host.site().is_loading() && self.global.config.shared_log.is_none()
+            {
                 self.global
                     .logger
                     .notice("all sites in --peer are new, so this one has founded their cluster");
@@ -238,9 +239,9 @@ impl Server {
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
         for shard in self.shards.iter_mut() {
             if is_replaying {
-                shard.host.site.begin_replay();
+                shard.host.site_mut().begin_replay();
             } else if shard.accepts_writes() {
-                shard.host.site.release_expiries(MAX_RELEASED);
+                shard.host.site_mut().release_expiries(MAX_RELEASED);
             }
         }
 
@@ -296,7 +297,7 @@ impl Server {
         for shard in self.shards.iter_mut() {
             shard
                 .host
-                .site
+                .site_mut()
                 .set_event_filter(self.global.broker.events().filter());
             shard.request_commit();
         }
@@ -374,7 +375,7 @@ impl Server {
         let describe = |shard: &Shard| {
             (
                 shard.range(),
-                ShardView::of(&shard.host.site, shard.has_caught_up()),
+                ShardView::of(shard.host.site(), shard.has_caught_up()),
             )
         };
         ProcessView {

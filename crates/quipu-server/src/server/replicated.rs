@@ -35,7 +35,7 @@ impl Server {
             .iter_mut()
             .filter(|shard| is_loaded_member(shard) && Some(shard.range()) != releasing)
         {
-            shard.host.site.apply_revisions(&latest);
+            shard.host.site_mut().apply_revisions(&latest);
             shard.request_commit();
         }
 
@@ -49,22 +49,22 @@ impl Server {
     /// revisions. Warns about such users that only one side has. Also copies the setting for approximate stream trims.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.latest_revisions();
-        let first = &self.shards.first().host.site;
+        let first = self.shards.first().host.site();
         let entries = first.stream_node_entries();
         let fields = FIELDS
             .map(|prefix| first.metadata_with_prefix(prefix))
             .concat();
 
         if let Some(shard) = self.shards.get_mut(range) {
-            shard.host.site.set_stream_node_entries(entries);
-            for user in unmatched_users(&fields, &shard.host.site, &latest) {
+            shard.host.site_mut().set_stream_node_entries(entries);
+            for user in unmatched_users(&fields, shard.host.site(), &latest) {
                 self.global.logger.warn(format!(
                     "range {range} and this server differ about the user {user}, whose last change is from before \
                      format 6: if you had deleted the user at one server, it can be back, so delete it again"
                 ));
             }
             for (field, value) in fields.iter().filter(|(field, _)| !latest.has(field)) {
-                shard.host.site.set_metadata(field, value);
+                shard.host.site_mut().set_metadata(field, value);
             }
         }
 
@@ -76,7 +76,7 @@ impl Server {
         self.shards
             .iter()
             .filter(|shard| is_loaded_member(shard))
-            .map(|shard| &shard.host.site)
+            .map(|shard| shard.host.site())
     }
 
     /// Returns the latest revision of each entry in any loaded shard.
@@ -117,7 +117,7 @@ fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisio
 }
 
 fn is_loaded_member(shard: &Shard) -> bool {
-    !shard.host.site.is_loading() && !shard.host.site.is_read_replica()
+    !shard.host.site().is_loading() && !shard.host.site().is_read_replica()
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ pub(super) fn tick(server: &mut Server) {
 /// is loading name no master.
 fn choose_master(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
-    let site = &shard.host.site;
+    let site = shard.host.site();
     // A read replica has no links, so it would never notice that the home is lost.
     if site.is_read_replica() || site.is_witness() || site.is_loading() {
         return None;
@@ -164,7 +164,7 @@ pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
 /// Returns the master for a client, if that is another site.
 pub(crate) fn other_master(server: &Server, client: &Client) -> Option<Member> {
     master(server, client)
-        .filter(|master| master.name != server.shards.first().host.site.name().as_str())
+        .filter(|master| master.name != server.shards.first().host.site().name().as_str())
 }
 
 /// Returns the chosen site, with its address for a client. If the client cannot reach it, returns this site instead,
@@ -211,7 +211,7 @@ pub(crate) fn locate(server: &Server, client: &Client, mut member: Member) -> Op
 
 /// Returns the other members of the cluster, with the addresses that they announce.
 pub(crate) fn other_sites(server: &Server) -> Vec<Member> {
-    let site = &server.shards.first().host.site;
+    let site = server.shards.first().host.site();
     let others = site
         .members()
         .into_iter()
@@ -223,7 +223,7 @@ pub(crate) fn other_sites(server: &Server) -> Vec<Member> {
 
 /// Returns this server with the address that it announces.
 pub(crate) fn this_site(server: &Server) -> Member {
-    let name = server.shards.first().host.site.name().to_string();
+    let name = server.shards.first().host.site().name().to_string();
     Member::new(name, &server.global.config.address(server.startup.port))
 }
 

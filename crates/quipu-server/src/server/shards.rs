@@ -66,7 +66,7 @@ impl Shards {
     }
 
     pub(crate) fn sites_mut(&mut self) -> impl Iterator<Item = &mut Site> {
-        self.iter_mut().map(|shard| &mut shard.host.site)
+        self.iter_mut().map(|shard| shard.host.site_mut())
     }
 
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
@@ -86,7 +86,7 @@ impl Shards {
     pub(crate) fn long_names(&self) -> SiteNames {
         let mut names = SiteNames::default();
         for shard in self.iter() {
-            shard.host.site.collect_long_names(&mut names);
+            shard.host.site().collect_long_names(&mut names);
         }
         names
     }

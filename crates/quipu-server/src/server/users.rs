@@ -139,17 +139,17 @@ impl Server {
         shard
             .check_can_write()
             .map_err(|error| UserError::WritesRefused(error.into()))?;
-        Self::check_format(&shard.host.site)?;
+        Self::check_format(shard.host.site())?;
         if self
             .pending_users
             .get(&range)
-            .is_some_and(|pending| pending.provisional_users(&shard.host.site).is_some())
+            .is_some_and(|pending| pending.provisional_users(shard.host.site()).is_some())
         {
             return Err(UserError::WritesRefused(AWAITS_MEMBERS.into()));
         }
 
         for (name, user) in users {
-            store_user(&mut shard.host.site, name, *user);
+            store_user(shard.host.site_mut(), name, *user);
         }
         self.record_password(range);
         self.reload_users();
@@ -167,7 +167,7 @@ impl Server {
     /// Applies pending users, and reloads the users if they may have changed.
     pub(super) fn refresh_users(&mut self) {
         self.apply_pending_users();
-        if self.acl.is_outdated(&self.shards.first().host.site) {
+        if self.acl.is_outdated(self.shards.first().host.site()) {
             self.reload_users();
         }
     }
@@ -185,12 +185,12 @@ impl Server {
         let first = shards.first();
         let provisional_users = pending_users
             .get(&first.range())
-            .and_then(|pending| pending.provisional_users(&first.host.site));
-        acl.read(&first.host.site, &global.config, provisional_users);
+            .and_then(|pending| pending.provisional_users(first.host.site()));
+        acl.read(first.host.site(), &global.config, provisional_users);
 
         for shard in shards.iter_mut() {
             let guard = acl.guard(global.config.range(shard.range()), gauges(&global.config));
-            shard.host.site.set_guard(Some(guard));
+            shard.host.site_mut().set_guard(Some(guard));
         }
 
         let user = |client: &Client| acl.users().get(&client.user());

@@ -54,7 +54,7 @@ pub(super) fn read_only(config: &mut Config, text: &str) -> Result<(), SettingEr
 
 /// Returns the site of any shard. All have the same settings.
 pub(super) const fn site(server: &Server) -> &Site {
-    &server.shards.first().host.site
+    server.shards.first().host.site()
 }
 
 pub(super) fn hold(server: &mut Server, text: &str) -> Result<(), SettingError> {

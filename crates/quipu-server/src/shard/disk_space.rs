@@ -26,7 +26,12 @@ impl Shard {
 
     /// Returns the reason why the disk takes no further data, if there is one.
     pub(crate) fn disk_problem(&self) -> Option<String> {
-        let error = self.host.wal.disk().error().map(|error| error.to_string());
+        let error = self
+            .host
+            .wal()
+            .disk()
+            .error()
+            .map(|error| error.to_string());
         error.or_else(|| {
             self.is_disk_full()
                 .then(|| "the disk is full except for its reserve".to_owned())
@@ -50,7 +55,7 @@ impl Shard {
         let was_full = std::mem::replace(&mut self.space_reports.is_full, is_full);
 
         if is_full && !was_full {
-            let remedy = if self.host.site.lacks_shared_log_session() {
+            let remedy = if self.host.site().lacks_shared_log_session() {
                 "it keeps all writes that the shared log lacks, so make that available or free disk space"
             } else {
                 "delete keys, free disk space, or remove a lost site with `quipu forget`"

@@ -87,12 +87,12 @@ impl Shard {
     pub(crate) fn link_memory(&self) -> u64 {
         let queued =
             self.links.memory() + self.held_messages.memory() + self.read_replicas.memory();
-        (queued + self.host.site.transfer_memory()) as u64
+        (queued + self.host.site().transfer_memory()) as u64
     }
 
     /// Returns the memory of the changes on their way to the WAL, without large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.host.site.pending_memory() + self.host.wal.memory()) as u64
+        (self.host.site().pending_memory() + self.host.wal().memory()) as u64
     }
 
     /// Returns the bytes that have arrived from the shared log, and that the site has not seen yet.
@@ -143,22 +143,22 @@ impl Shard {
 
     /// Returns true if this site evicts keys when its memory is full.
     pub(crate) fn may_evict(&self, config: &Config) -> bool {
-        config.max_memory > 0 && self.host.site.has_eviction_policy()
+        config.max_memory > 0 && self.host.site().has_eviction_policy()
     }
 
     /// Counts the keys that other sites have removed as possible evictions, for the summary of a migration. `before` is
     /// the earlier value of `remote_removals`. Nothing is counted if every other member is known not to evict.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
-        let removed = self.host.site.remote_removals().saturating_sub(before);
+        let removed = self.host.site().remote_removals().saturating_sub(before);
         let non_evicting = self.links.all().filter(|link| !link.may_evict());
-        if removed > 0 && non_evicting.count() + 1 < self.host.site.members().len() {
+        if removed > 0 && non_evicting.count() + 1 < self.host.site().members().len() {
             global.migration.count_removed(removed);
         }
     }
 
     /// Returns true while commands that need memory are refused.
     pub(crate) fn is_full(&self) -> bool {
-        self.host.site.rejection(true) == Some(Rejection::Full)
+        self.host.site().rejection(true) == Some(Rejection::Full)
     }
 
     /// Logs that commands are refused, at most once a minute.
@@ -190,7 +190,7 @@ impl Shard {
 
     /// Frees large removed values in a thread of its own: millions of keys take seconds.
     pub(crate) fn free_lazily(&mut self) {
-        let lazy_free = self.host.site.take_lazy_free();
+        let lazy_free = self.host.site_mut().take_lazy_free();
         if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
             std::thread::spawn(move || {

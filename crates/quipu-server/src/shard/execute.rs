@@ -24,21 +24,21 @@ impl Shard {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
-        self.host.site.run(database, command, &args[1..], out);
+        self.host.site_mut().run(database, command, &args[1..], out);
         self.publish_events(global);
     }
 
     /// Publishes the keyspace events that the store has raised or received.
     #[inline]
     pub(crate) fn publish_events(&mut self, global: &Global) {
-        if self.host.site.has_events() {
+        if self.host.site().has_events() {
             self.publish_pending_events(global);
         }
     }
 
     #[cold]
     fn publish_pending_events(&mut self, global: &Global) {
-        for event in self.host.site.take_events() {
+        for event in self.host.site_mut().take_events() {
             global
                 .broker
                 .events()
@@ -75,7 +75,7 @@ impl Shard {
         if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
-        is_tracked && self.host.site.format() >= SCRIPT_READS
+        is_tracked && self.host.site().format() >= SCRIPT_READS
     }
 
     /// Tracks the undeclared keys that the scripts of a forwarded task have read, and invalidates those that have
@@ -88,7 +88,7 @@ impl Shard {
         task: &Task,
         result: &[u8],
     ) {
-        let Some(reads) = self.host.site.undeclared_reads(task, result) else {
+        let Some(reads) = self.host.site_mut().undeclared_reads(task, result) else {
             return global.tracking.send(&global.clients, client, None);
         };
 
@@ -117,7 +117,7 @@ impl Shard {
     /// Records that a tracking client has read these keys.
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
         global.tracking.record_reads(
-            &mut self.host.site,
+            self.host.site_mut(),
             global.config.max_memory,
             client,
             database,
@@ -135,12 +135,12 @@ impl Shard {
         };
         global
             .tracking
-            .invalidate(&mut self.host.site, &global.clients, &author_of);
+            .invalidate(self.host.site_mut(), &global.clients, &author_of);
     }
 
     /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
     pub(super) fn invalidate_without_home(&mut self, global: &mut Global) {
-        let site = &self.host.site;
+        let site = self.host.site();
         let is_lost = |home: &str| match home {
             // The other voters can elect a new leader long before commands to the old leader time out.
             ELECTED => site
@@ -163,7 +163,7 @@ impl Shard {
 
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.is_read_replica() {
-            self.host.site.invalidate_all();
+            self.host.site_mut().invalidate_all();
             self.invalidate(global, None);
         }
         self.lost_homes = lost;
@@ -172,20 +172,20 @@ impl Shard {
     /// Serves the clients that wait for elements which the last command has added.
     #[inline]
     pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
-        if self.host.site.can_serve_blocked() {
+        if self.host.site().can_serve_blocked() {
             self.drive(global, ShardHost::serve_blocked);
         }
     }
 
     /// Sets the memory limit of scripts to `maxmemory`, and logs the messages that scripts have passed to `redis.log`.
     pub(crate) fn update_script_limit_and_log(&mut self, config: &Config) {
-        self.host.site.limit_script_memory(
+        self.host.site_mut().limit_script_memory(
             usize::try_from(config.max_memory)
                 .ok()
                 .filter(|max| *max > 0),
         );
 
-        let log = self.host.site.take_script_log();
+        let log = self.host.site_mut().take_script_log();
         for (level, text) in log.messages {
             let level = [Level::Debug, Level::Verbose, Level::Notice]
                 .get(usize::from(level))
@@ -205,7 +205,7 @@ impl Shard {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(crate) fn check_available(&self, writes: bool, grows: bool) -> Result<(), Unavailable> {
-        let rejection = self.host.site.rejection(grows);
+        let rejection = self.host.site().rejection(grows);
         if rejection.is_none() && !(writes && self.host.refuses_writes()) {
             return Ok(());
         }
@@ -241,7 +241,7 @@ impl Shard {
     ) -> Result<(), Unavailable> {
         // A read replica admits every script. The script then fails at its first write.
         let only_reads = command.only_reads(&args[1..])
-            || self.host.site.is_read_replica() && command.is_script();
+            || self.host.site().is_read_replica() && command.is_script();
         self.check_available(command.writes && !only_reads, command.grows && !only_reads)
     }
 
@@ -249,16 +249,16 @@ impl Shard {
     #[cold]
     fn explain_unavailability(&self, rejection: Option<Rejection>) -> Result<(), Unavailable> {
         let error = match rejection {
-            _ if self.host.site.is_witness() => Unavailable::Witness,
-            Some(Rejection::Loading) if self.host.site.is_bootstrapping() => {
+            _ if self.host.site().is_witness() => Unavailable::Witness,
+            Some(Rejection::Loading) if self.host.site().is_bootstrapping() => {
                 Unavailable::Bootstrapping
             }
             Some(Rejection::Loading) => Unavailable::Loading,
             Some(Rejection::Full) => Unavailable::OutOfMemory,
-            _ if self.host.site.is_read_replica() => Unavailable::ReadOnly,
+            _ if self.host.site().is_read_replica() => Unavailable::ReadOnly,
             Some(Rejection::DiskFull) => Unavailable::DiskFull,
             None if self.host.lacks_shared_log() => Unavailable::SharedLogUnreachable,
-            None => match self.host.wal.disk().error() {
+            None => match self.host.wal().disk().error() {
                 Some(error) => Unavailable::WalUnwritable(error),
                 None => return Ok(()),
             },

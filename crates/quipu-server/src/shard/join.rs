@@ -38,7 +38,7 @@ impl Shard {
 
     /// Follows the transfer from a peer, which may have begun, resumed or ended with its latest message.
     fn record_transfer(&mut self, name: NodeName) {
-        let received = self.host.site.snapshot_bytes_from(name);
+        let received = self.host.site().snapshot_bytes_from(name);
         let join = self
             .join
             .as_mut()
@@ -67,7 +67,7 @@ impl Shard {
             .take_if(|join| join.source.as_deref() == Some(site.as_str()))
         {
             let received = megabytes(join.status.loaded);
-            let outlook = match self.host.site.snapshot_bytes_from(site) {
+            let outlook = match self.host.site().snapshot_bytes_from(site) {
                 Some(_) => ", and resumes if the link returns",
                 None => "",
             };
@@ -85,11 +85,11 @@ impl Shard {
                 status: LoadStatus::begin(0),
                 source: Some(source.to_owned()),
                 reported: (0, 0),
-                incarnation: self.host.site.id(),
+                incarnation: self.host.site().id(),
             }
         });
         join.status.loaded += bytes as u64;
-        if let Some(size @ 1..) = self.host.site.incoming_snapshot_size() {
+        if let Some(size @ 1..) = self.host.site().incoming_snapshot_size() {
             join.status.total = size.max(join.status.loaded);
         }
     }
@@ -99,7 +99,7 @@ impl Shard {
         let Some(join) = &mut self.join else {
             return;
         };
-        let site = &self.host.site;
+        let site = self.host.site();
         let (elapsed, loaded) = (join.status.elapsed(), join.status.loaded);
 
         if !site.is_loading() && !site.is_receiving_snapshot() {

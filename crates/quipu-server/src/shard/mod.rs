@@ -204,8 +204,8 @@ impl Shard {
             Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
             Some(_) => {}
             None => {
-                self.host.site.cancel_request(number);
-                if self.host.site.may_forward() {
+                self.host.site_mut().cancel_request(number);
+                if self.host.site().may_forward() {
                     // A link notifies the home.
                     self.notify_progress();
                 }
@@ -218,7 +218,7 @@ impl Shard {
     ///
     /// Then serves the blocked clients, and requests a commit.
     pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
-        let has_elements = self.host.site.put_back(task, result);
+        let has_elements = self.host.site_mut().put_back(task, result);
         self.serve_blocked(global);
         self.request_commit();
         has_elements
@@ -236,26 +236,26 @@ impl Shard {
 
     /// Returns true if this site can run the commands that need the home of all keys.
     pub(crate) fn is_home_of_all_keys(&self) -> bool {
-        !self.host.site.may_forward()
+        !self.host.site().may_forward()
             || self
                 .host
-                .site
-                .can_run_here(&self.host.site.placement_of_key(b"", Mode::Decisions))
+                .site()
+                .can_run_here(&self.host.site().placement_of_key(b"", Mode::Decisions))
     }
 
     /// Returns the home of all keys: the fixed home, or the leader that this site knows. Returns `None` if there is no
     /// home or no leader.
     pub(crate) fn home_site(&self) -> Option<NodeName> {
-        match self.host.site.home_of(b"")? {
+        match self.host.site().home_of(b"")? {
             "" => None,
-            ELECTED => self.host.site.election()?.leader,
+            ELECTED => self.host.site().election()?.leader,
             fixed => Some(fixed.into()),
         }
     }
 
     /// Returns true while the site waits for its cluster's data. A witness needs none.
     pub(crate) fn awaits_snapshot(&self) -> bool {
-        self.host.site.is_loading() && !self.host.site.is_witness()
+        self.host.site().is_loading() && !self.host.site().is_witness()
     }
 
     /// Asks for a link to the site with this address.
@@ -280,30 +280,30 @@ impl Shard {
 
     /// Returns true if the shared log can be reached, and has lost no messages.
     pub(crate) fn follows_shared_log(&self) -> bool {
-        if self.host.site.is_witness() {
+        if self.host.site().is_witness() {
             return self.nats().is_some_and(|session| !session.is_over());
         }
-        self.host.site.shared_log_confirmed_offset().is_some()
-            && !self.host.site.has_shared_log_gap()
+        self.host.site().shared_log_confirmed_offset().is_some()
+            && !self.host.site().has_shared_log_gap()
     }
 
     /// Returns the number of bytes of the WAL that the shared log lacks. Without an open session, the whole WAL counts.
     pub(crate) fn shared_log_lag(&self) -> u64 {
-        if self.host.site.is_witness() {
+        if self.host.site().is_witness() {
             return 0;
         }
-        self.host.wal.end().since(
+        self.host.wal().end().since(
             self.host
-                .site
+                .site()
                 .shared_log_confirmed_offset()
-                .unwrap_or(self.host.wal.begin()),
+                .unwrap_or(self.host.wal().begin()),
         )
     }
 
     /// Returns the host and port of a site that accepts writes, for the clients of a read replica: the first member by
     /// name, even if it is down. Returns an empty host and port 0 if no member is known.
     pub(crate) fn upstream(&self) -> (String, u16) {
-        let members = self.host.site.members();
+        let members = self.host.site().members();
         let address = members
             .values()
             .next()
@@ -316,10 +316,10 @@ impl Shard {
 
     /// Returns the error for a stop that could not write the latest changes. It names the affected keys.
     pub(crate) fn unsaved(&self) -> StartError {
-        let mut keys = self.host.wal.unwritten_keys();
+        let mut keys = self.host.wal().unwritten_keys();
         keys.remove(RESERVED);
 
-        let error = self.host.wal.disk().error();
+        let error = self.host.wal().disk().error();
         StartError::Unsaved {
             error: error.map(|error| error.to_string()).unwrap_or_default(),
             keys,

@@ -50,11 +50,11 @@ impl Shard {
             // As in Redis Cluster, only receivers at this server count.
             global.broker.relay(&message.encode().into());
         } else {
-            if global.config.shared_log.is_some() && !self.host.site.is_read_replica() {
+            if global.config.shared_log.is_some() && !self.host.site().is_read_replica() {
                 self.read_replicas
                     .push(message.encode().into(), global.broker.channels());
             }
-            let audience = self.host.site.audience();
+            let audience = self.host.site().audience();
             self.links
                 .publish(message, audience, global.broker.channels());
             receivers =
@@ -72,7 +72,7 @@ impl Shard {
         kind: TopicKind,
         name: &[u8],
     ) {
-        if self.host.site.ignores_strong_mode(kind, name) && global.broker.count_weakened() {
+        if self.host.site().ignores_strong_mode(kind, name) && global.broker.count_weakened() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii();
             self.logger.warn(format!(
                 "the channel `{name}` has the mode strong, but shards and read replicas treat all channels as \
@@ -83,13 +83,13 @@ impl Shard {
 
     /// Starts tracking the messages that members without a link miss.
     pub(super) fn track_unlinked_members(&mut self) {
-        if self.host.site.is_read_replica() {
+        if self.host.site().is_read_replica() {
             return;
         }
 
-        for name in self.host.site.members().into_keys() {
+        for name in self.host.site().members().into_keys() {
             let name = NodeName::new(&name);
-            if name != self.host.site.name() {
+            if name != self.host.site().name() {
                 self.links.track_unlinked(name);
             }
         }
@@ -113,11 +113,11 @@ impl Shard {
     /// A message cannot get its stamp when it is published. Increments have no number before the commit, and
     /// a commit at that moment would split a transaction.
     pub(crate) fn stamp(&mut self) -> Rc<[u8]> {
-        let state = (self.host.site.id(), self.host.wal.end());
+        let state = (self.host.site().id(), self.host.wal().end());
         self.stamp.take_if(|stamp| stamp.state != state);
 
         let stamp = self.stamp.get_or_insert_with(|| {
-            let version = self.host.site.frontier().encode();
+            let version = self.host.site().frontier().encode();
             let signal = Signal::After {
                 range: self.range,
                 version: Bytes::new(&version),
@@ -181,7 +181,7 @@ impl Shard {
         match self.held_messages.receive(
             from,
             message,
-            &|version| can_read(&self.host.site, version),
+            &|version| can_read(self.host.site(), version),
             monotonic(),
         ) {
             Ok(Some(message)) => self.deliver(global, from, &message),
@@ -199,7 +199,7 @@ impl Shard {
         if !self.held_messages.is_empty() {
             for (from, message) in self
                 .held_messages
-                .release(&|version| can_read(&self.host.site, version))
+                .release(&|version| can_read(self.host.site(), version))
             {
                 self.deliver(global, from, &message);
             }
@@ -251,10 +251,10 @@ impl Shard {
 
         let is_strong = self
             .host
-            .site
+            .site()
             .placement_of_pubsub(&[b"PUBSUB", b"CHANNELS", name])
             != Placement::Everywhere;
-        let home = self.host.site.homes_of_topic(kind, name);
+        let home = self.host.site().homes_of_topic(kind, name);
         let is_site = |home: &NodeName| {
             *home == site || home.as_str() == ELECTED && self.election.linked_leader() == Some(site)
         };
@@ -266,9 +266,10 @@ impl Shard {
     pub(crate) fn end_link(&mut self, global: &mut Global, name: NodeName) {
         let channels = global.broker.channels();
         let has_stopped = self.links.get(name).is_some_and(Link::is_closing);
-        self.links.remove(name, self.host.site.audience(), channels);
+        self.links
+            .remove(name, self.host.site().audience(), channels);
         if has_stopped {
-            self.host.site.audience_mut().forget(name);
+            self.host.site_mut().audience_mut().forget(name);
         } else {
             self.held_messages.discard(name, channels);
         }
@@ -276,13 +277,13 @@ impl Shard {
         // The home no longer counts these subscribers. A subscriber that uses its subscription as a lock must be
         // disconnected to learn that.
         channels.disconnect_topics(&|kind, topic| {
-            self.host.site.homes_of_topic(kind, topic).required == Some(name)
+            self.host.site().homes_of_topic(kind, topic).required == Some(name)
         });
 
         global.broker.fail_barriers(name);
         self.update_congestion(global);
         self.step(global, Input::Unlinked(name));
-        self.election.update(&self.host.site, global, &self.logger);
+        self.election.update(self.host.site(), global, &self.logger);
     }
 
     /// Passes a message of another site to the local subscribers, or confirms the subscription barrier that it carries.

@@ -25,12 +25,12 @@ impl Shard {
             self.report_memory(global);
         }
 
-        let end = self.host.wal.end();
+        let end = self.host.wal().end();
         self.drive(global, |host, cx| host.step(input, cx));
         self.record_join_input(input);
 
         if matches!(input, Input::Received(..))
-            && self.host.wal.end() != end
+            && self.host.wal().end() != end
             && let Some(following) = global.migration.following()
         {
             following.progress.record_changes();
@@ -81,7 +81,7 @@ impl Shard {
             is_script_paused: global.script.is_paused(),
             max_memory: global.config.max_memory,
         };
-        let removed = self.host.site.remote_removals();
+        let removed = self.host.site().remote_removals();
         let result = self.logger.log_events(|| call(&mut self.host, cx));
 
         if !cx.is_script_paused {
@@ -123,8 +123,8 @@ impl Shard {
         global.tracking.broadcast(&global.clients);
         self.free_lazily();
 
-        let took = self.host.wal.take_write_time();
-        let now = self.host.site.now();
+        let took = self.host.wal_mut().take_write_time();
+        let now = self.host.site().now();
         global.latency.record("aof-write", took, now);
     }
 
@@ -143,8 +143,8 @@ impl Shard {
             Effect::Dial(address) => self.dial(address),
             // The receiver lives as long as the shard's tasks.
             Effect::SharedLog(request) => _ = self.engine_requests.send(request),
-            Effect::Snapshot(step) => self.host.wal.disk().save_snapshot(step),
-            Effect::DropWalBefore(position) => self.host.wal.drop_before(position),
+            Effect::Snapshot(step) => self.host.wal().disk().save_snapshot(step),
+            Effect::DropWalBefore(position) => self.host.drop_wal_before(position),
             Effect::Confirmed => self.confirmed.send_replace(()),
             Effect::Publish {
                 kind,
@@ -171,7 +171,7 @@ impl Shard {
     /// through NATS instead.
     fn send(&mut self, global: &mut Global, name: NodeName, message: Rope) {
         global.counters.sent_to_sites += message.len() as u64;
-        if self.host.site.is_read_replica() {
+        if self.host.site().is_read_replica() {
             if let Some(session) = self.nats() {
                 session.send_request(name.as_str(), message.into_vec());
             }

@@ -27,7 +27,7 @@ impl Shard {
     pub(crate) fn expire(&mut self, global: &mut Global) -> bool {
         let begin = global.latency.begin();
         let has_more = self.drive(global, ShardHost::expire);
-        let now = self.host.site.now();
+        let now = self.host.site().now();
         global.latency.end("expire-cycle", begin, now);
 
         self.commit(global);
@@ -37,7 +37,7 @@ impl Shard {
     /// Sets the store's clock, unless a script is paused. A script sees one time from its start to its end.
     pub(crate) fn set_time(&mut self, global: &Global) {
         if !global.script.is_paused() {
-            self.host.site.set_time(now());
+            self.host.site_mut().set_time(now());
         }
     }
 
@@ -45,14 +45,14 @@ impl Shard {
     pub(crate) fn reset_liveness_timers(&mut self, global: &Global) {
         self.set_time(global);
         for (name, _) in self.links.iter() {
-            self.host.site.mark_alive(name);
+            self.host.site_mut().mark_alive(name);
         }
     }
 
     /// Does the work that goes on during a script.
     fn tick_connections(&mut self, global: &mut Global) {
-        let is_voter = self.host.site.leadership().is_some();
-        self.host.wal.disk().set_voter(is_voter);
+        let is_voter = self.host.site().leadership().is_some();
+        self.host.wal().disk().set_voter(is_voter);
 
         // Any site can become a leader, and begin long work, before its next tick.
         global.keepalives.tick();
@@ -70,7 +70,7 @@ impl Shard {
 
         let max_memory = global.config.max_memory;
         let reply_limit = global.clients.ordinary_reply_limit(max_memory);
-        self.host.site.limit_replies(reply_limit);
+        self.host.site_mut().limit_replies(reply_limit);
         self.update_script_limit_and_log(&global.config);
         self.apply_space_settings(global);
     }
@@ -83,9 +83,9 @@ impl Shard {
         self.log_clock_events();
         self.has_caught_up = self.has_caught_up || self.try_finish_catch_up();
 
-        let site = &self.host.site;
+        let site = self.host.site();
         self.election.update(site, global, &self.logger);
-        let is_writable = !self.host.wal.disk().has_error();
+        let is_writable = !self.host.wal().disk().has_error();
         self.home_health.tick(site, is_writable, &self.logger);
         self.invalidate_without_home(global);
 
@@ -93,13 +93,13 @@ impl Shard {
             !self.has_caught_up && self.nats().is_some_and(|session| !session.is_over());
         let home = self.home_site();
         self.lag
-            .tick(&self.host.site, home, reads_backlog, monotonic());
+            .tick(self.host.site(), home, reads_backlog, monotonic());
     }
 
     /// Returns true if the site has reached the end of the shared log. A new range must also have written that data to
     /// its files, because backups count it from then on.
     fn try_finish_catch_up(&mut self) -> bool {
-        let (site, wal) = (&self.host.site, &self.host.wal);
+        let (site, wal) = (self.host.site(), self.host.wal());
         if site.is_loading() || site.shared_log_confirmed_offset().is_none() {
             return false;
         }
@@ -114,16 +114,16 @@ impl Shard {
     /// Stores this site's long name if it may write, and passes all long names to the logger. A name is *long* if a
     /// `NodeName` can hold only its hash.
     fn share_long_names(&mut self, config: &Config) {
-        let may_write = !self.host.site.is_clock_unverified() && self.accepts_writes();
+        let may_write = !self.host.site().is_clock_unverified() && self.accepts_writes();
         if may_write && let Some(name) = &config.site {
-            self.host.site.declare_long_name(name);
+            self.host.site_mut().declare_long_name(name);
         }
-        self.logger.read_names(&self.host.site);
+        self.logger.read_names(self.host.site());
     }
 
     /// Logs the warnings of the disk threads, and the start or end of a WAL failure.
     fn log_disk_errors(&mut self) {
-        let disk = self.host.wal.disk();
+        let disk = self.host.wal().disk();
         let error = if disk.has_error() {
             disk.error().map(|error| error.to_string())
         } else {
@@ -138,7 +138,7 @@ impl Shard {
 
     /// Logs when the site starts or stops ignoring its host's clock.
     fn log_clock_events(&mut self) {
-        for state in self.host.site.take_clock_events() {
+        for state in self.host.site_mut().take_clock_events() {
             let Some(error) = state.error else {
                 self.logger.notice("the clock of this host is used again");
                 continue;

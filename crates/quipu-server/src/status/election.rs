@@ -34,7 +34,7 @@ impl ShardElection<'_> {
 
     /// Returns the number of reachable voters beyond a majority. It is negative without a majority.
     pub(super) fn spare_voters(&self) -> isize {
-        spare_voters(&self.shard.host.site, &self.status)
+        spare_voters(self.shard.host.site(), &self.status)
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
         Some(ShardElection {
             shard,
             range,
-            status: shard.host.site.election()?,
+            status: shard.host.site().election()?,
         })
     };
     server.shards.iter().filter_map(election_of).collect()
@@ -56,7 +56,7 @@ pub(super) fn awaits_voters(server: &Server) -> bool {
     server
         .shards
         .iter()
-        .any(|shard| shard.host.site.awaited_election().is_some())
+        .any(|shard| shard.host.site().awaited_election().is_some())
 }
 
 pub(super) const fn role_name(role: Role) -> &'static str {

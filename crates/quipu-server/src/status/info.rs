@@ -19,7 +19,7 @@ use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards};
-use crate::shard::{Shard, ShardHost};
+use crate::shard::Shard;
 use crate::slots::format_ranges;
 use crate::storage::loading::LoadStatus;
 
@@ -38,12 +38,13 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
 
-    let role =
-        if server.shards.first().host.site.is_read_replica() || server.cluster_master().is_some() {
-            "replica"
-        } else {
-            "master"
-        };
+    let role = if server.shards.first().host.site().is_read_replica()
+        || server.cluster_master().is_some()
+    {
+        "replica"
+    } else {
+        "master"
+    };
     for (name, value) in [("mode", mode(server)), ("role", role)] {
         out.bulk(name.as_bytes());
         out.bulk(value.as_bytes());
@@ -197,7 +198,10 @@ fn server(server: &Server, info: &mut Info) {
 }
 
 fn run_id(server: &Server) -> String {
-    format!("{:040x}", server.shards.first().host.site.id().incarnation)
+    format!(
+        "{:040x}",
+        server.shards.first().host.site().id().incarnation
+    )
 }
 
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
@@ -210,7 +214,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     );
     info.add(
         "clients_waiting_at_home",
-        shards.sum(|shard| shard.host.site.blocked_clients() as u64),
+        shards.sum(|shard| shard.host.site().blocked_clients() as u64),
     );
 
     let buffers = || global.clients.iter().map(|client| &client.buffers);
@@ -247,7 +251,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
 
     info.add(
         "total_watched_keys",
-        shards.sum(|shard| shard.host.site.count_watched_keys() as u64),
+        shards.sum(|shard| shard.host.site().count_watched_keys() as u64),
     );
     info.add(
         "total_blocking_keys",
@@ -262,7 +266,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
 fn memory(server: &Server, info: &mut Info) {
     let memory = MemoryUsage::of(server);
     let shard = server.shards.first();
-    let scripts = shard.host.site.script_stats();
+    let scripts = shard.host.site().script_stats();
 
     info.add_size("used_memory", memory.used);
     info.add_size("used_memory_rss", memory.resident);
@@ -321,7 +325,7 @@ fn memory(server: &Server, info: &mut Info) {
 
     info.add(
         "maxmemory_policy",
-        shard.host.site.eviction_settings().policy,
+        shard.host.site().eviction_settings().policy,
     );
     info.add(
         "mem_fragmentation_ratio",
@@ -334,8 +338,9 @@ fn memory(server: &Server, info: &mut Info) {
 /// rewrite.
 fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
-    let wal_size = shards.sum(|shard| shard.host.wal.end().since(shard.host.wal.begin()));
-    let unwritten = shards.sum(|shard| shard.host.wal.disk().sent() - shard.host.wal.written().0);
+    let wal_size = shards.sum(|shard| shard.host.wal().end().since(shard.host.wal().begin()));
+    let unwritten =
+        shards.sum(|shard| shard.host.wal().disk().sent() - shard.host.wal().written().0);
     let error = shards.iter().find_map(Shard::disk_problem);
     let status = |has_failed| if has_failed { "err" } else { "ok" };
 
@@ -355,26 +360,26 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     info.add("log_bytes_not_written", unwritten);
     info.add(
         "log_fsyncs",
-        shards.sum(|shard| shard.host.wal.disk().syncs()),
+        shards.sum(|shard| shard.host.wal().disk().syncs()),
     );
     info.add(
         "disk_errors",
-        shards.sum(|shard| shard.host.wal.disk().error_count()),
+        shards.sum(|shard| shard.host.wal().disk().error_count()),
     );
 
     info.add_flag("aof_enabled", true);
     info.add_flag(
         "aof_rewrite_in_progress",
-        any(|shard| shard.host.site.is_snapshot_in_progress()),
+        any(|shard| shard.host.site().is_snapshot_in_progress()),
     );
     info.add_flag(
         "aof_rewrite_scheduled",
-        any(|shard| shard.host.site.is_snapshot_scheduled()),
+        any(|shard| shard.host.site().is_snapshot_scheduled()),
     );
     info.add("aof_current_size", wal_size);
     info.add(
         "aof_base_size",
-        shards.sum(|shard| shard.host.wal.disk().snapshots().size),
+        shards.sum(|shard| shard.host.wal().disk().snapshots().size),
     );
     info.add("aof_buffer_length", unwritten);
 
@@ -390,7 +395,7 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     );
     info.add("aof_last_write_status", status(error.is_some()));
     let has_failed_snapshot = any(|shard| {
-        let snapshots = shard.host.wal.disk().snapshots();
+        let snapshots = shard.host.wal().disk().snapshots();
         snapshots.completed < snapshots.ended
     });
     info.add("aof_last_bgrewrite_status", status(has_failed_snapshot));
@@ -522,7 +527,7 @@ fn stats(server: &Server, info: &mut Info) {
 
     info.add(
         "tracking_total_keys",
-        shards.sum(|shard| shard.host.site.keyspace_stats().tracked_keys as u64),
+        shards.sum(|shard| shard.host.site().keyspace_stats().tracked_keys as u64),
     );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
 
@@ -566,7 +571,8 @@ fn stats(server: &Server, info: &mut Info) {
 
 fn replication(server: &Server, info: &mut Info) {
     let Server { shards, global, .. } = server;
-    let ShardHost { site, wal, .. } = &shards.first().host;
+    let host = &shards.first().host;
+    let (site, wal) = (host.site(), host.wal());
     let error = super::shared_log_error(server);
     let following = global.migration.following();
 
@@ -660,7 +666,7 @@ fn replication(server: &Server, info: &mut Info) {
 
 /// Writes a line for each other site and each witness.
 fn peers(shard: &Shard, info: &mut Info) {
-    let ShardHost { site, wal, .. } = &shard.host;
+    let (site, wal) = (shard.host.site(), shard.host.wal());
     let links = &shard.links;
     let known = site.peers().map(|(name, peer)| {
         format!(
@@ -696,8 +702,9 @@ fn peers(shard: &Shard, info: &mut Info) {
 /// Writes the state of the first elected home, and with ranges a line for each.
 fn election(server: &Server, info: &mut Info) {
     let all = elections(server);
-    let is_electable =
-        |shard: &Shard| shard.host.site.can_elect() && shard.host.site.awaited_election().is_none();
+    let is_electable = |shard: &Shard| {
+        shard.host.site().can_elect() && shard.host.site().awaited_election().is_none()
+    };
     info.add_flag("home_elected", !all.is_empty());
     info.add_flag(
         "home_electable",
@@ -741,7 +748,7 @@ fn clocks(shards: &Shards, info: &mut Info) {
         Some(_) => "wrong",
         None if shards
             .iter()
-            .any(|shard| shard.host.site.is_clock_unverified()) =>
+            .any(|shard| shard.host.site().is_clock_unverified()) =>
         {
             "unverified"
         }
@@ -755,7 +762,7 @@ fn clocks(shards: &Shards, info: &mut Info) {
     info.add("clock_skew_ms", error.unwrap_or(0));
     info.add(
         "clock_faults",
-        shards.sum(|shard| shard.host.site.clock().faults),
+        shards.sum(|shard| shard.host.site().clock().faults),
     );
     info.add(
         "clock_wrong_at",
@@ -770,7 +777,7 @@ fn queues(server: &Server, info: &mut Info) {
     let queues = server
         .shards
         .iter()
-        .flat_map(|shard| shard.requests.describe_queues(&shard.host.site));
+        .flat_map(|shard| shard.requests.describe_queues(shard.host.site()));
     for (number, queue) in queues.enumerate() {
         info.add(&format!("queue{number}"), queue);
     }
@@ -873,7 +880,7 @@ fn cluster(server: &Server, info: &mut Info) {
 /// Writes the ranges that a restore has made part of a new cluster, and the time since the latest of these restores.
 fn restores(server: &Server, info: &mut Info) {
     let age_of = |shard: &Shard| {
-        let site = &shard.host.site;
+        let site = shard.host.site();
         Some((
             shard.range(),
             site.now().saturating_sub(restore_time(site)?),
@@ -893,7 +900,7 @@ fn keyspace(server: &Server, info: &mut Info) {
         let sum = |count: fn(DatabaseStats) -> usize| {
             let shards = listed.iter().filter_map(|range| server.shards.get(*range));
             shards
-                .map(|shard| count(shard.host.site.database_stats(database)))
+                .map(|shard| count(shard.host.site().database_stats(database)))
                 .sum::<usize>()
         };
         let keys = sum(|stats| stats.keys);

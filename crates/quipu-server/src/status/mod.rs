@@ -26,13 +26,13 @@ pub(crate) const SHARED_LOG: &str = "log";
 
 /// Returns the units of stocks that no site can sell, summed over all shards.
 fn lost_stock_units(shards: &Shards) -> u64 {
-    let units = shards.iter().map(|it| it.host.site.lost_stock().units);
+    let units = shards.iter().map(|it| it.host.site().lost_stock().units);
     units.fold(0, u64::saturating_add_signed)
 }
 
 /// Returns one counter of the keyspace statistics, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
-    shards.sum(|shard| count(shard.host.site.keyspace_stats().lookups))
+    shards.sum(|shard| count(shard.host.site().keyspace_stats().lookups))
 }
 
 /// Returns the state of the disk, as seen by the range that has the least space.
@@ -45,7 +45,7 @@ fn disk_space(shards: &Shards) -> SpaceStatus {
 /// Returns the WAL that is retained for other sites, in the range that is closest to its limit. Returns `None` if no
 /// limit applies, as at a witness.
 fn wal_retention(shards: &Shards) -> Option<WalRetention> {
-    let all = shards.iter().map(|shard| shard.host.site.wal_retention());
+    let all = shards.iter().map(|shard| shard.host.site().wal_retention());
     all.filter(|wal| wal.limit != u64::MAX)
         .min_by_key(|wal| wal.limit.saturating_sub(wal.retained))
 }
@@ -129,13 +129,13 @@ pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
 fn clock_error(shards: &Shards) -> Option<i64> {
     shards
         .iter()
-        .find_map(|shard| shard.host.site.clock().error)
+        .find_map(|shard| shard.host.site().clock().error)
 }
 
 /// Returns the linked sites, each with true if its clock is wrong.
 fn peer_clocks(shards: &Shards) -> BTreeMap<NodeName, bool> {
     let mut all = BTreeMap::new();
-    for site in shards.iter().map(|shard| &shard.host.site) {
+    for site in shards.iter().map(|shard| shard.host.site()) {
         for (name, _) in site.peers().filter(|(_, peer)| peer.is_linked()) {
             *all.entry(name).or_default() |= site.has_wrong_clock(name);
         }
@@ -153,7 +153,7 @@ fn unserved_ranges(server: &Server) -> Option<(RangeSet, usize)> {
     let loaded = server
         .shards
         .iter()
-        .filter(|shard| !shard.host.site.is_loading());
+        .filter(|shard| !shard.host.site().is_loading());
     let unserved = ranges.unserved(&loaded.map(Shard::range).collect::<Vec<_>>());
     let slots = ranges.slots_in(&unserved);
     Some((unserved, slots))

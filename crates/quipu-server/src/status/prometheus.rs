@@ -18,7 +18,7 @@ use crate::metrics::process::thread_cpu_time;
 use crate::pubsub::broker::Broker;
 use crate::registry::Client;
 use crate::server::{Server, Shards};
-use crate::shard::{Shard, ShardHost};
+use crate::shard::Shard;
 
 /// The response body for scrapers on other machines.
 const LOCAL_ONLY: &str = "This port does not serve metrics to other machines.\n\
@@ -116,15 +116,15 @@ fn totals(server: &Server, page: &mut Page) {
     } = server;
     let clients = global.clients.counts();
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
-    let wal_size = shards.sum(|shard| shard.host.wal.end().since(shard.host.wal.begin()));
-    let disk_errors = shards.sum(|shard| shard.host.wal.disk().error_count());
+    let wal_size = shards.sum(|shard| shard.host.wal().end().since(shard.host.wal().begin()));
+    let disk_errors = shards.sum(|shard| shard.host.wal().disk().error_count());
     let starts = shards
         .iter()
-        .map(|shard| shard.host.site.keyspace_stats().starts)
+        .map(|shard| shard.host.site().keyspace_stats().starts)
         .max();
     let is_writable = shards.iter().all(|shard| shard.disk_problem().is_none());
     let is_ready = !shards.iter().any(Shard::awaits_snapshot);
-    let evicts = shards.first().host.site.has_eviction_policy();
+    let evicts = shards.first().host.site().has_eviction_policy();
 
     for (name, help, value) in [
         (
@@ -155,7 +155,7 @@ fn totals(server: &Server, page: &mut Page) {
         (
             "quipu_keys",
             "Keys visible to clients",
-            shards.sum(|shard| shard.host.site.keyspace_stats().keys as u64),
+            shards.sum(|shard| shard.host.site().keyspace_stats().keys as u64),
         ),
         (
             "quipu_memory_bytes",
@@ -437,7 +437,7 @@ fn election(server: &Server, page: &mut Page) {
     .value(u8::from(awaits_voters(server)));
 
     let mut all = elections(server);
-    all.retain(|election| !election.shard.host.site.is_read_replica());
+    all.retain(|election| !election.shard.host.site().is_read_replica());
     let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {
         page.metric(name, help);
         for election in &all {
@@ -456,7 +456,7 @@ fn election(server: &Server, page: &mut Page) {
     add(
         "quipu_election_is_leader",
         "1 if the site is the leader",
-        &|home| (home.status.leader == Some(home.shard.host.site.name())).into(),
+        &|home| (home.status.leader == Some(home.shard.host.site().name())).into(),
     );
     add("quipu_election_term", "The latest term", &|home| {
         home.status.term.0 as f64
@@ -502,7 +502,7 @@ fn clocks(shards: &Shards, page: &mut Page) {
         "quipu_clock_faults_total",
         "Times that the host's clock was found wrong",
     )
-    .value(shards.sum(|shard| shard.host.site.clock().faults));
+    .value(shards.sum(|shard| shard.host.site().clock().faults));
 
     page.metric(
         "quipu_peer_clock_ok",
@@ -543,9 +543,8 @@ fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
     let mut all = BTreeMap::new();
     // Read replicas and witnesses have no replication links.
     let hosts = shards.iter().map(|shard| &shard.host);
-    for ShardHost { site, wal, .. } in
-        hosts.filter(|host| !host.site.is_read_replica() && !host.site.is_witness())
-    {
+    for host in hosts.filter(|host| !host.site().is_read_replica() && !host.site().is_witness()) {
+        let (site, wal) = (host.site(), host.wal());
         for name in site
             .members()
             .into_keys()

@@ -43,16 +43,16 @@ pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>,
 
 /// Returns the number of races of a kind.
 pub(super) fn total(shards: &Shards, kind: RaceKind) -> u64 {
-    shards.sum(|shard| shard.host.site.races().total(kind))
+    shards.sum(|shard| shard.host.site().races().total(kind))
 }
 
 /// Returns the number of concurrent changes that were not checked for races.
 pub(super) fn unchecked(shards: &Shards) -> u64 {
-    shards.sum(|shard| shard.host.site.races().unchecked())
+    shards.sum(|shard| shard.host.site().races().unchecked())
 }
 
 fn races(shards: &Shards) -> impl Iterator<Item = &Race> {
     shards
         .iter()
-        .flat_map(|shard| shard.host.site.races().iter())
+        .flat_map(|shard| shard.host.site().races().iter())
 }

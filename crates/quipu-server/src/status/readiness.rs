@@ -38,16 +38,16 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     let shards = &server.shards;
     let first = shards.first();
 
-    if first.host.site.is_witness() {
+    if first.host.site().is_witness() {
         return match shards
             .iter()
-            .find_map(|shard| shard.host.wal.disk().error())
+            .find_map(|shard| shard.host.wal().disk().error())
         {
             Some(error) => Err(NotReady::VotesUnwritable(error)),
             None => Ok(()),
         };
     }
-    if first.host.site.is_read_replica() {
+    if first.host.site().is_read_replica() {
         // Without the shared log, its data can be of any age.
         if let Some(error) = shared_log_error(server) {
             return Err(NotReady::SharedLogDown(error));
@@ -57,7 +57,11 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     first.check_can_write()?;
 
     // A range that is moving here has another holder meanwhile.
-    let serving = || shards.iter().filter(|shard| !shard.host.site.is_loading());
+    let serving = || {
+        shards
+            .iter()
+            .filter(|shard| !shard.host.site().is_loading())
+    };
     serving().try_for_each(Shard::check_can_write)?;
     if serving().any(Shard::is_disk_full) {
         return Err(Unavailable::DiskFull.into());
@@ -83,14 +87,14 @@ fn is_behind_shared_log(shard: &Shard) -> bool {
     shard
         .nats()
         .is_some_and(|session| session.engine.is_behind())
-        && shard.home_site() != Some(shard.host.site.name())
+        && shard.home_site() != Some(shard.host.site().name())
 }
 
 /// Returns true unless all keys are strong and their homes are unavailable.
 fn serves_some_key(shard: &Shard) -> bool {
     shard
         .host
-        .site
+        .site()
         .home_map()
         .modes()
         .any(|(prefix, mode)| mode != Mode::Strong || has_home(shard, prefix))
@@ -98,7 +102,7 @@ fn serves_some_key(shard: &Shard) -> bool {
 
 /// Returns true if the home of a prefix is available to this site, or the prefix has no home.
 fn has_home(Shard { host, election, .. }: &Shard, prefix: &[u8]) -> bool {
-    let site = &host.site;
+    let site = host.site();
     let Some(home) = site.home_of(prefix) else {
         return true;
     };

@@ -130,23 +130,6 @@ impl FileWal {
             .collect()
     }
 
-    /// Deletes the segments that only hold frames before an offset.
-    pub(crate) fn drop_before(&mut self, until: WalOffset) {
-        self.refresh_segments();
-        let count = self
-            .segments
-            .iter()
-            .skip(1)
-            .take_while(|next| **next <= until.0)
-            .count();
-        if count > 0 {
-            self.segments.drain(..count);
-            // A deleted file keeps its space while it is open.
-            self.open_segment = None;
-            self.disk.drop_before(until.0);
-        }
-    }
-
     /// Returns an upper bound of the memory that only the recent frames keep. A value that a key still has costs
     /// nothing here, whereas reading it from the file for a peer would make a second copy.
     fn cached_bytes(&self) -> usize {
@@ -381,6 +364,22 @@ impl quipu_site::Disk for FileWal {
         if self.recent.is_empty() {
             self.recent = VecDeque::new();
             self.unwritten.shrink_to(0);
+        }
+    }
+
+    fn drop_before(&mut self, position: WalOffset) {
+        self.refresh_segments();
+        let count = self
+            .segments
+            .iter()
+            .skip(1)
+            .take_while(|next| **next <= position.0)
+            .count();
+        if count > 0 {
+            self.segments.drain(..count);
+            // A deleted file keeps its space while it is open.
+            self.open_segment = None;
+            self.disk.drop_before(position.0);
         }
     }
 

@@ -147,8 +147,8 @@ impl Departure {
             frontier: Version::default(),
         };
 
-        if host.site.peers.intents.own() != Intent::Stop {
-            host.site.recall_requests();
+        if host.site().peers.intents.own() != Intent::Stop {
+            host.site_mut().recall_requests();
             announce(departure.intent(), host, cx);
         }
         departure
@@ -156,8 +156,8 @@ impl Departure {
 
     /// Makes a site a full member again during or after a permanent departure. Its successors keep what they have got.
     pub fn cancel<D: Disk, C>(host: &mut Host<D, C>, cx: HostContext) {
-        if host.site.peers.intents.own() == Intent::Leave {
-            host.site.election.set_retired(false);
+        if host.site().peers.intents.own() == Intent::Leave {
+            host.site_mut().election.set_retired(false);
             announce(Intent::None, host, cx);
         }
     }
@@ -178,20 +178,20 @@ impl Departure {
     pub fn poll<D: Disk, C>(&mut self, host: &mut Host<D, C>, cx: HostContext) -> DepartureStep {
         let now = cx.now.monotonic;
         if !cx.is_script_paused {
-            host.site.set_time(cx.now);
+            host.site_mut().set_time(cx.now);
         }
 
         let stopped = DepartureStage::Ended(DepartureStep::Stopped);
         let attempt = match self.stage {
             DepartureStage::Ended(ref result) => return result.clone(),
-            _ if host.site.peers.intents.own() != self.intent() => {
+            _ if host.site().peers.intents.own() != self.intent() => {
                 Attempt::Failed(Obstacle::Interrupted, stopped)
             }
             _ if cx.is_script_paused => {
                 self.wait(REQUEST_TIMEOUT, now, Obstacle::ScriptRunning, stopped)
             }
             DepartureStage::Requests { last_linked } => {
-                self.await_requests(&host.site, last_linked, now)
+                self.await_requests(host.site(), last_linked, now)
             }
             DepartureStage::Replies => {
                 self.enter(DepartureStage::Announcement, now);
@@ -257,10 +257,10 @@ impl Departure {
     fn await_answers<D: Disk, C>(&mut self, host: &mut Host<D, C>, cx: HostContext) -> Attempt {
         let now = cx.now.monotonic;
         let next = DepartureStage::Leadership { successor: None };
-        self.links_begun = host.site.peers.intents.links_begun();
+        self.links_begun = host.site().peers.intents.links_begun();
 
-        let unanswered = successors::unanswered(&host.site);
-        let can_receive = host.accepts_frames() && !host.site.is_loading();
+        let unanswered = successors::unanswered(host.site());
+        let can_receive = host.accepts_frames() && !host.site().is_loading();
         if !unanswered.is_empty() && (can_receive || self.is_permanent()) {
             return self.wait(STEP_TIMEOUT, now, Obstacle::Unanswered(unanswered), next);
         }
@@ -268,7 +268,7 @@ impl Departure {
             return Attempt::Next(next);
         }
 
-        if let Some(obstacle) = Self::obstacle(&host.site, 0) {
+        if let Some(obstacle) = Self::obstacle(host.site(), 0) {
             // A member may have finished loading since its answer.
             if obstacle == Obstacle::NoSuccessor {
                 announce(Intent::Leave, host, cx);
@@ -292,8 +292,8 @@ impl Departure {
             });
         };
 
-        let is_replaced = host.site.election().is_none_or(|status| {
-            !status.is_relayed && status.leader.is_some_and(|it| it != host.site.name())
+        let is_replaced = host.site().election().is_none_or(|status| {
+            !status.is_relayed && status.leader.is_some_and(|it| it != host.site().name())
         });
         if is_replaced {
             Attempt::Next(DepartureStage::Vote)
@@ -314,15 +314,15 @@ impl Departure {
             return Attempt::Next(next);
         }
 
-        host.site.election.set_retired(true);
+        host.site_mut().election.set_retired(true);
         let now = cx.now.monotonic;
         let retired_at = *self.retired_at.get_or_insert(now);
-        let is_voter = successors::is_voter(&host.site);
-        if !is_voter && !successors::is_vote_expected(&host.site) {
+        let is_voter = successors::is_voter(host.site());
+        if !is_voter && !successors::is_vote_expected(host.site()) {
             return Attempt::Next(next);
         }
         if now.since(retired_at) >= HANDOVER_TIMEOUT {
-            let obstacle = Self::obstacle(&host.site, 0).unwrap_or(Obstacle::VoteKept);
+            let obstacle = Self::obstacle(host.site(), 0).unwrap_or(Obstacle::VoteKept);
             return Attempt::Failed(obstacle, next);
         }
 
@@ -346,7 +346,9 @@ impl Departure {
         cx: HostContext,
     ) -> Attempt {
         let now = cx.now.monotonic;
-        let site = &mut host.site;
+        let has_error = host.wal().has_error();
+        let is_diskless = host.wal().durability() == Durability::SharedLog && !self.is_permanent();
+        let site = host.site_mut();
         if site.is_loading() && self.is_permanent() {
             return Attempt::Failed(Obstacle::Loading, DepartureStage::Homes);
         }
@@ -360,7 +362,6 @@ impl Departure {
             }
             DepartureKind::Permanent => true,
         };
-        let is_diskless = host.wal.durability() == Durability::SharedLog && !self.is_permanent();
         let has_taker = heir.is_some() || is_heir_expected || is_diskless;
         if !has_taker || site.is_loading() || site.is_read_replica() {
             return Attempt::Next(DepartureStage::Homes);
@@ -371,7 +372,7 @@ impl Departure {
         for (name, stock) in scan.stocks {
             self.has_stocks = true;
             // An unsynced transfer would hold back all later frames, and with them the move of the homes.
-            if host.wal.has_error() {
+            if has_error {
                 are_given &= stock.here == 0;
             } else if let Some(heir) = heir {
                 are_given &= self.give(site, &name, heir);
@@ -413,32 +414,34 @@ impl Departure {
     /// Moves the fixed homes, and asks the peers to confirm all changes.
     fn pass_homes<D: Disk, C>(&mut self, host: &mut Host<D, C>, cx: HostContext) -> Attempt {
         let next = DepartureStage::Replication;
-        self.heirs.extend(host.site.hand_over(cx.now));
+        self.heirs.extend(host.site_mut().hand_over(cx.now));
 
         let barrier = if self.is_permanent() {
-            if successors::is_home(&host.site) {
+            if successors::is_home(host.site()) {
                 return self.wait(STEP_TIMEOUT, cx.now.monotonic, Obstacle::HomesKept, next);
             }
-            let me = host.site.name();
-            host.site.store.set_standing(me, Some(Standing::Leaving));
+            let me = host.site().name();
+            host.site_mut()
+                .store
+                .set_standing(me, Some(Standing::Leaving));
             Barrier::Synced {
                 here: false,
                 sites: usize::MAX,
             }
         } else {
             // The site may still be a home, and could not replicate further results.
-            host.site.close_to_requests();
+            host.site_mut().close_to_requests();
             Barrier::Replicated { sites: usize::MAX }
         };
 
         self.end = host.begin_barrier(barrier, WalOffset::MAX, cx);
-        self.frontier = host.site.frontier();
+        self.frontier = host.site().frontier();
         Attempt::Next(next)
     }
 
     /// Waits until the heirs and the reachable peers have all changes. Their clients may be waiting for them.
     fn await_peers<D: Disk, C>(&self, host: &Host<D, C>, now: MonotonicTime) -> Attempt {
-        let Host { site, wal, .. } = host;
+        let (site, wal) = (host.site(), host.wal());
         let next = DepartureStage::Confirmation;
         let lagging: Vec<NodeName> = site
             .peers
@@ -465,11 +468,11 @@ impl Departure {
         cx: HostContext,
     ) -> Attempt {
         let stopped = DepartureStage::Ended(DepartureStep::Stopped);
-        if let Err(obstacle) = self.check_confirmed(&host.site) {
+        if let Err(obstacle) = self.check_confirmed(host.site()) {
             return self.wait(STEP_TIMEOUT, cx.now.monotonic, obstacle, stopped);
         }
 
-        match self.remainder(&host.site) {
+        match self.remainder(host.site()) {
             None if self.is_permanent() => {
                 Attempt::Next(DepartureStage::Ended(DepartureStep::MayDelete))
             }
@@ -585,8 +588,8 @@ impl Departure {
 
     /// Checks the state at the beginning of a stage.
     fn assert_invariants<D: Disk, C>(&self, host: &Host<D, C>) {
-        let site = &host.site;
-        debug_assert!(self.passes <= MAX_PASSES && self.end <= host.wal.end());
+        let site = host.site();
+        debug_assert!(self.passes <= MAX_PASSES && self.end <= host.wal().end());
         debug_assert!(!self.heirs.contains(&site.name()), "a site is its own heir");
         if self.is_permanent() {
             debug_assert!(!self.has_skipped, "a permanent departure skips a stage");
@@ -619,7 +622,7 @@ impl Departure {
 
 /// Begins a round of inquiries, and wakes the links.
 fn announce<D: Disk, C>(intent: Intent, host: &mut Host<D, C>, cx: HostContext) {
-    host.site.peers.announce(intent);
+    host.site_mut().peers.announce(intent);
     if !cx.is_script_paused {
         host.step(Input::Poll, cx);
         host.commit(cx);

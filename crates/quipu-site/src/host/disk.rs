@@ -72,6 +72,9 @@ pub trait Disk: Wal {
     /// Frees the synced frames before a position, if they are cached in memory.
     fn free_frames(&mut self, before: WalOffset);
 
+    /// Deletes the segments that only hold frames before a position.
+    fn drop_before(&mut self, position: WalOffset);
+
     /// Returns true if the disk can take another chunk of a snapshot.
     fn has_room(&self) -> bool;
 

@@ -12,6 +12,10 @@
 //! sends the reply                          ◀─  Action::Release(client)
 //! ```
 //!
+//! The host owns the site and the WAL, and lends at most one of them mutably at a time. Whatever moves changes from the
+//! site to the WAL needs both, so a runtime can commit or step only through the host, which keeps its replies and
+//! limits in line with the WAL.
+//!
 //! - `disk.rs`: the interface to the disk. `replies.rs`: the replies that wait for it.
 //! - `barrier.rs`: `WAIT` and `WAITAOF`. `backpressure.rs`: the limits of unsynced changes.
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
@@ -56,10 +60,8 @@ use tick::DueSync;
 
 /// A site, its WAL, and the clients whose replies wait for that WAL. `C` is the runtime's handle of a client.
 pub struct Host<D, C> {
-    /// The keyspace and its replication. The runtime runs commands on it.
-    pub site: Site,
-    /// The WAL, on the runtime's disk.
-    pub wal: D,
+    site: Site,
+    wal: D,
     held: Vec<HeldReply<C>>,
     last_commit: MonotonicTime,
     /// The size of the frames that [`Host::record_write`] has appended since the latest commit or spill.
@@ -134,6 +136,30 @@ impl<D: Disk, C> Host<D, C> {
             actions: VecDeque::new(),
             effects: Vec::new(),
         }
+    }
+
+    /// Returns the site: the keyspace and its replication.
+    #[inline]
+    pub const fn site(&self) -> &Site {
+        &self.site
+    }
+
+    /// Returns the site, to run commands on it. Their changes reach the WAL at the next [commit](Self::commit).
+    #[inline]
+    pub const fn site_mut(&mut self) -> &mut Site {
+        &mut self.site
+    }
+
+    /// Returns the WAL.
+    #[inline]
+    pub const fn wal(&self) -> &D {
+        &self.wal
+    }
+
+    /// Returns the WAL, for the runtime's own part of a [`Disk`]: its I/O and its statistics. The runtime must not
+    /// append, free or drop frames through it.
+    pub const fn wal_mut(&mut self) -> &mut D {
+        &mut self.wal
     }
 
     /// Takes the oldest action. After each call of the host, the runtime repeats this until it returns `None`.
@@ -259,6 +285,21 @@ impl<D: Disk, C> Host<D, C> {
             self.drive(|site, wal, effects| site.transfer_leadership(wal, cx.now, effects));
         self.commit(cx);
         successor
+    }
+
+    /// Loads the bytes from [`Site::save_orphans`]. Call it before the first link. Returns false if they are corrupt.
+    pub fn adopt_orphans(&mut self, bytes: &[u8]) -> bool {
+        self.site.adopt_orphans(bytes, &self.wal)
+    }
+
+    /// Carries out [`Effect::DropWalBefore`].
+    pub fn drop_wal_before(&mut self, position: WalOffset) {
+        self.wal.drop_before(position);
+    }
+
+    /// Frees all synced frames that are cached in memory. Links can still read them from the WAL's files.
+    pub fn purge_frames(&mut self) {
+        self.wal.free_frames(WalOffset::MAX);
     }
 
     /// Returns true if writes must be refused: the disk has an error, the site is a read replica, or it

@@ -81,6 +81,8 @@ impl Disk for TestDisk {
 
     fn free_frames(&mut self, _: WalOffset) {}
 
+    fn drop_before(&mut self, _: WalOffset) {}
+
     fn has_room(&self) -> bool {
         true
     }

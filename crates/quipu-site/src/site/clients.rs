@@ -531,7 +531,7 @@ impl Site {
     }
 
     /// Loads the bytes from [`Site::save_orphans`]. Call it before the first link. Returns false if they are corrupt.
-    pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
+    pub(crate) fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         self.homes.orphans.adopt(bytes, wal.end())
     }
 }

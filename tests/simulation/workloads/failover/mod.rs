@@ -613,7 +613,11 @@ impl Cluster {
         lines: &[&str],
     ) -> Submitted<u64> {
         let now = self.clocks(at);
-        let site = &mut self.machines[at].host.as_mut().expect("the site runs").site;
+        let site = self.machines[at]
+            .host
+            .as_mut()
+            .expect("the site runs")
+            .site_mut();
         if request.is_pipelined() {
             // `PUBLISH` is local. It is carried to the home because the client's next command goes there.
             let connection = self.clients.pipelines.entry(at).or_default();

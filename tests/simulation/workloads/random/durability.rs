@@ -102,7 +102,7 @@ impl Cluster {
         self.reply_to_read(at, "KEYS *", move |cluster| {
             let host = cluster.host(at);
             // Reads go on while the WAL is stuck, and then promise nothing.
-            let is_stuck = host.wal.has_error() || host.lacks_shared_log();
+            let is_stuck = host.wal().has_error() || host.lacks_shared_log();
             if cluster.timing.durability != Durability::Written && !is_stuck {
                 cluster.trace(|| format!("s{at} shows the batches before {batches}"));
                 cluster.promise(incarnation, |op| op.batch < batches);
@@ -146,7 +146,7 @@ impl Cluster {
     pub(crate) fn excuse_unsynced_writes(&mut self, at: usize, loses_power: bool) {
         let machine = &self.machines[at];
         let host = machine.host.as_ref().expect("the site runs");
-        let frames = host.wal.frames_at_risk(loses_power);
+        let frames = host.wal().frames_at_risk(loses_power);
 
         for frame in frames.filter(|frame| frame.incarnation.node == machine.name) {
             let operations = self.history.operations_of(frame.incarnation);

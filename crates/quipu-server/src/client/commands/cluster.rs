@@ -256,7 +256,7 @@ fn keys_in_slot(server: &Server, wanted: u16) -> Vec<&[u8]> {
         return Vec::new();
     };
 
-    let site = &shard.host.site;
+    let site = shard.host.site();
     let mut keys = site
         .database(0)
         .map(|database| site.matching_keys(database, b"*"))

@@ -1,6 +1,6 @@
 //! The subcommands of `MEMORY` that concern the whole server. The store implements `MEMORY USAGE`.
 
-use quipu_site::{DatabaseStats, Disk as _, KeyspaceStats, WalOffset};
+use quipu_site::{DatabaseStats, KeyspaceStats};
 use quipu_store::DATABASES;
 
 use super::{OK, Response, Result, map};
@@ -66,7 +66,7 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
 /// `MEMORY DOCTOR`: lists the likely causes of high memory use. It counts tombstones and peers in `range` only.
 pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
-    let site = &server.shard(range)?.host.site;
+    let site = server.shard(range)?.host.site();
     let clients = server.global.clients.len().max(1) as u64;
     let limit = server.global.config.max_memory;
     let KeyspaceStats {
@@ -125,7 +125,7 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
 /// `MEMORY PURGE`: frees the frames that are cached for other sites. Links can still read them from the disk.
 pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     for shard in server.shards.iter_mut() {
-        shard.host.wal.free_frames(WalOffset::MAX);
+        shard.host.purge_frames();
     }
     OK
 }

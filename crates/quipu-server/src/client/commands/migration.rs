@@ -39,7 +39,7 @@ pub(super) fn bgsave(
     };
 
     let (shard, _) = server.shard_mut(range)?;
-    shard.saves.request(&mut shard.host.site);
+    shard.saves.request(shard.host.site_mut());
     Ok(Response::status(status))
 }
 
@@ -62,7 +62,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
             session.save_and_send(&mut server.shards);
             return Ok(Response::Written);
         }
-        ExportFilter::Functions => Some(&server.shards.first().host.site),
+        ExportFilter::Functions => Some(server.shards.first().host.site()),
         ExportFilter::Nothing => None,
     };
 
@@ -175,7 +175,7 @@ fn start_following(server: &mut Server, session: &Session, args: &[&[u8]]) -> Re
     if server
         .shards
         .iter()
-        .any(|shard| shard.host.site.keyspace_stats().keys > 0)
+        .any(|shard| shard.host.site().keyspace_stats().keys > 0)
     {
         return Err(
             "ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into(),
@@ -237,11 +237,11 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source> {
 /// - Any other site is a primary without replicas.
 pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
-    let wal_end = shard.host.wal.end().0;
+    let wal_end = shard.host.wal().end().0;
 
-    if shard.host.site.is_read_replica() {
+    if shard.host.site().is_read_replica() {
         let (host, port) = shard.upstream();
-        let state = if shard.host.site.shared_log_confirmed_offset().is_some() {
+        let state = if shard.host.site().shared_log_confirmed_offset().is_some() {
             "connected"
         } else {
             "connect"

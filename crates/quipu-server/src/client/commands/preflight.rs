@@ -20,7 +20,7 @@ pub(super) fn range_size(server: &mut Server, _: &mut Session, args: &[&[u8]]) -
         return Ok(array![]);
     };
 
-    let site = &shard.host.site;
+    let site = shard.host.site();
     let end = begin.saturating_add(CELLS_PER_CALL).min(site.cell_count());
     let next = if end < site.cell_count() { end } else { 0 };
     Ok(array![
@@ -41,7 +41,7 @@ pub(super) fn obstacles(server: &mut Server, _: &mut Session, args: &[&[u8]]) ->
     };
 
     let obstacle = shard_of(server, args[0])?
-        .and_then(|shard| Departure::obstacle(&shard.host.site, voters))
+        .and_then(|shard| Departure::obstacle(shard.host.site(), voters))
         .filter(|obstacle| !is_joining || *obstacle != Obstacle::NoSuccessor);
     Ok(Response::array(obstacle.as_ref().map(Obstacle::to_string)))
 }

@@ -102,7 +102,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             let shard = server
                 .shards
                 .get(range)
-                .filter(|shard| !shard.host.site.is_loading());
+                .filter(|shard| !shard.host.site().is_loading());
             let Some(shard) = shard else {
                 return Ok(0.into());
             };
@@ -129,7 +129,7 @@ pub(super) fn introspect(
         .shards
         .first()
         .host
-        .site
+        .site()
         .run_pubsub_command(&call, session.out());
     Ok(Response::Written)
 }

@@ -70,7 +70,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
         shard.check_can_write()?;
-        has_more |= shard.host.site.release_expiries(MAX_RELEASED);
+        has_more |= shard.host.site_mut().release_expiries(MAX_RELEASED);
         session.record_write(shard, global);
     }
     Ok(has_more)
@@ -150,7 +150,7 @@ fn run(
     database: usize,
     args: &[&[u8]],
 ) -> Result<()> {
-    let site = &mut session.use_shard(server, range)?.0.host.site;
+    let site = session.use_shard(server, range)?.0.host.site_mut();
     let Translation {
         calls, divergence, ..
     } = site.translate_replayed(site.database(database)?, args);
@@ -196,7 +196,7 @@ fn run_call(
         shard.check_call(command, &args)?;
     }
 
-    let result = shard.host.site.run_replayed(database, call);
+    let result = shard.host.site_mut().run_replayed(database, call);
     shard.publish_events(global);
     result
 }

@@ -67,7 +67,7 @@ pub(super) fn function(
     let (shard, global) = server.shard_mut(range)?;
     shard
         .host
-        .site
+        .site_mut()
         .run_function_command(&call[1..], session.out());
     if change.is_some() {
         session.record_write(shard, global);

@@ -57,7 +57,7 @@ pub(super) fn masters(server: &mut Server, session: &mut Session, _: &[&[u8]]) -
 /// so each read replica lists only itself. A witness lists nothing.
 pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
-    let site = &server.shards.first().host.site;
+    let site = server.shards.first().host.site();
     let master = sentinel::master(server, session.client());
     let mut members = if site.is_read_replica() || site.is_witness() {
         Vec::new()
@@ -120,7 +120,7 @@ pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8
 /// Replies whether this site reaches a majority: of the voters, or of the sites of a fixed home.
 pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
-    let site = &server.shards.first().host.site;
+    let site = server.shards.first().host.site();
     let (usable, all, failover) = if let Some(status) = site.election() {
         (
             reachable_voters(site, &status),
@@ -238,7 +238,7 @@ fn describe(
 /// Returns false if a site is known to be loading or unreachable. Read replicas and witnesses cannot observe other
 /// sites, and report them as up.
 fn is_up(server: &Server, member: &Member) -> bool {
-    let site = &server.shards.first().host.site;
+    let site = server.shards.first().host.site();
     if member.name == site.name().as_str() {
         return !site.is_loading();
     }

@@ -30,10 +30,10 @@ pub(super) fn members(
     let lists = in_each_shard(server, session, range, |shard, _| {
         shard.check_can_read()?;
         let describe = |(name, address): (String, String)| {
-            let state = match shard.host.site.peer(name.as_str().into()) {
-                _ if name == shard.host.site.name().as_str() => "this site",
+            let state = match shard.host.site().peer(name.as_str().into()) {
+                _ if name == shard.host.site().name().as_str() => "this site",
                 Some(peer) if peer.is_linked() => "linked",
-                _ if shard.host.site.is_read_replica() => "in the log",
+                _ if shard.host.site().is_read_replica() => "in the log",
                 _ => "away",
             };
             array![
@@ -44,7 +44,7 @@ pub(super) fn members(
         };
         Ok(shard
             .host
-            .site
+            .site()
             .members()
             .into_iter()
             .map(describe)
@@ -66,15 +66,15 @@ pub(super) fn forget(
         let name = NodeName::new(&text(args[0]));
         let is_voter =
             |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
-        if shard.host.site.election().is_some_and(is_voter)
-            && !shard.host.site.is_reachable(ELECTED)
+        if shard.host.site().election().is_some_and(is_voter)
+            && !shard.host.site().is_reachable(ELECTED)
         {
             return Err(NO_MAJORITY.into());
         }
 
         let was_member = shard
             .host
-            .site
+            .site_mut()
             .forget(&text(args[0]))
             .map_err(|error| format!("ERR {error}"))?;
         shard.request_commit();
@@ -196,10 +196,10 @@ pub(crate) fn move_home_unlogged(
     for shard in server
         .shards
         .iter_mut()
-        .filter(|shard| is_home(&shard.host.site))
+        .filter(|shard| is_home(shard.host.site()))
     {
         let moved = if shard.drive(&mut server.global, ShardHost::prepare_unlogged_move) {
-            shard.host.site.move_home(args[1], args[2])
+            shard.host.site_mut().move_home(args[1], args[2])
         } else {
             Err(CANNOT_MOVE.into())
         };

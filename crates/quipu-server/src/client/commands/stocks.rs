@@ -17,7 +17,7 @@ const USAGE: &str = "ERR syntax error: QUIPU.RECLAIM is called with [DISCARD] [K
 pub(super) fn lost(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     in_each_shard(server, session, range, |shard, _| {
         shard.check_can_read()?;
-        shard.host.site.count_lost_stock();
+        shard.host.site_mut().count_lost_stock();
         Ok(())
     })?;
     session.wait(
@@ -50,12 +50,12 @@ pub(super) fn reclaim(
     let refusal = |error: ReclaimError| error.to_string().into();
     in_each_shard(server, session, range, |shard, _| {
         shard.check_can_write()?;
-        shard.host.site.check_reclaim().map_err(refusal)
+        shard.host.site().check_reclaim().map_err(refusal)
     })?;
     in_each_shard(server, session, range, |shard, _| {
         shard
             .host
-            .site
+            .site_mut()
             .begin_reclaim(options.clone())
             .map_err(refusal)
     })?;

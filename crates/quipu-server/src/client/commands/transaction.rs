@@ -96,7 +96,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     };
     // A read replica has refused all commands that write, except scripts, which may only read.
     let writes =
-        store_commands().any(|command| command.writes) && !shard.host.site.is_read_replica();
+        store_commands().any(|command| command.writes) && !shard.host.site().is_read_replica();
     let grows = store_commands().any(|command| command.grows);
     if let Err(error) = shard.check_available(writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
@@ -110,12 +110,12 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         return Err(CROSS_SLOT.into());
     }
 
-    if session.transaction().has_changed_key(&shard.host.site) {
+    if session.transaction().has_changed_key(shard.host.site()) {
         session.out().null_array();
     } else if session.has_destination() {
         session.forward_transaction(server, range, queue)?;
     } else {
-        shard.host.site.check_modes(&queue)?;
+        shard.host.site().check_modes(&queue)?;
         if writes {
             // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
             // forwarded transaction.
@@ -193,7 +193,7 @@ fn run_queue(
 
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(global);
-        if begins_batch && !session.transaction().has_changed_key(&shard.host.site) {
+        if begins_batch && !session.transaction().has_changed_key(shard.host.site()) {
             // Skip the other commands. If `QUIPU.FROM` has failed, its error is the reply. Otherwise the batch has run
             // before, and the reply is null.
             if session.out().error_at(begin).is_some() {
@@ -206,7 +206,7 @@ fn run_queue(
         }
 
         if begins_batch {
-            batch = shard.host.site.begin_batch(&args);
+            batch = shard.host.site().begin_batch(&args);
         } else if let Some(batch) = &mut batch
             && let Some(error) = session.out().error_at(begin)
         {

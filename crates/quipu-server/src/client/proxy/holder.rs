@@ -188,7 +188,7 @@ impl ServedProxy {
 
             let max_memory = global.config.max_memory;
             global.tracking.record_reads(
-                &mut shard.host.site,
+                shard.host.site_mut(),
                 max_memory,
                 self.client.id,
                 request.database,

@@ -25,7 +25,7 @@ impl Session {
             args,
         } = call;
         let millis = command.timeout(&args[1..])?;
-        let site = &server.shard(range)?.host.site;
+        let site = server.shard(range)?.host.site();
         if self.context(server, range).placement(site, command, args) == Placement::Several {
             return Err(SEVERAL.into());
         }
@@ -47,13 +47,13 @@ impl Session {
             }
         }
 
-        let result = shard.host.site.run_or_block(task.clone(), now());
+        let result = shard.host.site_mut().run_or_block(task.clone(), now());
         shard.publish_events(global);
         match result {
             Ok(reply) => {
                 play(&reply, &mut self.out);
                 if self.out.is_full() {
-                    shard.host.site.put_back(&task, &reply);
+                    shard.host.site_mut().put_back(&task, &reply);
                 }
                 self.finish_write(shard, global);
             }
@@ -65,7 +65,7 @@ impl Session {
                     task,
                 });
                 self.stop = Some(Stop::Wait(range, WaitFor::Element(number), millis));
-                if shard.host.site.may_forward() || shard.host.site.has_buyers() {
+                if shard.host.site().may_forward() || shard.host.site().has_buyers() {
                     shard.flush_request(global, number);
                 }
             }

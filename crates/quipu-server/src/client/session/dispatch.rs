@@ -115,10 +115,10 @@ impl Session {
             args,
         };
 
-        let may_forward = shard.host.site.may_forward()
+        let may_forward = shard.host.site().may_forward()
             && !shard
                 .host
-                .site
+                .site()
                 .is_certainly_local(self.database, command, &args[1..]);
         if (may_forward || self.needs_plan()) && !self.plan(server, call)? {
             return Ok(());
@@ -254,7 +254,7 @@ impl Session {
             args,
         } = call;
         let (shard, global) = server.shard_mut(range)?;
-        let database = shard.host.site.database(self.database)?;
+        let database = shard.host.site().database(self.database)?;
 
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..])
@@ -268,7 +268,7 @@ impl Session {
         };
         shard
             .host
-            .site
+            .site_mut()
             .run_for(client, database, command, &args[1..], &mut self.out);
         shard.publish_events(global);
 
@@ -312,7 +312,7 @@ impl Session {
             global.tracking.set_caching_override(id, false);
         }
 
-        let now = shard.host.site.now();
+        let now = shard.host.site().now();
         // A script was already shown to monitors, before the commands that it has called.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
             self.show_to_monitors(server, now, call);

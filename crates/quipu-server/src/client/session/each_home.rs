@@ -60,13 +60,13 @@ impl Session {
             let (shard, _) = self.use_shard(server, range)?;
             let placement = if command.is_store() {
                 progress.next_range = range + 1;
-                cx.placement(&shard.host.site, command, args)
+                cx.placement(shard.host.site(), command, args)
             } else {
                 shard.check_available(true, command.grows)?;
                 progress.next_range = u16::MAX;
-                shard.host.site.placement_of_key(b"", Mode::Decisions)
+                shard.host.site().placement_of_key(b"", Mode::Decisions)
             };
-            self.destination = Destination::of(placement, &shard.host.site);
+            self.destination = Destination::of(placement, shard.host.site());
 
             let start = self.out.bytes.len();
             if self.destination.is_none() {

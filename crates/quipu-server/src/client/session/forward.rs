@@ -92,7 +92,7 @@ impl Session {
         }
 
         self.destination = None;
-        match self.forwarder.plan(&shard.host.site, &cx, command, args) {
+        match self.forwarder.plan(shard.host.site(), &cx, command, args) {
             Plan::Local => {}
             Plan::Forward(destination) => self.destination = Some(destination),
             Plan::Wait(Wait::Result) => self.stop = Some(Stop::Drain),
@@ -115,7 +115,7 @@ impl Session {
 
         let cx = self.context(server, range);
         self.forwarder
-            .look_ahead(&shard.host.site, &cx, command, args)
+            .look_ahead(shard.host.site(), &cx, command, args)
     }
 
     /// Returns true if the running command must wait for a [barrier](Self::send_barrier).
@@ -144,7 +144,7 @@ impl Session {
         }
 
         let is_muted = self.is_muted();
-        let site = &mut server.shard_mut(range)?.0.host.site;
+        let site = server.shard_mut(range)?.0.host.site_mut();
         self.forwarder.push_command(site, command, args, is_muted);
         if self.forwarder.should_flush() {
             self.stop = Some(Stop::Yield);
@@ -179,14 +179,19 @@ impl Session {
         queue: Vec<Queued>,
     ) -> Result<()> {
         let (shard, global) = server.shard_mut(range)?;
-        Forwarder::check_transaction(&shard.host.site, &queue)?;
+        Forwarder::check_transaction(shard.host.site(), &queue)?;
 
         let needs_reads = self.track_queue(shard, global, &queue);
 
         let watched = self
             .transaction
             .watched()
-            .map(|name| (ByteBuf::from(name), shard.host.site.watch_digest(name)))
+            .map(|name| {
+                (
+                    ByteBuf::from(name),
+                    shard.host.site_mut().watch_digest(name),
+                )
+            })
             .collect();
         self.open_batch(server, range, Some(watched))?;
         if needs_reads {
@@ -198,7 +203,7 @@ impl Session {
         let (shard, global) = server.shard_mut(range)?;
         let request =
             self.forwarder
-                .send_transaction(&mut shard.host.site, &cx, queue, is_muted, now());
+                .send_transaction(shard.host.site_mut(), &cx, queue, is_muted, now());
         self.register(shard, global, request);
         Ok(())
     }
@@ -218,7 +223,7 @@ impl Session {
 
         let (shard, global) = server.shard_mut(range)?;
         let needs_reads = self.track_queue(shard, global, &queue);
-        let steps = divide_transaction(&mut shard.host.site, &cx, queue, &mut |_, args| {
+        let steps = divide_transaction(shard.host.site_mut(), &cx, queue, &mut |_, args| {
             task.commands.push(to_owned_args(args));
         });
         if needs_reads {
@@ -281,7 +286,7 @@ impl Session {
         let (shard, global) = server.shard_mut(range)?;
         let previous =
             self.forwarder
-                .open_batch(&mut shard.host.site, range, destination, task, now())?;
+                .open_batch(shard.host.site_mut(), range, destination, task, now())?;
         self.register(shard, global, previous);
         Ok(())
     }
@@ -292,7 +297,7 @@ impl Session {
         if self.forwarder.has_pending()
             && let Ok((shard, global)) = server.shard_mut(self.forwarder.range())
         {
-            let request = self.forwarder.flush(&mut shard.host.site, now());
+            let request = self.forwarder.flush(shard.host.site_mut(), now());
             self.register(shard, global, request);
         }
     }

@@ -72,12 +72,12 @@ impl ScriptClient<'_> {
             .clients
             .get(self.id)
             .ok_or("ERR the client of this script was disconnected")?;
-        let mut acl = AclCheck::new(self.acl, self.global, self.shard.host.site.now());
+        let mut acl = AclCheck::new(self.acl, self.global, self.shard.host.site().now());
         Ok(acl.check(client, command, args, CallContext::Script)?)
     }
 
     fn show_to_monitors(&mut self, args: &[&[u8]]) {
-        let now = self.shard.host.site.now();
+        let now = self.shard.host.site().now();
         self.monitors
             .show(now, self.database, "lua", args, |_| false);
     }
@@ -85,7 +85,7 @@ impl ScriptClient<'_> {
 
 impl ScriptHost for ScriptClient<'_> {
     fn site(&mut self) -> &mut Site {
-        &mut self.shard.host.site
+        self.shard.host.site_mut()
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
@@ -105,17 +105,17 @@ impl ScriptHost for ScriptClient<'_> {
         {
             return out.error(IN_SCRIPT);
         }
-        let needs_memory = command.grows && !shard.host.site.script_allows_oom();
+        let needs_memory = command.grows && !shard.host.site().script_allows_oom();
         if let Err(error) = shard.check_available(command.writes, needs_memory) {
             return out.error(&error.to_string());
         }
 
         shard.track_reads(global, *id, *database, command, args);
-        let database = match shard.host.site.database(*database) {
+        let database = match shard.host.site().database(*database) {
             Ok(database) => database,
             Err(error) => return out.error(&error),
         };
-        if let Err(error) = shard.host.site.check_home(database, command, &args[1..]) {
+        if let Err(error) = shard.host.site().check_home(database, command, &args[1..]) {
             return out.error(&error.to_string());
         }
 
@@ -144,7 +144,7 @@ impl ScriptHost for ScriptClient<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.shard.host.site.rejection(true).is_some()
+        self.shard.host.site().rejection(true).is_some()
     }
 
     fn gauges(&self) -> Gauges {
@@ -158,13 +158,13 @@ impl ScriptHost for ScriptClient<'_> {
 
         if let Err(error) = self.check_permission(command, args) {
             out.error(&error);
-        } else if let Err(error) = self.shard.host.site.check_publication(args) {
+        } else if let Err(error) = self.shard.host.site().check_publication(args) {
             out.error(&error.to_string());
         } else if let Some(message) = Publication::of_call(args) {
             out.integer(self.shard.publish(self.global, message));
             self.show_to_monitors(args);
         } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
-            self.shard.host.site.run_pubsub_command(args, out);
+            self.shard.host.site().run_pubsub_command(args, out);
         } else {
             out.error("ERR This Redis command is not allowed from script");
         }
@@ -199,7 +199,7 @@ impl Session {
 
         let (shard, global) = server.shard_mut(range)?;
         if global.config.ranges.is_some()
-            && shard.host.site.script_refuses_cluster(command, args[1])
+            && shard.host.site().script_refuses_cluster(command, args[1])
         {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }

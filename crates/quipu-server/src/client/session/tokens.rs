@@ -124,7 +124,7 @@ fn plan_wait(
 fn commit(server: &mut Server, ranges: &[u16]) -> SessionToken {
     // During an upgrade, the token may go to an earlier release. That takes tokens only if it has a single range.
     let is_for_earlier_release =
-        !server.shards.has_several() && server.shards.first().host.site.format() < RANGE_TOKENS;
+        !server.shards.has_several() && server.shards.first().host.site().format() < RANGE_TOKENS;
 
     let mut token = SessionToken::default();
     for &number in ranges {
@@ -135,7 +135,7 @@ fn commit(server: &mut Server, ranges: &[u16]) -> SessionToken {
         };
         if let Ok((shard, global)) = server.shard_mut(number) {
             shard.commit(global);
-            token.merge(&SessionToken::new(range, shard.host.site.frontier()));
+            token.merge(&SessionToken::new(range, shard.host.site().frontier()));
         }
     }
     token

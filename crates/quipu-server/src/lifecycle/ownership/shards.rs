@@ -22,7 +22,7 @@ pub(super) fn remove_departed_members(server: &mut Server) {
     let view = server.process_view();
     let announced = |address: &str| SharedLog::direct(address).to_owned();
     for shard in server.shards.iter_mut() {
-        if view.remove_departed(shard.range(), &mut shard.host.site, announced) {
+        if view.remove_departed(shard.range(), shard.host.site_mut(), announced) {
             shard.request_commit();
         }
     }
@@ -49,14 +49,18 @@ pub(super) fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, Sta
     )?;
     shard
         .host
-        .site
-        .set_eviction_settings(server.shards.first().host.site.eviction_settings());
+        .site_mut()
+        .set_eviction_settings(server.shards.first().host.site().eviction_settings());
     report_held(config, &[server.shards.ranges(), vec![range]].concat());
 
     for (kind, name, _) in server.global.broker.subscribers() {
-        shard.host.site.audience_mut().record(kind, name, true);
+        shard
+            .host
+            .site_mut()
+            .audience_mut()
+            .record(kind, name, true);
     }
-    server.global.tracking.configure(&mut shard.host.site);
+    server.global.tracking.configure(shard.host.site_mut());
     server.shards.add(shard);
     mark_assigned(server);
 
@@ -80,7 +84,7 @@ pub(super) fn finish_acquisition(shard: &ShardHandle) {
 
 /// Returns true if a preferred successor can take over a shard. The error says why the shard cannot leave at all.
 pub(super) fn find_successor(shard: &ShardHandle) -> Result<bool, String> {
-    let obstacle = Departure::obstacle(&shard.get().map_err(|_| "it is closed")?.host.site, 0);
+    let obstacle = Departure::obstacle(shard.get().map_err(|_| "it is closed")?.host.site(), 0);
     match obstacle {
         Some(obstacle) => Err(obstacle.to_string()),
         None => Ok(departure::prefer_successors(shard)),
@@ -125,7 +129,7 @@ pub(super) async fn close(
 ) -> Result<(), ShardMoved> {
     shared_log::leave(&shard).await?;
     shard.get()?.logger.notice("this server has released it");
-    let disk = shard.get()?.host.wal.disk().clone();
+    let disk = shard.get()?.host.wal().disk().clone();
     let directory = shard.get()?.directory().to_owned();
     disk.finish().await;
 
@@ -154,7 +158,7 @@ pub(super) fn mark_assigned(server: &Server) {
     let can_downgrade = server
         .shards
         .iter()
-        .all(|shard| shard.host.site.format() < RECORDS_RANGES);
+        .all(|shard| shard.host.site().format() < RECORDS_RANGES);
     let marked = DataRoot::read(data).and_then(|root| {
         if can_downgrade && root.has_legacy_files() {
             Ok(())
