@@ -270,7 +270,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: paris, site: tokyo }
             exp_annotations:
-              summary: tokyo lacks more than half of the log that paris keeps for it
+              summary: tokyo lacks more than half of the write-ahead log that paris keeps for it
               description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.
   - interval: 1m
     input_series:

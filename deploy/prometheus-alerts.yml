@@ -126,7 +126,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.site }} lacks more than half of the log that {{ $labels.instance }} keeps for it"
+          summary: "{{ $labels.site }} lacks more than half of the write-ahead log that {{ $labels.instance }} keeps for it"
           description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.
       - alert: QuipuSiteBehind
         expr: quipu_peer_lag_bytes > 100e6 and on (instance, site) quipu_peer_up == 1

@@ -213,7 +213,7 @@ fn retention_near_limit(site: &SiteStatus) -> impl Iterator<Item = Finding> {
 
     links.map(move |link| {
         let summary = format!(
-            "{} lacks {} of the log of {}, which keeps at most {} for it",
+            "{} lacks {} of the write-ahead log of {}, which keeps at most {} for it",
             link.to,
             format_size(link.lag_bytes),
             site.name(),
@@ -278,7 +278,9 @@ fn disk_errors(site: &SiteStatus) -> Option<Finding> {
         _ if site.text("disk_status") == "full" => return None,
         "" if site.number("disk_errors") == 0 => return None,
         "" => format!("the disk of {name} has reported errors"),
-        problem => format!("{name} rejects writes, because it cannot write its log: {problem}"),
+        problem => {
+            format!("{name} rejects writes, because it cannot write its write-ahead log: {problem}")
+        }
     };
     Some(Finding::new(
         Warning,

@@ -48,8 +48,7 @@ impl Answer for Metrics {
 
 /// Returns the status endpoints. The HTTP API includes them, and the address of `--metrics` serves only these.
 pub(super) fn endpoints() -> [Endpoint; 3] {
-    const READY: &str =
-        "Readiness check: the server has current data, can write its log, and serves some keys.";
+    const READY: &str = "Readiness check: the server has current data, can write its write-ahead log, and serves some keys.";
     [
         Endpoint::new(Method::GET, "/health", "Liveness check.", health),
         Endpoint::new(Method::GET, "/ready", READY, ready),

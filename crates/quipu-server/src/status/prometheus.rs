@@ -273,7 +273,7 @@ fn disk(shards: &Shards, page: &mut Page) {
         .value(wal.retained);
         page.metric(
             "quipu_log_retention_limit_bytes",
-            "Size beyond which the log is no longer kept for other sites",
+            "Size beyond which the write-ahead log is no longer kept for other sites",
         )
         .value(wal.limit);
     }
@@ -416,7 +416,7 @@ fn replication(server: &Server, page: &mut Page) {
 
     page.metric(
         "quipu_home_up",
-        "0 if a home is unreachable, catching up, has no leader, or cannot write its log",
+        "0 if a home is unreachable, catching up, has no leader, or cannot write its write-ahead log",
     );
     for (site, status) in home_statuses(&server.shards) {
         page.labelled("site", site, u8::from(status == "up"));

@@ -125,7 +125,7 @@ impl Reason {
     /// Creates the reason for a link to a site whose data has diverged, and cannot be merged.
     pub(crate) fn diverged(peer: NodeName) -> Self {
         let text = format!(
-            "this site and {peer} each lack changes that the other's log no longer has: start one with an empty data \
+            "this site and {peer} each lack changes that the other's write-ahead log no longer has: start one with an empty data \
              directory and --peer"
         );
         Self {

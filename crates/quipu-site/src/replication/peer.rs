@@ -474,7 +474,8 @@ impl Peer {
                 self.begin_transfer(cx);
             } else {
                 let me = cx.name();
-                let reason = format!("{name} lacks changes that the log of {me} no longer has");
+                let reason =
+                    format!("{name} lacks changes that the write-ahead log of {me} no longer has");
                 self.begin_snapshot(name, &reason, cx);
             }
         }
@@ -563,8 +564,9 @@ impl Peer {
             .send_due(cx.wal, sender, cx.now.monotonic, room, &mut send)
         else {
             if self.has_snapshot() && !cx.replica.is_loading() {
-                let reason =
-                    format!("the log of {me} cannot be read, and {name} lacks a part of it");
+                let reason = format!(
+                    "the write-ahead log of {me} cannot be read, and {name} lacks a part of it"
+                );
                 self.begin_snapshot(name, &reason, cx);
             }
             return false;

@@ -269,6 +269,6 @@ impl Window {
 
 fn lacks_frames() -> Reason {
     Reason::local(
-        "snapshot transfer aborted: the log no longer has the changes since its beginning",
+        "snapshot transfer aborted: the write-ahead log no longer has the changes since its beginning",
     )
 }

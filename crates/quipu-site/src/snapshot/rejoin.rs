@@ -228,7 +228,7 @@ impl Rejoin {
         }
         if let Some(absent) = others.iter().find(|other| !peers.is_linked(**other)) {
             let text = format!(
-                "this site and {name} each lack changes that the other's log no longer has: start {absent}, which may have \
+                "this site and {name} each lack changes that the other's write-ahead log no longer has: start {absent}, which may have \
                  them, or forget it to merge the snapshots"
             );
             cx.show_link_state(name, text);
