@@ -266,7 +266,7 @@ impl Template {
         assert_eq!(
             sites
                 .iter()
-                .filter(|site| site.log().contains("has founded"))
+                .filter(|site| site.log().contains("has created their cluster"))
                 .count(),
             1
         );
@@ -334,7 +334,11 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
         );
     }
 
-    assert!(!sites.iter().any(|site| site.log().contains("has founded")));
+    assert!(
+        !sites
+            .iter()
+            .any(|site| site.log().contains("has created their cluster"))
+    );
 }
 
 #[test]

@@ -236,7 +236,7 @@ fn a_leftover_alone_is_refused_after_the_restore_of_one_site() {
     // A service manager tries again.
     for data in ["restored", "data", "data"] {
         let error = startup_error(&paris.dir, &format!("--data {data} --alone"));
-        assert!(error.contains("would split the cluster"), "{error}");
+        assert!(error.contains("would start a second cluster"), "{error}");
     }
     paris.options.clear();
     paris.restart();

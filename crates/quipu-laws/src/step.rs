@@ -75,7 +75,7 @@ impl fmt::Display for Step {
                 write!(f, "r{node} receives {} as one", names.join(" with "))
             }
             Self::Difference { node, from } => {
-                write!(f, "r{node} receives what r{from} has news of")
+                write!(f, "r{node} receives what it lacks from r{from}")
             }
             Self::Recode { node } => write!(f, "r{node} is encoded and decoded"),
             Self::Restart { node } => {

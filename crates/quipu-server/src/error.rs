@@ -112,7 +112,7 @@ impl fmt::Display for StartError {
             ),
             Self::Alone(path) => write!(
                 f,
-                "--alone may be left over from an earlier start, and would split the cluster: remove it; to leave \
+                "--alone may be left over from an earlier start, and would start a second cluster: remove it; to leave \
                  the cluster, first run `quipu restore --new-cluster --data {}`",
                 path.display()
             ),

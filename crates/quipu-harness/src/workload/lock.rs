@@ -298,23 +298,23 @@ fn find_stale_fencing_tokens(history: &[Operation], holds: &[Hold]) -> Vec<Anoma
 
         let (kind, sentence) = if number < seen {
             let numbers = format!(
-                "n{} gives the number {number} after n{} gave {seen}",
+                "n{} gives the fencing token {number} after n{} gave {seen}",
                 op.node,
                 node(before)
             );
             (
                 GOES_BACK,
-                format!("{numbers}: a storage refuses the new holder"),
+                format!("{numbers}: a storage system refuses the new holder"),
             )
         } else {
             let numbers = format!(
-                "n{} and n{} give two holders the number {number}",
+                "n{} and n{} give two holders the fencing token {number}",
                 node(before),
                 op.node
             );
             (
                 LATE_WRITE,
-                format!("{numbers}: a storage accepts late writes of the first"),
+                format!("{numbers}: a storage system accepts late writes of the first"),
             )
         };
         anomalies.push((kind, Proof::of(sentence, vec![before, acquired])));

@@ -374,7 +374,7 @@ impl JobReport {
             Some(first) => format!("{}; {}", counts.join(", "), first.sentence),
             None if self.accepted == 0 => "no job was enqueued".into(),
             None if counts.is_empty() => format!("{} done, each once", counted(self.done, "job")),
-            None => format!("{}, which the promise allows", counts.join(", ")),
+            None => format!("{}, which the delivery guarantee allows", counts.join(", ")),
         }
     }
 }

@@ -23,6 +23,6 @@ pub(super) fn require_prefixes(server: &Server, prefixes: &[Text]) -> Result<(),
     }
 
     let detail = "other servers of this sharded cluster can have keys with this prefix";
-    let hint = "name each key, or ask the holder of a prefix with a hash tag, such as `{user:7}:`";
+    let hint = "name each key, or use a prefix with a hash tag, such as `{user:7}:`, at the server that holds it";
     Err(Problem::new(StatusCode::BAD_REQUEST, detail, hint))
 }

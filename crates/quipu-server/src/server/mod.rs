@@ -188,7 +188,7 @@ impl Server {
             {
                 self.global
                     .logger
-                    .notice("all sites in --peer are new, so this one has founded their cluster");
+                    .notice("all sites in --peer are new, so this one has created their cluster");
             }
         }
 

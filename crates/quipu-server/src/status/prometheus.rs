@@ -481,7 +481,7 @@ fn election(server: &Server, page: &mut Page) {
     );
     add(
         "quipu_election_draft_bytes",
-        "Size of the leader's copies of keys",
+        "Size of the keys in the leader's speculative store",
         &|home| home.status.draft.1 as f64,
     );
 }

@@ -20,7 +20,7 @@ impl fmt::Display for LayoutError {
         match self {
             Self::WasSplit(to) => write!(
                 f,
-                "the cluster was split into {to} ranges, and this server has the old layout: run `quipu split --ranges \
+                "the cluster was split into {to} ranges, and this server has the old ranges: run `quipu split --ranges \
                  {to}` on its data directory or use an empty one, and start with --ranges {to}"
             ),
             Self::Unfinished { to, remaining } => write!(

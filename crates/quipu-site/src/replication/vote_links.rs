@@ -60,7 +60,7 @@ impl VoteLinks {
         }
         self.check_release(theirs, replica)?;
         if replica.is_witness() && theirs.role == Role::Witness {
-            return refused("both sites are witnesses: a witness links only to sites with content");
+            return refused("both sites are witnesses: a witness links only to sites with data");
         }
         let site_cluster = if replica.is_witness() {
             theirs.cluster

@@ -99,7 +99,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "Leases expire so that a dead holder does not block others. A holder that was only paused, for example by \
              garbage collection, still writes afterwards. Without a fencing token, that write erases the adds made in \
              the meantime; with one, the store refuses it. A pause within the lease only makes others wait, but a \
-             longer lease is no cure, because pauses have no upper bound. An operation holds only one lock, so there \
+             longer lease is no remedy, because pauses have no upper bound. An operation holds only one lock, so there \
              are no deadlocks."
                 .into(),
         ],

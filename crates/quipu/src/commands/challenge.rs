@@ -36,7 +36,7 @@ const DEFAULT_SEED: u64 = 1;
 ///
 /// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the
 /// challenge's text demands, such as the limits on messages and latency, and prints each goal beside the
-/// measured value. A challenge with partitions always gets one under load, and short runs that place each of its
+/// measured value. A challenge with partitions always gets one under load, and short runs that inject each of its
 /// faults at each message in turn.
 ///
 /// Challenge 4 begins with a search of every short execution, as in `quipu search`; in real time it runs only a few of

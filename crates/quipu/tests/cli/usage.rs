@@ -91,7 +91,7 @@ fn options_that_cannot_work_are_refused() {
         ("rates --only nothing-of-the-kind", "--only"),
         (
             "search --node gossip",
-            "gossip: the node gossips or keeps records",
+            "gossip: the node gossips or writes to disk",
         ),
         ("search --node echo", "echo is not a counter"),
         ("search --fence fresh", "select one with --node"),

@@ -190,7 +190,7 @@ pub(super) fn metrics(data: &PageData) -> String {
     for metric in &data.metrics {
         tile(&metric.name, &metric.value, &metric.note);
     }
-    format!("<section aria-label='Key figures'><dl class='tiles'>{tiles}</dl></section>")
+    format!("<section aria-label='Key metrics'><dl class='tiles'>{tiles}</dl></section>")
 }
 
 /// Maelstrom's checks and the additional ones.

@@ -307,7 +307,7 @@ impl fmt::Display for Unsearchable {
         f.write_str(match self {
             Self::Bounds => "a search has 1 to 3 nodes and 2 to 8 client operations",
             Self::NotOverAStore => {
-                "the node gossips or keeps records; only nodes over a store can be searched"
+                "the node gossips or writes to disk; only nodes over a store can be searched"
             }
             Self::OtherService => "the node asks a service other than seq-kv and lin-tso",
             Self::AnsweredTwice => "the node answered a request twice, or one that was never made",

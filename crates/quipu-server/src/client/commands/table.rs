@@ -206,7 +206,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("client|list", -2, OPERATOR | CLIENT).doc("[TYPE type] [ID id...]", "Describes all clients"), OnServer(client::list)),
     (Spec::new("client|no-evict", 3, OPERATOR | CLIENT).doc("ON|OFF", "Protects from client eviction"), OnServer(client::no_evict)),
     (Spec::new("client|no-touch", 3, ANY_STATE | KEEPS_CACHING).doc("ON|OFF", "Hides uses of keys from eviction"), OnServer(client::no_touch)),
-    (Spec::new("client|pause", -3, OPERATOR | CLIENT).doc("ms [WRITE|ALL]", "Holds this site's clients"), OnServer(client::pause)),
+    (Spec::new("client|pause", -3, OPERATOR | CLIENT).doc("ms [WRITE|ALL]", "Pauses this site's clients"), OnServer(client::pause)),
     (Spec::new("client|reply", 3, CLIENT | NO_REPLY).doc("ON|OFF|SKIP", "Switches replies"), OnServer(client::reply)),
     (Spec::new("client|setinfo", 4, ANY_STATE | KEEPS_CACHING).doc("LIB-NAME|LIB-VER value", "Names the client library"), OnServer(client::setinfo)),
     (Spec::new("client|setname", 3, CLIENT).doc("name", "Sets the name"), OnServer(client::setname)),
