@@ -62,7 +62,7 @@ export function checkResult(grade) {
  * @param {Grade} grade
  */
 function covered({ coverage = [], runs, assessment }) {
-  const scenes = assessment?.scenes ? ` and ${counted(assessment.scenes, "scripted scene")}` : "";
+  const scenes = assessment?.scenes ? ` and ${counted(assessment.scenes, "scripted test")}` : "";
   const clauses = [...coverage, `no failure in ${counted(runs, "run")} with random requests${scenes}`];
   return h("ul", { class: "coverage", "aria-label": "Coverage of the check" }, clauses.map((clause) => h("li", {}, sentence(clause))));
 }

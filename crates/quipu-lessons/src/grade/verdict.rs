@@ -51,7 +51,7 @@ impl Grade {
     /// The grade as text for a terminal. The verdict comes last, where it stays visible.
     pub fn lines(&self) -> Vec<String> {
         let runs = counted(self.runs, "run");
-        let scenes = counted(self.scenes, "scripted scene");
+        let scenes = counted(self.scenes, "scripted test");
         let table = self.table.iter().flat_map(table_lines).collect();
 
         let (details, verdict) = match &self.verdict {
