@@ -110,7 +110,7 @@ impl Cluster {
         self.profile.workload == Workload::StrongStocks
     }
 
-    /// Chooses a mode for the first stock. A forwarded sale without an id can then run at its own site too.
+    /// Chooses a mode for the first stock.
     fn change_stock_mode(&mut self, at: usize) {
         let mode = ["STRONG", "DECISIONS"][self.rng.usize(..2)];
         self.call(at, &format!("QUIPU.CONSISTENCY {} {mode}", KEYS[0]));
@@ -188,9 +188,6 @@ impl Cluster {
             }
             Err(number) => {
                 self.trace(|| format!("s{at}: {count} of {} are wanted ({number})", KEYS[key]));
-                if self.sells_at_home() && key == 0 {
-                    self.escrow.counts[key].unknown += count;
-                }
                 self.escrow.waiting.insert((at, number), buyer);
                 self.flush_request(at, number);
             }
@@ -274,7 +271,6 @@ impl Cluster {
                 }
             }
             Reply::Error(error) if error.starts_with("UNREACHABLE") => {}
-            Reply::Error(error) if error.starts_with("TRYAGAIN") && self.sells_at_home() => {}
             other => self.fail(format!("s{at} replies to a buyer with {other:?}")),
         }
 

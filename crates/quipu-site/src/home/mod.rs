@@ -6,6 +6,7 @@
 //! - **The asking site resends a request** on a new link, and to the new home after a move. If the client has
 //!   disconnected, it sends only a cancellation. The home then returns a known result, or never runs the request.
 //! - **A home deduplicates requests by serial number.** Later requests acknowledge results, which sites then forget.
+//! - **A blocking request that needs no home after a change of mode is cancelled there,** before it runs at its own site.
 //! - **The requests of one site run in order,** so a connection can pipeline them.
 //! - **A site that stops withdraws its blocked requests,** and awaits their results. Popped elements still arrive.
 //! - **Only a change of a link, a move, `SWAPDB` and a stop iterate over all requests or blocked clients.** Idle
@@ -61,7 +62,7 @@ use orphans::Orphans;
 use previews::PreviewDigests;
 use readiness::Readiness;
 use requests::Requests;
-use routing::{home_of, is_elsewhere};
+use routing::{blocks_without_home, home_of, is_elsewhere};
 
 use watch::{Positions, versioned_keys};
 
@@ -96,6 +97,13 @@ impl ReplyTo {
 
     const fn id(self) -> (ReplicaId, u64) {
         (self.incarnation, self.number)
+    }
+
+    /// Returns true if this site must not run the request: it has another home, or it needs none and belongs to the
+    /// site of its client.
+    fn is_misrouted(self, task: &Task, store: &Store, replica: &Replica) -> bool {
+        is_elsewhere(task, store, replica)
+            || self.incarnation != store.id() && blocks_without_home(task, store, replica)
     }
 }
 
@@ -255,7 +263,7 @@ impl Homes {
             self.assigned_revision = revision;
             // The sites of these clients ask the new home.
             self.blocked.remove_if(cx.store, |client, store| {
-                is_elsewhere(&client.task, store, cx.replica)
+                client.to.is_misrouted(&client.task, store, cx.replica)
             });
             self.requests.reschedule(&mut self.blocked, cx);
         }
@@ -489,11 +497,6 @@ impl Homes {
 
     /// Runs a task, and returns its encoded reply. Its keyspace events also go to the site of its client.
     fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
-        let is_elected_sale = cx.source.is_some() && task.units().is_some();
-        if is_elected_sale && home_of(task, cx.store, cx.replica).is_none() {
-            return error("TRYAGAIN the mode of the stock has just changed, and nothing was sold");
-        }
-
         let site = to.incarnation.node;
         let client = (site != cx.name()).then_some(site);
         cx.store.events.set_client(client);
@@ -578,7 +581,7 @@ impl Homes {
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
             !self.is_closed
-                && !is_elsewhere(&task, cx.store, cx.replica)
+                && !to.is_misrouted(&task, cx.store, cx.replica)
                 && !self.blocked.has(to.id())
         };
 
@@ -653,7 +656,7 @@ impl Homes {
     fn serve_client(&mut self, client: BlockedClient, peers: &Peers, cx: &mut Cx<'_>) {
         let BlockedClient { to, task, .. } = client;
         let is_remote = to.incarnation != cx.store.id();
-        if is_elsewhere(&task, cx.store, cx.replica)
+        if to.is_misrouted(&task, cx.store, cx.replica)
             || is_remote
                 && (self.is_closed || cx.store.answers.is_answered(to.incarnation, to.number))
         {

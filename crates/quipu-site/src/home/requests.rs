@@ -18,7 +18,7 @@ use serde_bytes::Bytes;
 use super::blocked::Blocked;
 use super::executor::put_back;
 use super::previews::Previews;
-use super::routing::home_of;
+use super::routing::{blocks_without_home, home_of, home_of_key};
 use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
 use crate::protocol::{Effect, Message, MonotonicTime, Now, Outcome, Task};
@@ -67,7 +67,7 @@ pub(crate) struct Requests {
     /// result, so the ranges of answered numbers that all sites store have no permanent gaps.
     sent: BTreeMap<u64, u64>,
     last_serial: u64,
-    /// The requests that can time out: those that neither block nor are withdrawn.
+    /// The requests that can time out: those that neither block nor are withdrawn, and the rerouted ones.
     timed: BTreeSet<u64>,
     /// The open requests by home. The entry for this site has the requests that it must decide itself.
     queues: BTreeMap<NodeName, RequestQueue>,
@@ -112,11 +112,18 @@ pub(crate) enum Withdrawal {
     TimedOut,
     /// The site is stopping. The client still gets an element that is in transit, and otherwise no reply.
     Recalled,
+    /// The command needs no home in its key's new mode. It runs at this site, unless the home has run it already.
+    Rerouted,
     /// The client has gone, or has got a failure from `time_out`. Elements in transit are put back.
     Cancelled,
 }
 
 impl Request {
+    /// Returns true if the client waits for an element, or for units of a stock.
+    const fn is_waiting(&self) -> bool {
+        self.is_blocking && matches!(self.withdrawal, None | Some(Withdrawal::Rerouted))
+    }
+
     /// Returns the task to run or send, or `None` if the request is withdrawn. If a key that it watches by version has
     /// changed here since it was opened, the task is marked to abort.
     fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
@@ -204,10 +211,7 @@ impl Requests {
     /// Withdraws the requests of all clients that wait for an element.
     pub(crate) fn recall(&mut self, blocked: &mut Blocked, store: &mut Store, replica: &Replica) {
         self.last_recalled = self.last;
-        let waiting = self
-            .open
-            .iter()
-            .filter(|(_, request)| request.is_blocking && request.withdrawal.is_none());
+        let waiting = self.open.iter().filter(|(_, request)| request.is_waiting());
         for number in waiting.map(|(number, _)| *number).collect::<Vec<_>>() {
             self.withdraw(number, Withdrawal::Recalled, blocked, store, replica);
         }
@@ -216,18 +220,20 @@ impl Requests {
     /// Puts all requests into the queues of their present homes.
     ///
     /// After a forced move, the new home cannot know whether the previous one has run a request. Such a request ends with
-    /// an unknown outcome, unless its client is blocked.
+    /// an unknown outcome, unless its client waits for an element.
     pub(super) fn reschedule(&mut self, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         let forced_moves = cx.store.homes.forced_moves();
         let is_forced = std::mem::replace(&mut self.forced_moves, forced_moves) != forced_moves;
 
         for number in self.open.keys().copied().collect::<Vec<_>>() {
+            self.reroute_if_local(number, blocked, cx);
             self.schedule(number, cx.store, cx.replica);
 
             let request = &self.open[&number];
             let may_run_twice =
                 is_forced && request.sent_to.is_some_and(|home| home != request.home);
-            if may_run_twice && self.timed.contains(&number) {
+            let is_sale = || request.is_waiting() && request.task.units().is_some();
+            if may_run_twice && (self.timed.contains(&number) || is_sale()) {
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
                 cx.out.push(Effect::Answer(number, Outcome::Unknown));
             }
@@ -434,6 +440,38 @@ impl Requests {
             .unwrap_or(self.last_serial + 1)
     }
 
+    /// Withdraws a sent request that no longer needs its home. The client fails if the home does not answer in time.
+    fn reroute_if_local(&mut self, number: u64, blocked: &mut Blocked, cx: &mut Cx<'_>) {
+        let Some(request) = self.open.get_mut(&number) else {
+            return;
+        };
+        let is_at_home = request.serial.is_some() && request.withdrawal.is_none();
+        if !is_at_home || !blocks_without_home(&request.task, cx.store, cx.replica) {
+            return;
+        }
+
+        request.since = cx.now.monotonic;
+        request.reachable_at = cx.now.monotonic;
+        self.withdraw(number, Withdrawal::Rerouted, blocked, cx.store, cx.replica);
+        self.timed.insert(number);
+    }
+
+    /// Makes a rerouted request new again, once its home has confirmed that it has not run there.
+    fn restart(&mut self, number: u64, cx: &Cx<'_>) {
+        let Some(request) = self.open.get_mut(&number) else {
+            return;
+        };
+        request.withdrawal = None;
+        request.sent_to = None;
+        if let Some(serial) = request.serial.take() {
+            self.sent.remove(&serial);
+        }
+        self.preview_bytes -= std::mem::take(&mut request.previews).bytes();
+
+        self.timed.remove(&number);
+        self.schedule(number, cx.store, cx.replica);
+    }
+
     /// Moves a request to the unsent requests of its current home.
     fn schedule(&mut self, number: u64, store: &Store, replica: &Replica) {
         let Some(request) = self.open.get_mut(&number) else {
@@ -442,8 +480,13 @@ impl Requests {
         self.queues
             .entry(request.home)
             .and_modify(|queue| queue.remove(number, request.resend_at));
-        request.home =
-            home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
+
+        // Only the home can tell whether a sent request has run.
+        let home = match request.serial {
+            Some(_) => home_of_key(&request.task.key, store, replica),
+            None => home_of(&request.task, store, replica),
+        };
+        request.home = home.map_or(store.id().node, NodeName::new);
         self.queues
             .entry(request.home)
             .or_default()
@@ -498,6 +541,11 @@ impl Requests {
 
     /// Closes a request, and emits its reply. If its client has gone, puts back the popped elements instead.
     fn end(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
+        let withdrawal = self.open.get(&number).and_then(|it| it.withdrawal);
+        if withdrawal == Some(Withdrawal::Rerouted) && reply.is_empty() {
+            return self.restart(number, cx);
+        }
+
         let Some(request) = self.close(number, blocked, cx.store) else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Decides whether a command runs at every site or at a home.
 //!
-//! Modes and homes are two separate maps by key prefix, so either can change without the other. A request stays with
-//! the home even if its key's mode changes meanwhile. Otherwise it could run at both sites.
+//! Modes and homes are two separate maps by key prefix, so either can change without the other. A request that was
+//! sent stays with the home until it has a result, even if its key's mode changes. Otherwise it could run at both sites.
 
 use std::fmt;
 
@@ -192,15 +192,22 @@ pub(crate) fn placement_of_key(store: &Store, key: &[u8], from: Mode) -> Placeme
 
 /// Returns the home that runs a task, or `None` if the task needs no home or this site is a read replica.
 ///
-/// A non-blocking task stays with the home even if the mode changes. Otherwise it could run at both sites.
+/// Only a blocking task can stop needing its home, when the mode changes.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
     let needs_home = task
         .min_home_mode()
         .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
-    if !needs_home || replica.is_read_replica() {
-        return None;
-    }
-    site_of(store, &task.key)
+    home_of_key(&task.key, store, replica).filter(|_| needs_home)
+}
+
+/// Returns the home of a key in any mode, or `None` if it has none or this site is a read replica.
+pub(super) fn home_of_key<'a>(key: &[u8], store: &'a Store, replica: &Replica) -> Option<&'a str> {
+    site_of(store, key).filter(|_| !replica.is_read_replica())
+}
+
+/// Returns true if a task blocks, and its key's mode lets it do so at the site of its client.
+pub(super) fn blocks_without_home(task: &Task, store: &Store, replica: &Replica) -> bool {
+    home_of(task, store, replica).is_none() && task.blocking_command().is_some()
 }
 
 fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {

@@ -5,9 +5,9 @@ use quipu_store::{Mode, stock_of};
 use serde_bytes::ByteBuf;
 
 use super::Cluster;
-use crate::Task;
 use crate::home::executor::decode;
 use crate::testing::{sample_calls, task};
+use crate::{Input, Outcome, Task};
 
 impl Cluster {
     fn with_mode(mode: Mode, is_elected: bool) -> Self {
@@ -44,6 +44,23 @@ impl Cluster {
             Some(Error(error)) => error.split(' ').next().unwrap().to_owned(),
             other => format!("{other:?}"),
         }
+    }
+
+    /// Sends a blocking command on the key `k` from tokyo to its home.
+    fn send_blocking(&mut self, line: &str) -> (usize, u64) {
+        let task = Task {
+            key: ByteBuf::from("k"),
+            ..task(line)
+        };
+        let now = self.hosts[1].now;
+        (1, self.hosts[1].run_or_block(task, now).unwrap_err())
+    }
+
+    /// Lets tokyo send its requests to paris, and lets paris run them. Their results stay in paris.
+    fn run_requests(&mut self) {
+        self.step(1, Input::Poll);
+        self.step(1, Input::Writable("paris".into(), 1 << 20));
+        self.step(0, Input::Poll);
     }
 
     fn ask_transaction(&mut self, lines: &[&str]) -> (usize, u64) {
@@ -158,6 +175,64 @@ fn units_follow_every_sequence_of_modes_and_homes() {
             );
         }
         assert_eq!(cluster.take(0, "5"), "0", "{sequence}");
+    }
+}
+
+#[test]
+fn a_blocking_command_runs_once_if_its_mode_changes_on_its_way_to_the_home() {
+    let cases = [
+        (
+            "QUIPU.STOCK ADD k 3",
+            "QUIPU.STOCK TAKE k 1",
+            Mode::Decisions,
+        ),
+        ("RPUSH k a b c", "BLPOP k 0", Mode::Local),
+    ];
+    for (fill, line, mode) in cases {
+        for (is_elected, changer) in [(false, 0), (false, 1), (true, 0), (true, 1)] {
+            for home_knows_first in [false, true] {
+                let mut cluster = Cluster::with_mode(Mode::Strong, is_elected);
+                cluster.decide(0, fill);
+                if home_knows_first {
+                    cluster.hosts[0].store.set_mode(b"", Some(mode));
+                }
+
+                let request = cluster.send_blocking(line);
+                cluster.run_requests();
+                cluster.hosts[changer].store.set_mode(b"", Some(mode));
+                cluster.step(1, Input::Tick);
+                cluster.run(5000);
+
+                let case = format!("{line}, {is_elected}, {changer}, {home_knows_first}");
+                let reply = cluster.reply(request);
+                assert!(matches!(reply, Some(Integer(_) | Array(_))), "{case}");
+                let left = match cluster.hosts[2].call("LLEN k") {
+                    Integer(length) => length,
+                    _ => stock_of(&cluster.hosts[2].store, b"k").left(),
+                };
+                assert_eq!(left, 2, "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_sale_at_a_home_that_is_cut_off_has_an_unknown_outcome() {
+    for escape in ["QUIPU.HOME * tokyo FORCE", "QUIPU.CONSISTENCY * DECISIONS"] {
+        let mut cluster = Cluster::with_mode(Mode::Strong, false);
+        cluster.decide(0, "QUIPU.STOCK ADD k 3");
+        cluster.hosts[1].call("QUIPU.STOCK ADD k 3");
+        let request = cluster.send_blocking("QUIPU.STOCK TAKE k 1");
+        cluster.run_requests();
+
+        cluster.isolated.push(0);
+        cluster.hosts[1].call(escape);
+        cluster.run(11_000);
+        assert_eq!(
+            cluster.outcome(request),
+            Some(&Outcome::Unknown),
+            "{escape}"
+        );
     }
 }
 
