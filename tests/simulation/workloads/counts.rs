@@ -9,15 +9,15 @@
 //! Only two losses are excused. `random/durability.rs` names the writes that had reached no surviving disk, and
 //! `cluster/memory.rs` allows an eviction while the data itself exceeds the limit.
 //!
-//! An expiry that a client has extended before it passed removes nothing, even if a site has learned that too late. In
-//! these cases, some increments from before that expiry may stay or go:
+//! The checker is stricter than the law about an expiry that a client has extended in time: it removes nothing, even at a
+//! site that learns of the extension too late. Such a site may remove the increments that it has seen expire only if it
+//! cannot wait for the extension:
 //!
-//! | case | increments |
-//! |---|---|
-//! | A site resets the counter after the expiry. | those that it has, even if it hides them |
-//! | A site increments after the expiry, and knows neither the TTL nor its extension. | those of that site |
-//! | A site writes after the expiry, and lacks the extension, whose author is not among its members. | all |
-//! | A reset or an eviction removes the extension, but not the TTL. | those that the extension had not seen |
+//! - A client resets the counter there.
+//! - Another site has added to an expired sum without knowing the TTL, so the expired increments would come back.
+//! - The author of the extension is not among its members.
+//!
+//! A reset or an eviction can also remove the extension itself, and leave a concurrent TTL in force.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,8 +80,10 @@ struct Counter {
     /// The command that has set a late expiry, and the one that has extended it.
     setter: Option<TtlCommand>,
     extender: Option<TtlCommand>,
-    /// The increments that may expire despite the extension.
-    unprotected: u64,
+    /// The expired increments whose sum has grown since, at a site that knew of no TTL.
+    continued: u64,
+    /// The increments that a site has seen expire, and may have removed because it could not wait for the extension.
+    seen_expired: u64,
     /// True if a command may have removed the extension, and left the TTL.
     may_lose_extension: bool,
 }
@@ -197,6 +199,17 @@ impl Counts {
         }
     }
 
+    /// Returns the increments of a counter that are among some events.
+    fn increments_among(&self, counter: usize, events: &BTreeSet<usize>) -> u64 {
+        let mut balance = Balance::default();
+        for event in events.iter().map(|index| &self.events[*index]) {
+            if event.counter == counter {
+                balance.apply(event.effect);
+            }
+        }
+        balance.added
+    }
+
     fn record(&mut self, counter: usize, effect: Effect, evidence: Evidence) -> usize {
         self.events.push(Event {
             counter,
@@ -298,19 +311,28 @@ impl Cluster {
         }
     }
 
-    /// Records that a site with this version has made a frame. It may have purged a counter whose extension it lacks,
-    /// because it waits only for its members.
+    /// Records the expired increments that a frame of a site with this version may remove, although another site has
+    /// extended their TTL.
     pub(crate) fn record_unawaited_extensions(&mut self, at: usize, version: &Version) {
         let site = self.machines[at].site().expect("the site runs");
-        for counter in &mut self.counts.counters {
-            if let (Some(setter), Some(extender)) = (counter.setter, counter.extender)
-                && counter.expiry <= Some(site.now())
-                && !site.members().contains_key(extender.site.as_str())
-            {
-                let known = self.history.known_events(version, site.id());
-                if known.contains(&setter.event) && !known.contains(&extender.event) {
-                    counter.unprotected = ALL;
-                }
+        for number in 0..self.counts.counters.len() {
+            let counter = self.counts.counters[number];
+            let (Some(setter), Some(extender)) = (counter.setter, counter.extender) else {
+                continue;
+            };
+            let removable = if site.members().contains_key(extender.site.as_str()) {
+                counter.continued
+            } else {
+                ALL
+            };
+            if removable == 0 || counter.expiry > Some(site.now()) {
+                continue;
+            }
+
+            let known = self.history.known_events(version, site.id());
+            if known.contains(&setter.event) && !known.contains(&extender.event) {
+                let seen = self.counts.increments_among(number, &known);
+                self.counts.counters[number].seen_expired |= removable & seen;
             }
         }
     }
@@ -378,7 +400,8 @@ impl Cluster {
             expiring: 0,
             setter: None,
             extender: None,
-            unprotected: 0,
+            continued: 0,
+            seen_expired: 0,
             may_lose_extension: false,
         };
         self.counts.counters.push(counter);
@@ -435,8 +458,8 @@ impl Cluster {
             let keeps_ttl = !known.contains(&setter.event);
             self.counts.counters[counter.number].may_lose_extension |= keeps_ttl;
         } else if counter.expiry <= Some(self.site(at).now()) {
-            let (_, possible) = self.balances(at, counter, false);
-            self.counts.counters[counter.number].unprotected |= possible.added;
+            let seen = self.counts.increments_among(counter.number, &known);
+            self.counts.counters[counter.number].seen_expired |= seen;
         }
     }
 
@@ -450,7 +473,7 @@ impl Cluster {
         let mut commands = counter.setter.iter().chain(&counter.extender);
         if !commands.any(|command| known.contains(&command.event)) {
             let own = self.counts.expiring_by_machine.get(&(counter.number, at));
-            self.counts.counters[counter.number].unprotected |= own.copied().unwrap_or(0);
+            self.counts.counters[counter.number].continued |= own.copied().unwrap_or(0);
             self.count_event("increments after an unknown expiry");
         }
     }
@@ -487,10 +510,11 @@ impl Cluster {
         let (certain, possible) = match (counter.ttl, setter, extender) {
             (Ttl::Repeated, ..) => (counter.expiring, counter.expiring),
             (_, None, _) => (0, 0),
-            (_, _, Some(extender)) if counter.may_lose_extension => {
-                (0, counter.expiring & (counter.unprotected | !extender.seen))
-            }
-            (_, _, Some(_)) => (0, counter.expiring & counter.unprotected),
+            (_, _, Some(extender)) if counter.may_lose_extension => (
+                0,
+                counter.expiring & (counter.seen_expired | !extender.seen),
+            ),
+            (_, _, Some(_)) => (0, counter.expiring & counter.seen_expired),
             (_, Some(setter), None) if has_heard(setter) => (setter.seen, counter.expiring),
             _ => (0, counter.expiring),
         };
