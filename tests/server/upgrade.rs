@@ -10,6 +10,7 @@ use quipu_server::FORMAT;
 use quipu_testkit::{Site, program, temp_dir, tool, wait_for};
 
 use crate::nats::Nats;
+use crate::run_quipu_at;
 use load::Load;
 
 /// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test old-upgrades`.
@@ -152,6 +153,31 @@ fn the_sums_of_several_writers_open_whole_and_become_compact() {
 fn sites_on_a_shared_log_are_replaced_one_at_a_time_without_losing_a_write() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
     upgrade(&previous, Some(&Nats::start()), Load::of_all_counts, |_| {});
+}
+
+#[test]
+#[ignore = "run by the step upgrade"]
+fn a_site_that_is_forgotten_during_an_upgrade_is_reported_until_it_is_expelled() {
+    let previous = std::env::var_os("QUIPU_PREVIOUS").expect("the step names a release");
+    let mut paris = Site::start_as(&previous, "paris", "");
+    let peer = format!("--peer 127.0.0.1:{}", paris.port);
+    let mut oslo = Site::start_as(&previous, "oslo", &peer);
+    oslo.client().until("INCR k", |reply| reply == ":1");
+    paris.client().until("GET k", |reply| reply == "\"1\"");
+    oslo.kill();
+    paris.stop();
+    paris.restart_as(&program());
+
+    let mut client = paris.client();
+    client.until("QUIPU.FORGET oslo", |reply| reply == ":1");
+    until_newest_format(&paris);
+    let is_reported = || run_quipu_at(&paris, "doctor").1.contains("QUIPU.EXPEL");
+    assert!(is_reported());
+
+    client.expect(&[("QUIPU.EXPEL oslo", ":1"), ("QUIPU.EXPEL oslo", ":0")]);
+    assert!(!is_reported());
+    oslo.restart_as(&program());
+    oslo.until_reported("or expelled");
 }
 
 #[test]

@@ -292,6 +292,31 @@ fn a_minority_that_cannot_merge_exactly_refuses_writes_and_loses_none() {
 
 #[test]
 #[ignore = "slow: long simulation"]
+fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_on_a_full_disk() {
+    let profile = Profile {
+        disk: SMALL_DISK,
+        min_wal_limit: 0,
+        format: TOMBSTONES - 1,
+        scenario: |cluster| {
+            diverge(cluster)?;
+            for other in ["s0", "s1"] {
+                assert_eq!(cluster.site(ABSENT).forget(other), Ok(true));
+            }
+            overwrite(cluster, 0)?;
+            cluster.run(40_000)?;
+            let rejection = cluster.site(ABSENT).rejection(true);
+            assert_eq!(rejection, Some(Rejection::DiskFull));
+
+            cluster.heal();
+            expect(cluster, &[("GET n", "1"), ("GET own", "1")])
+        },
+        ..LINKS
+    };
+    search(4, &[profile]);
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
 fn a_site_without_room_for_frames_returns_to_the_shared_log() {
     let profile = Profile {
         disk: SMALL_DISK,

@@ -123,8 +123,8 @@ pub use replication::{Absences, Audience, Backlog, Peer};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use shared_log::reader::LogReader;
 pub use site::{
-    CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ForgetError, HomeUnreachable,
-    KeyspaceStats, LfuSettings, MetadataVersion, Opened, ScriptHost, ScriptStats, Site,
-    TrackingLimits, TrackingScope, WatchedKey,
+    CommandClient, DatabaseStats, EvictionResult, EvictionSettings, ExpelError, ForgetError,
+    HomeUnreachable, KeyspaceStats, LfuSettings, MetadataVersion, Opened, ScriptHost, ScriptStats,
+    Site, TrackingLimits, TrackingScope, WatchedKey,
 };
 pub use wal::{Entry, MemoryWal, Wal};

@@ -43,7 +43,21 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     }
 
     findings.extend(legacy_format(survey));
+    findings.extend(forgotten_early(survey));
     findings
+}
+
+/// Reports the forgotten sites for which the WAL can fill a disk.
+fn forgotten_early(survey: &Survey) -> Option<Finding> {
+    let sites = survey.sites.iter();
+    let mut lists = sites.map(|site| site.text("forgotten_before_format_9"));
+    let names = lists.find(|names| !names.is_empty())?;
+
+    let summary = format!("these sites were forgotten during an upgrade, and may return: {names}");
+    let detail = "They count for the majority for up to 30 days. A site without a majority keeps its write-ahead log, \
+                  and refuses writes once its disk is full. Bring them back, or send `QUIPU.EXPEL site` for each one \
+                  that will not return.";
+    Some(Finding::new(Note, "forgotten", summary, detail))
 }
 
 /// Reports the sites for which the cluster keeps writing an older format.

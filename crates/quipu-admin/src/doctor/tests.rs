@@ -129,6 +129,7 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "races_unchecked_changes:1",
             "note format, note race-sample",
         ),
+        ("", "forgotten_before_format_9:oslo", "note forgotten"),
         ("disk_status:ok", "disk_status:low", "warning disk"),
         ("disk_status:full log_problem:full", "", "warning disk"),
         (

@@ -1,5 +1,6 @@
 //! Information about the server: `INFO` and `HELLO`.
 
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
@@ -440,6 +441,14 @@ fn disk_space(shards: &Shards, info: &mut Info) {
     if let Some(wal) = super::wal_retention(shards) {
         info.add("log_retained_bytes", wal.retained);
         info.add("log_retention_limit_bytes", wal.limit);
+    }
+
+    let forgotten = shards
+        .iter()
+        .flat_map(|shard| shard.host.site().forgotten_early());
+    let names: BTreeSet<_> = forgotten.map(|name| name.to_string()).collect();
+    if !names.is_empty() {
+        info.add("forgotten_before_format_9", Vec::from_iter(names).join(","));
     }
 }
 

@@ -8,15 +8,13 @@
 //! has room. Where a merge would not be exact, it retains them even on a full disk, and the host then refuses writes.
 //!
 //! A site that was forgotten before format 9 keeps no tombstones, so a merge with it is never exact. It still counts for the
-//! majority while it may return. It may also be gone for good, so frames are retained for it only while the disk has room.
+//! majority until it has returned or is expelled, which happens after 30 days or at an operator's command.
 //!
 //! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
 //! at every site. Those that it has not confirmed are never dropped.
 
-use std::collections::BTreeSet;
-
 use quipu_crdt::NodeName;
-use quipu_store::{ELECTED, Store, TOMBSTONES};
+use quipu_store::TOMBSTONES;
 
 use crate::protocol::{Effect, MonotonicTime, WalOffset};
 use crate::replica::{Cx, members};
@@ -97,21 +95,11 @@ impl WalRetention {
         {
             needed = releasable;
         }
-        if log.is_none() && !can_merge_exactly(cx) {
-            needed = needed.min(confirmed_by_majority(cx.name(), others, peers));
+        if log.is_none() {
+            needed = needed.min(needed_for_exact_counts(others, peers, cx));
         }
 
         self.limit = limit;
-        if log.is_none()
-            && let Some(confirmed) = confirmed_with_former_members(others, peers, cx)
-            && confirmed < needed
-        {
-            let former_limit = self::disk_limit(retained_from(confirmed), cx);
-            if retained_from(confirmed) <= former_limit {
-                needed = confirmed;
-                self.limit = former_limit;
-            }
-        }
         if let Some(log) = log {
             let unsynced = retained_from(log.synced);
             let log_limit = self::disk_limit(unsynced, cx).min(dataset_limit(snapshot_size, cx));
@@ -161,37 +149,19 @@ fn can_merge_exactly(cx: &Cx<'_>) -> bool {
     cx.store.format() >= TOMBSTONES && members::on_shared_log(cx.store).is_empty()
 }
 
-/// Returns the WAL position before which a majority has every frame, if the sites count that were forgotten before format
-/// 9 and may return. Returns `None` if there are none.
-fn confirmed_with_former_members(
-    others: &[NodeName],
-    peers: &Peers,
-    cx: &Cx<'_>,
-) -> Option<WalOffset> {
-    let former = forgotten_without_standing(others, cx.store);
-    (!former.is_empty())
-        .then(|| confirmed_by_majority(cx.name(), &[others, &former].concat(), peers))
-}
-
-/// Returns the sites that were forgotten before format 9, and may return.
-fn forgotten_without_standing(others: &[NodeName], store: &Store) -> Vec<NodeName> {
-    // The members of a restored cluster's backup belong to another cluster.
-    if store.reserved_field(members::RESTORED_AT).is_some() {
-        return Vec::new();
+/// Returns the position from which the WAL must stay even on a full disk, because a merge could not replace it.
+fn needed_for_exact_counts(others: &[NodeName], peers: &Peers, cx: &Cx<'_>) -> WalOffset {
+    let mut needed = WalOffset::MAX;
+    if !can_merge_exactly(cx) {
+        needed = confirmed_by_majority(cx.name(), others, peers);
     }
 
-    let authors: BTreeSet<_> = store.version().iter().map(|(id, _)| id.node).collect();
-    let may_return = |site: &NodeName| {
-        let rest: Vec<_> = authors.iter().copied().filter(|it| it != site).collect();
-        store.former_members_may_return(&rest)
-    };
-
-    let sites = authors.iter().copied();
-    sites
-        .filter(|site| *site != store.id().node && site.as_str() != ELECTED)
-        .filter(|site| !others.contains(site) && store.standing(*site).is_none())
-        .filter(may_return)
-        .collect()
+    let forgotten = members::forgotten_early(cx.store);
+    if !forgotten.is_empty() {
+        let all = [others, &forgotten].concat();
+        needed = needed.min(confirmed_by_majority(cx.name(), &all, peers));
+    }
+    needed
 }
 
 /// Returns the WAL position before which a majority has every frame.
@@ -224,11 +194,11 @@ fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> boo
 #[cfg(test)]
 mod tests {
     use quipu_crdt::ReplicaId;
-    use quipu_store::RETURN_WINDOW_MS;
+    use quipu_store::{RETURN_WINDOW_MS, Store};
 
     use super::*;
     use crate::testing::{TestSite, store, write};
-    use crate::{Input, Settings, Wal};
+    use crate::{ExpelError, Input, Settings, Wal};
 
     /// Returns a site with a full disk, and a snapshot that covers this many frames which tokyo lacks.
     fn full_site(frames: usize) -> TestSite {
@@ -279,32 +249,51 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_while_it_can() {
-        let (roomy, full) = (1 << 30, 0);
-        for (format, free_space, time, is_retained) in [
-            (TOMBSTONES - 1, roomy, 0, true),
-            (TOMBSTONES - 1, roomy, RETURN_WINDOW_MS, false),
-            (TOMBSTONES - 1, full, 0, false),
-            (TOMBSTONES, roomy, 0, false),
-        ] {
-            let settings = Settings {
-                format,
-                ..Settings::new("paris")
-            };
-            let mut paris = fill_disk(TestSite::open(store("paris", 1), settings, 7), 500);
-            paris.wal.free_space = Some(free_space);
-            for name in ["oslo", "tokyo"] {
-                paris.learn(write(&mut store(name, 1), "INCR n"));
-                paris.add_member(name);
-                assert_eq!(paris.forget(name), Ok(true));
-            }
-            assert_eq!(
-                retains(&mut paris, time),
-                is_retained,
-                "{format}, {free_space}, {time}"
-            );
+    /// Returns a site with a full disk that has forgotten the two other members in this format.
+    fn without_majority(format: u8) -> TestSite {
+        let settings = Settings {
+            format,
+            ..Settings::new("paris")
+        };
+        let mut paris = fill_disk(TestSite::open(store("paris", 1), settings, 7), 500);
+        for name in ["oslo", "tokyo"] {
+            paris.learn(write(&mut store(name, 1), "INCR n"));
+            paris.add_member(name);
+            assert_eq!(paris.forget(name), Ok(true));
         }
+        paris
+    }
+
+    #[test]
+    fn a_site_that_forgets_the_majority_in_format_9_drops_its_frames() {
+        let mut paris = without_majority(TOMBSTONES);
+        assert!(!retains(&mut paris, 0));
+        assert_eq!(paris.expel("oslo"), Ok(false));
+    }
+
+    #[test]
+    fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_until_it_expels_them() {
+        let mut paris = without_majority(TOMBSTONES - 1);
+        assert_eq!(paris.expel("oslo"), Err(ExpelError::OldFormat));
+
+        paris.store.upgrade_format(TOMBSTONES);
+        for name in ["tokyo", "oslo"] {
+            assert!(retains(&mut paris, 0));
+            assert_eq!(paris.expel(name), Ok(true));
+            assert!(paris.store.is_refused(name.into()));
+        }
+        assert!(!retains(&mut paris, 0));
+    }
+
+    #[test]
+    fn a_site_that_was_forgotten_before_format_9_is_expelled_after_30_days() {
+        let mut paris = without_majority(TOMBSTONES - 1);
+        paris.store.upgrade_format(TOMBSTONES);
+        assert!(retains(&mut paris, 0));
+
+        let is_retained = [0, 6000, 6100].map(|ms| retains(&mut paris, 2 * RETURN_WINDOW_MS + ms));
+        assert!(!is_retained[2]);
+        assert!(paris.store.is_refused("oslo".into()));
     }
 
     #[test]

@@ -137,8 +137,8 @@ impl Reason {
     /// Creates the reason for a site that can no longer return with its data.
     pub(crate) fn expelled(site: NodeName) -> Self {
         Self::for_both(format!(
-            "{site} was forgotten more than 30 days ago, so its data could bring deleted counts back: copy the keys that \
-             you need from {site}, and then start it with a new data directory"
+            "{site} was forgotten more than 30 days ago or expelled, so its data could bring deleted counts back: copy \
+             the keys that you need from {site}, and then start it with a new data directory"
         ))
     }
 

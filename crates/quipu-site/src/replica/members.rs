@@ -7,18 +7,24 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 use quipu_store::{
-    AwaitedElection, ELECTED, HOMES, MODES, Mode, Standing, Store, stream_ids_collide,
+    AwaitedElection, ELECTED, HOMES, MODES, Mode, Standing, Store, TOMBSTONES, stream_ids_collide,
 };
 
 use super::configured_modes;
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
 
+/// The first format whose releases merge snapshots.
+pub(crate) const MERGES: u8 = 6;
+
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
 
 /// The beginning of the field for a witness that has linked with a release that signs. Its name follows.
 const SIGNING_WITNESS: &[u8] = b"\0signing witness:";
+
+/// The beginning of the field for a site that was forgotten before format 9. Its name follows.
+const FORGOTTEN_EARLY: &[u8] = b"\0forgotten early:";
 
 /// The field of the reserved key with the time at which a restore has made the cluster.
 pub(crate) const RESTORED_AT: &[u8] = b"\0restored at";
@@ -174,6 +180,9 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
         remove(store, name.as_str());
         store.set_standing(name, Some(Standing::Left));
     }
+    for (field, _) in store.reserved_fields(FORGOTTEN_EARLY) {
+        store.remove_reserved(&field);
+    }
     store.set_standing(store.id().node, None);
     store.clear_predecessors();
     store.write_reserved(b"", number.to_string().as_bytes());
@@ -186,6 +195,27 @@ pub(crate) fn remove(store: &mut Store, name: &str) {
     store.remove_reserved(name.as_bytes());
     configured_modes::forget(store, name);
     store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
+}
+
+/// Records a forgotten site whose snapshots can be merged, but lack the tombstones that make a merge exact.
+pub(crate) fn record_if_forgotten_early(store: &mut Store, name: NodeName) {
+    if (MERGES..TOMBSTONES).contains(&store.format()) {
+        store.write_reserved(&[FORGOTTEN_EARLY, name.as_str().as_bytes()].concat(), b"1");
+    }
+}
+
+/// Returns the sites that were forgotten before format 9, and have neither returned nor been expelled since.
+pub(crate) fn forgotten_early(store: &Store) -> Vec<NodeName> {
+    let is_former_author = |site: &NodeName| {
+        store.version().iter().any(|(id, _)| id.node == *site) && !names(store).contains(site)
+    };
+
+    let fields = store.reserved_fields(FORGOTTEN_EARLY).into_iter();
+    fields
+        .map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[FORGOTTEN_EARLY.len()..])))
+        .filter(|site| store.standing(*site).is_none())
+        .filter(is_former_author)
+        .collect()
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.

@@ -41,7 +41,7 @@ const STUCK_INTERVAL: u64 = 2000;
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
     refused: delete keys, free disk space, reconnect the sites or the shared log that lack its writes, or \
-    remove a lost site with `quipu forget`";
+    remove a lost site with `quipu forget`; `quipu doctor` has details";
 
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

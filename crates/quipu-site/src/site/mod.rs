@@ -24,7 +24,7 @@ mod transactions;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Frame, FrameError, RaftGroupReport, Standing, Store, Version};
+use quipu_store::{Frame, FrameError, RaftGroupReport, Standing, Store, TOMBSTONES, Version};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
@@ -41,7 +41,7 @@ use crate::shared_log::SharedLog;
 use crate::snapshot::Snapshots;
 use crate::wal::Wal;
 pub use commands::CommandClient;
-pub use error::{ForgetError, HomeUnreachable};
+pub use error::{ExpelError, ForgetError, HomeUnreachable};
 pub use memory::{EvictionResult, EvictionSettings, LfuSettings};
 pub use metadata::MetadataVersion;
 pub use notifications::{TrackingLimits, TrackingScope};
@@ -296,6 +296,16 @@ impl Site {
     pub fn forget(&mut self, name: &str) -> Result<bool, ForgetError> {
         // The list of members has long names in their short form.
         let name = NodeName::new(name);
+        let was_member = members::names(&self.store).contains(&name);
+
+        let is_removed = self.remove_member(name)?;
+        if was_member {
+            members::record_if_forgotten_early(&mut self.store, name);
+        }
+        Ok(is_removed)
+    }
+
+    fn remove_member(&mut self, name: NodeName) -> Result<bool, ForgetError> {
         if self.is_read_replica() {
             return Err(ForgetError::ReadOnly);
         }
@@ -326,11 +336,41 @@ impl Site {
     pub fn forget_departed(&mut self, name: &str) -> Result<bool, ForgetError> {
         let site = NodeName::new(name);
         let is_orderly = self.store.standing(site) == Some(Standing::Leaving);
-        let was_member = self.forget(name)?;
+        let was_member = self.remove_member(site)?;
         if was_member && is_orderly {
             self.store.set_standing(site, Some(Standing::Left));
         }
         Ok(was_member)
+    }
+
+    /// Returns the sites that were forgotten before format 9, and may return. They still count for the majority, and a
+    /// minority retains its WAL even on a full disk.
+    pub fn forgotten_early(&self) -> Vec<NodeName> {
+        if self.replica.uses_shared_log() {
+            return Vec::new();
+        }
+        members::forgotten_early(&self.store)
+    }
+
+    /// Refuses the return of a site that was [forgotten early](Site::forgotten_early), without waiting for 30 days.
+    /// Returns false if there is no such site.
+    ///
+    /// # Errors
+    /// [`ExpelError`] if this site cannot do that now.
+    pub fn expel(&mut self, name: &str) -> Result<bool, ExpelError> {
+        let name = NodeName::new(name);
+        if !self.forgotten_early().contains(&name) {
+            return Ok(false);
+        }
+        if self.peers.is_linked(name) {
+            return Err(ExpelError::Linked);
+        }
+        if self.store.format() < TOMBSTONES {
+            return Err(ExpelError::OldFormat);
+        }
+
+        self.store.set_standing(name, Some(Standing::Refused));
+        Ok(true)
     }
 
     /// Returns all sites of the cluster with their addresses.

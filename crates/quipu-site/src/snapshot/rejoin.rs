@@ -20,10 +20,8 @@ use quipu_store::{LoadedSnapshot, Store, Version};
 
 use crate::protocol::{Divergence, MERGING, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
+use crate::replica::members::MERGES;
 use crate::replication::{Peer, Peers};
-
-/// The first format whose releases merge snapshots.
-const MERGES: u8 = 6;
 
 /// Delay before a site asks for a merge that it needs, in ms. It learns of the other such sites meanwhile.
 const MERGE_DELAY: u64 = 1000;

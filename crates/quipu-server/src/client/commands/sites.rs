@@ -91,6 +91,27 @@ pub(super) fn forget(
     Ok(left.len().into())
 }
 
+/// Refuses the return of a site that was forgotten before format 9, and stops keeping the WAL for it. Replies with the
+/// number of shards that kept it.
+pub(super) fn expel(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
+    let expulsions = in_each_shard(server, session, range, |shard, _| {
+        shard.check_can_read()?;
+        let is_expelled = shard
+            .host
+            .site_mut()
+            .expel(&text(args[0]))
+            .map_err(|error| format!("ERR {error}"))?;
+        shard.request_commit();
+        Ok(usize::from(is_expelled))
+    })?;
+    Ok(expulsions.into_iter().sum::<usize>().into())
+}
+
 /// `QUIPU.SUCCESSOR range address`: names the member that gets the home and the stocks of a range when this process
 /// releases it. Replies with 1, or with 0 if the process does not hold the range.
 pub(super) fn successor(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
