@@ -19,12 +19,12 @@ macro_rules! map {
         impl $class {
             /// Removes a key with the changes of its value that are known here, and returns the delta.
             pub fn delete(&mut self, key: &str) -> Vec<u8> {
-                self.0.apply(|map, id| map.remove(id, key))
+                self.0.apply(|map, id| map.delete(id, key))
             }
 
             /// Removes all keys that are known here and returns the delta.
             pub fn clear(&mut self) -> Vec<u8> {
-                self.0.apply(Causal::<OrMap<String, $value>>::clear)
+                self.0.apply(Causal::<OrMap<String, $value>>::delete_all)
             }
 
             /// True if the key is in the map.

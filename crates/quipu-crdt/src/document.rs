@@ -447,7 +447,7 @@ impl Document {
         let needs_rule = hides_fragments && field.may_leave_fragment();
 
         self.record(writer, &mut |document, writer| {
-            document.fields.remove(writer, key);
+            document.fields.reset_key(writer, key);
             if needs_rule {
                 document.keep_fragments(writer)?;
                 document.hide_fragments(writer, key)?;

@@ -51,7 +51,7 @@
 //! Make your application's state a struct of [`lattice!`], with one field for each collection. Keep values by key in an
 //! [`OrMap`], and change them with [`modify`](Causal::modify). It returns one delta with all changes of its closure. If
 //! the closure fails, nothing changes. Wrap a record, such as a struct or a document, in [`Nested`], so that it is gone
-//! or whole after a removal.
+//! or whole after a [`delete`](Causal::delete).
 //!
 //! ```
 //! use quipu_crdt::{Cart, CartError, Lattice, OrMapState, PnCounter, fresh_replica_id, lattice};
@@ -223,7 +223,7 @@ pub use lww_register::LwwRegister;
 pub use mv_register::{MvRegister, ReadContext};
 pub use nested::{Nested, NestedError};
 pub use node_name::NodeName;
-pub use or_map::OrMap;
+pub use or_map::{Deletable, OrMap};
 pub use or_set::OrSet;
 pub use overflow::Overflow;
 pub use pn_counter::PnCounter;

@@ -62,7 +62,7 @@ const PAYLOAD: u64 = u64::MAX >> 2;
 /// let mut at_alice = OrMapState::<u32, Nested<Todo>>::new();
 /// let mut at_bob = at_alice.edit(alice, 7, |todo, id| todo.title.insert(id, Offset::Chars(0), "pay rent"))?;
 ///
-/// at_alice.remove(alice, &7);
+/// at_alice.delete(alice, &7);
 /// at_alice.join(&at_bob.edit(bob, 7, |todo, id| todo.done.enable(id))?);
 ///
 /// let todo = at_alice.get(&7).expect("the edit wins").value();

@@ -3,6 +3,7 @@
 //! An index holds the key of each live dot, so that a join visits only the values that change.
 
 mod entries;
+mod removal;
 
 use alloc::vec::Vec;
 use core::borrow::Borrow;
@@ -10,6 +11,7 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 
 use entries::Entries;
+pub use removal::Deletable;
 
 use crate::dot_runs::{DotRuns, Span};
 use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
@@ -17,8 +19,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// A map from keys to dot stores, in which a concurrent update of a value wins over the removal of its key
 /// (OR-Map). The state is `Causal<OrMap<K, S>>`.
 ///
-/// A key is in the map while its value is not empty. Removing a key resets its value. Values may be maps
-/// again, structs of [`dot_store!`](crate::dot_store), or any other state in a [`Nested`](crate::Nested).
+/// A key is in the map while its value is not empty. Values may be any dot stores, including maps. Wrap a record, such
+/// as a struct or a document, in [`Nested`](crate::Nested): [`delete`](Causal::delete) accepts only
+/// [values that leave no fragment](Deletable).
 ///
 /// ```
 /// use quipu_crdt::{Causal, Lattice, OrMap, Overflow, ResettableCounter, fresh_replica_id};
@@ -28,7 +31,7 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// at_alice.modify(alice, "hits".into(), |hits, writer| hits.add(writer, 7))?;
 /// let mut at_bob = at_alice.clone();
 ///
-/// let removed = at_alice.remove(alice, "hits");
+/// let removed = at_alice.delete(alice, "hits");
 /// let one_more = at_bob.modify(bob, "hits".into(), |hits, writer| hits.add(writer, 1))?;
 /// at_alice.join(&one_more);
 /// at_bob.join(&removed);
@@ -148,27 +151,6 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         let mut delta = Self::default();
         delta.insert_new(key, changed?);
         Ok(delta)
-    }
-
-    /// Removes a key, resets its value as known here, and returns the delta. The store of the delta is empty, and
-    /// `writer` records the removed dots.
-    pub fn remove<Q: Ord + ?Sized>(&mut self, writer: &mut Writer<'_>, key: &Q) -> Self
-    where
-        K: Borrow<Q>,
-    {
-        if let Some(value) = self.entries.remove(key) {
-            let dots = value.dots();
-            dots.ranges().for_each(|span| self.index.remove(span));
-            writer.forget_all(&dots);
-        }
-        Self::default()
-    }
-
-    /// Removes all keys that are known here and returns the delta, as [`Self::remove`] does for one key.
-    pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
-        writer.forget_all(&self.index.dots());
-        *self = Self::default();
-        Self::default()
     }
 
     /// Runs a transaction on the value of a key. `change` may offer the value of the delta.
@@ -389,23 +371,6 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
         self.change_unchecked(replica, |map, writer| {
             map.update_unchecked(writer, key, mutator)
         })
-    }
-
-    /// Removes a key, resets its value as known here, and returns the delta.
-    pub fn remove<Q: Ord + ?Sized>(&mut self, replica: ReplicaId, key: &Q) -> Self
-    where
-        K: Borrow<Q>,
-        S: DotStore,
-    {
-        self.remove_unchecked(replica, |map, writer| map.remove(writer, key))
-    }
-
-    /// Removes all keys that are known here and returns the delta.
-    pub fn clear(&mut self, replica: ReplicaId) -> Self
-    where
-        S: DotStore,
-    {
-        self.remove_unchecked(replica, OrMap::clear)
     }
 }
 

@@ -105,8 +105,9 @@ macro_rules! __dot_store_by_parts {
 /// # Ok::<(), Overflow>(())
 /// ```
 ///
-/// Each field is joined separately. If a key is removed while another replica changes one field, only that change
-/// remains. Use [`Nested`](crate::Nested) for values that must be gone or whole.
+/// Each field is joined separately. If a key is [reset](crate::Causal::reset_key) while another replica changes one
+/// field, only that change remains. So the struct is not [`Deletable`](crate::Deletable): use [`Nested`](crate::Nested)
+/// for records that are deleted.
 #[macro_export]
 macro_rules! dot_store {
     (

@@ -84,7 +84,7 @@ fn a_key_under_the_largest_dot_can_be_removed_after_a_join() {
     let mut there = here.clone();
     there.join(&here);
     assert_eq!(there.dots(), here.dots());
-    there.join(&here.remove(n0, &1));
+    there.join(&here.delete(n0, &1));
     assert!(there.is_empty());
     assert_eq!(there, here);
 }

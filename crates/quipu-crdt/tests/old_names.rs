@@ -2,7 +2,9 @@
 #![expect(deprecated, reason = "these are the names under test")]
 
 use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{Document, GSet, MvRegister, MvRegisterState, NodeName, wire};
+use quipu_crdt::{
+    Document, GSet, Json, MvRegister, MvRegisterState, NodeName, OrMap, OrMapState, path, wire,
+};
 
 #[test]
 fn old_limits_are_the_new_ones() {
@@ -40,4 +42,28 @@ fn old_mutators_are_the_new_ones() {
     );
     assert_eq!(old.forget(alice, &[]), new.retire(alice, &[]));
     assert_eq!(old, new);
+}
+
+#[test]
+fn old_removals_of_a_map_are_resets() {
+    let alice = crate::replica("alice");
+    let mut map = OrMapState::<u8, Document>::new();
+    for key in [1, 2] {
+        map.modify(alice, key, |record, writer| {
+            record.set(writer, &path!["n"], &Json::Null)
+        })
+        .unwrap();
+    }
+
+    let [one, all] = [
+        map.clone().reset_key(alice, &1),
+        map.clone().reset_all(alice),
+    ];
+    assert_eq!(map.clone().remove(alice, &1), one);
+    assert_eq!(map.clone().clear(alice), all);
+    assert_eq!(map.clone().change_infallible(alice, OrMap::clear), all);
+    assert_eq!(
+        map.change_infallible(alice, |map, writer| map.remove(writer, &1)),
+        one
+    );
 }

@@ -152,7 +152,7 @@ fn a_removed_key_does_not_come_back_with_its_old_count() {
     count(&mut at_alice, alice, "other", 1);
     let mut at_bob = at_alice.clone();
     count(&mut at_bob, bob, "hits", 2);
-    at_alice.remove(alice, &"hits");
+    at_alice.delete(alice, &"hits");
     count(&mut at_alice, alice, "hits", 100);
     at_alice.join(&at_bob);
     at_bob.join(&at_alice);
@@ -223,7 +223,7 @@ fn a_remove_delta_covers_only_the_removed_dots() {
     let mut map = Registers::default();
     let one = write(&mut map, alice, "one", 1);
     write(&mut map, alice, "two", 2);
-    let removed = map.remove(alice, &"two");
+    let removed = map.delete(alice, &"two");
     assert_eq!(
         (removed.context().len(), removed.joined(&one).len()),
         (1, 1)
@@ -240,7 +240,7 @@ fn a_value_is_tagged_with_its_own_dots_only() {
     at_bob.join(&write(&mut at_alice, alice, "unrelated", 1));
     at_bob.join(&write(&mut at_alice, alice, "key", 2));
     write(&mut at_alice, alice, "key", 3);
-    at_alice.remove(alice, &"key");
+    at_alice.delete(alice, &"key");
     let before = at_bob.clone();
     for _ in 0..2 {
         at_bob.join(&at_alice);

@@ -109,7 +109,7 @@ impl Node {
         if let Some(link) = self.link_of(key) {
             self.remove_entry(writer, link.gate);
         }
-        self.with_items(from_ref(key), |items| items.remove(writer, key));
+        self.with_items(from_ref(key), |items| items.reset_key(writer, key));
         self.remove_moves(writer, key);
     }
 

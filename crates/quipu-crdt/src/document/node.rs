@@ -172,13 +172,13 @@ impl Node {
         }
 
         if winner != Assignment::Object {
-            self.with_inner(|(fields, _, _)| fields.clear(writer));
+            self.with_inner(|(fields, _, _)| fields.reset_all(writer));
         }
         if winner != Assignment::Counter {
             self.with_inner(|(_, _, steps)| steps.reset(writer));
         }
         if winner != Assignment::List {
-            self.with_inner(|(_, items, _)| items.clear(writer));
+            self.with_inner(|(_, items, _)| items.reset_all(writer));
             self.hideable = 0;
             self.remove_item_rules(writer);
             if let Some(moves) = self.moves.take() {
@@ -268,7 +268,7 @@ impl Node {
 
     #[inline]
     pub(super) fn remove_field(&mut self, writer: &mut Writer<'_>, key: &str) {
-        self.with_inner(|(fields, _, _)| fields.remove(writer, key));
+        self.with_inner(|(fields, _, _)| fields.reset_key(writer, key));
     }
 
     #[inline]

@@ -180,7 +180,7 @@ fn an_old_program_relays_and_removes_the_dots_of_new_fields() -> Outcome {
     assert_eq!(new.get(&1).unwrap().tags.value(), [&6]);
     assert_eq!(new, by_bytes(&old));
 
-    new.join(&by_bytes(&old.remove(bob, &1)));
+    new.join(&by_bytes(&old.reset_key(bob, &1)));
     assert!(new.is_empty());
     Ok(())
 }

@@ -84,7 +84,7 @@ fn assert_no_edit_is_lost(seeds: Range<u64>) {
         for number in 0..40 {
             let (id, map) = &mut replicas[rng.usize(..3)];
             deltas.push(match rng.u8(..10) {
-                0..3 => map.remove(*id, &1),
+                0..3 => map.delete(*id, &1),
                 3 => released_edit(map, *id, number),
                 _ => map
                     .edit(*id, 1, |edits, id| record(edits, id, number))
@@ -126,7 +126,7 @@ fn replicas_keep_their_ids_through_concurrent_edits_late_deltas_and_restarts() {
         assert_eq!((count.value(), count.iter().count()), (100, 3));
         assert!(deltas.iter().all(|delta| wire::encode(delta).len() < 250));
 
-        all.remove(replica("alice"), &1);
+        all.delete(replica("alice"), &1);
         for map in &mut maps {
             map.join(&all);
         }
@@ -139,7 +139,7 @@ fn a_removal_that_has_seen_only_the_last_edit_leaves_nothing() {
     increment(&mut counts, "alice");
     let mut at_carol = increment(&mut counts, "bob");
 
-    counts.join(&at_carol.remove(replica("carol"), &1));
+    counts.join(&at_carol.delete(replica("carol"), &1));
     assert_eq!(counts.store(), Counts::new().store());
 }
 
@@ -151,7 +151,7 @@ fn a_claim_without_its_snapshot_is_hidden() {
     at_alice.join(&increment(&mut at_bob, "bob"));
 
     // Only the late delta removes Alice's first claim.
-    at_bob.join(&at_alice.remove(replica("alice"), &1));
+    at_bob.join(&at_alice.delete(replica("alice"), &1));
     assert!(at_bob.is_empty() && at_bob.get(&1).is_none());
     assert_ne!(at_bob.store(), at_alice.store());
     assert_round_trips(&at_bob);
@@ -217,7 +217,7 @@ fn a_nested_document_is_gone_or_whole() {
         .edit(alice, 1, |mail, id| mail.set(id, &path!["from"], "Ada"))
         .unwrap();
 
-    at_alice.remove(alice, &1);
+    at_alice.delete(alice, &1);
     let starred = at_bob.edit(bob, 1, |mail, id| mail.set(id, &path!["starred"], true));
     at_alice.join(&starred.unwrap());
 

@@ -34,7 +34,7 @@ fn check_every_delivery_order<S: DotStore + Debug>(nested: &Nested<S>) {
     });
 
     let mut bobs = map.clone();
-    let removed = map.remove(alice, &"key");
+    let removed = map.reset_key(alice, &"key");
     let again = map.update(alice, "key", |value, writer| {
         (nested.update)(value, writer, 100)
     });
@@ -172,11 +172,11 @@ fn a_remove_delta_covers_only_the_dots_of_its_key() {
         map.update(alice, n % 2, |set, writer| set.add(writer, n))
             .expect("fits");
     }
-    let removed = map.remove(alice, &1);
+    let removed = map.reset_key(alice, &1);
     assert_eq!((removed.context().len(), removed.len()), (5, 0));
-    let cleared = map.clear(alice);
+    let cleared = map.reset_all(alice);
     assert_eq!((cleared.context().len(), map.len()), (5, 0));
-    assert!(map.remove(alice, &1).is_bottom());
+    assert!(map.reset_key(alice, &1).is_bottom());
 }
 
 /// If a read context of one key is passed to a write of another, it removes the writes that it names, here

@@ -58,7 +58,7 @@ fn a_nested_text_that_is_created_again_keeps_a_concurrent_edit() {
     };
     let mut ours = OrMapState::new();
     let mut theirs = write(&mut ours, "alice", 0, "milk").unwrap();
-    ours.remove(replica("alice"), &1);
+    ours.reset_key(replica("alice"), &1);
     write(&mut ours, "alice", 0, "tea").unwrap();
     ours.join(&write(&mut theirs, "bob", 4, "!").unwrap());
 

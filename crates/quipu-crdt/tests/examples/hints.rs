@@ -66,7 +66,7 @@ fn errors(body: &str) -> String {
 #[test]
 fn a_plain_counter_in_a_map_points_at_the_resettable_one() {
     for body in [
-        "let mut hits: Causal<OrMap<u8, PnCounter>> = Causal::default(); hits.clear(node);",
+        "let mut hits: Causal<OrMap<u8, PnCounter>> = Causal::default(); hits.reset_all(node);",
         "let mut hits: Causal<OrMap<u8, PnCounter>> = Causal::default(); hits.update(node, 1, |hits, _| hits.add(node, 1));",
     ] {
         let errors = errors(body);
@@ -82,6 +82,39 @@ fn a_plain_counter_in_a_map_points_at_the_resettable_one() {
 fn a_state_in_a_map_points_at_the_wrapper() {
     let errors = errors("let notes = OrMapState::<u8, Text>::new();");
     assert!(errors.contains("in `Nested`"), "{errors}");
+}
+
+#[test]
+fn deleting_a_bare_record_points_at_the_wrapper() {
+    let values = [
+        "Document",
+        "Todo",
+        "(EwFlag, MvRegister<u8>)",
+        "OrMap<u8, MvRegister<u8>>",
+    ];
+    let calls = values.map(|value| {
+        format!("let mut map = OrMapState::<u8, {value}>::new(); map.delete(node, &1); map.delete_all(node);")
+    });
+    let errors = errors(&format!(
+        "dot_store! {{ struct Todo {{ done: EwFlag }} }} {}",
+        calls.concat()
+    ));
+
+    let count = errors.matches("from a map can leave a fragment").count();
+    assert_eq!(count, 2 * values.len(), "{errors}");
+    assert!(errors.contains("keep a record in `Nested`"), "{errors}");
+}
+
+#[test]
+fn the_older_removals_of_a_map_warn_of_fragments() {
+    let errors = errors(
+        "#![deny(deprecated)] let mut map = OrMapState::<u8, Document>::new(); map.remove(node, &1); map.clear(node);",
+    );
+    assert_eq!(
+        errors.matches("can leave a fragment").count(),
+        2,
+        "{errors}"
+    );
 }
 
 #[test]

@@ -109,6 +109,7 @@ mod maxima;
 mod nested;
 #[path = "../oracle/mod.rs"]
 mod oracle;
+mod records;
 mod registers;
 #[path = "../released/mod.rs"]
 mod released;

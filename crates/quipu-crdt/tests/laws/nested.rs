@@ -40,7 +40,7 @@ impl Kind for OrMapState<String, Nested<GCounter>> {
                     hits.increment(id, number(by))
                 })
                 .ok(),
-            ["remove", key, ..] => Some(self.remove(replica, key)),
+            ["remove", key, ..] => Some(self.delete(replica, key)),
             _ => unknown(args),
         }
     }

@@ -157,8 +157,8 @@ impl<S: Store> Store for OrMap<String, S> {
                 };
                 self.update_unchecked(writer, key.to_owned(), change).ok()
             }
-            None if key.is_empty() => Some(self.clear(writer)),
-            None => Some(self.remove(writer, key)),
+            None if key.is_empty() => Some(self.reset_all(writer)),
+            None => Some(self.reset_key(writer, key)),
         }
     }
 

@@ -94,7 +94,7 @@ fn change_map<S: Changing>(
 ) -> Result<Causal<OrMap<u8, S>>, ()> {
     let (key, change) = (rng.u8(..2), closure(rng.u64(..)));
     match rng.u8(..30) {
-        0 => Ok(state.remove(id, &key)),
+        0 => Ok(state.reset_key(id, &key)),
         1..10 => state.modify(id, key, change),
         10..20 => state.update(id, key, change),
         _ => change_store(state, id, rng),
@@ -143,7 +143,7 @@ impl<S: Changing> Changing for OrMap<u8, S> {
         let (key, change) = (rng.u8(..2), closure(rng.u64(..)));
         let before = self.get(&key).cloned();
         let delta = match rng.u8(..40) {
-            0 => Ok(self.remove(writer, &key)),
+            0 => Ok(self.reset_key(writer, &key)),
             1..20 => self.modify(writer, key, change),
             _ => self.update(writer, key, change),
         };

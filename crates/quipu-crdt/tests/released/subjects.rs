@@ -388,7 +388,9 @@ impl Store for MvRegister<String> {
 impl<K: Element, S: Store> Store for OrMap<K, S> {
     fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         match rng.below(12) {
+            #[expect(deprecated, reason = "released programs call it")]
             0 => self.clear(writer),
+            #[expect(deprecated, reason = "released programs call it")]
             1..3 => self.remove(writer, &K::random(rng)),
             _ => {
                 let key = K::random(rng);
