@@ -185,6 +185,9 @@ impl Document {
     /// List items keep their ids. They are recognized by their content, or by a field `id`, `_id` or `uuid`. Omitted
     /// fields and items are removed as by [`Document::remove_item`]. A value that keeps nothing of the old one replaces it.
     ///
+    /// Unchanged values still belong to their writers, who cannot be [retired](Causal::retire). To write all of them
+    /// again, call `remove_item` first.
+    ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
     #[inline]

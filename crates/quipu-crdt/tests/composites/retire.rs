@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
-use quipu_crdt::{Causal, Lattice, NodeName, OrSet, ReplicaId, StillAlive, Version};
+use quipu_crdt::{
+    Causal, DocumentState, Json, Lattice, NodeName, OrSet, ReplicaId, StillAlive, Version, path,
+};
 
 use crate::replica;
 
@@ -67,6 +69,44 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
         (at_bob.value(), at_bob.context().largest(alice)),
         (vec![&2, &3], 2)
     );
+}
+
+#[test]
+fn a_saved_copy_keeps_the_writers_of_its_unchanged_values() {
+    let [alice, bob] = ["alice", "bob"].map(replica);
+    let form = |title: &str| Json::from_iter([("title", title), ("owner", "Ada")]);
+    let mut document = DocumentState::new();
+    document.set(alice, &path!["a"], form("old")).expect("fits");
+    document.set(bob, &path!["a"], form("new")).expect("fits");
+    assert_eq!(document.retire(alice, &[]), Err(StillAlive(alice)));
+
+    document.remove_item(bob, &path!["a"]).expect("exists");
+    document.set(bob, &path!["a"], form("new")).expect("fits");
+    assert_eq!(document.retire(alice, &[]), Ok(()));
+    assert_eq!(document.get(&path!["a"]), Some(form("new")));
+}
+
+#[test]
+fn rewriting_all_fields_of_a_document_frees_the_writers_of_its_rules() {
+    let [alice, bob] = ["alice", "bob"].map(replica);
+    let list = Json::from_iter(["milk", "tea"]);
+    let mut document = DocumentState::new();
+    for key in ["a", "b", "c"] {
+        document
+            .set(alice, &path![key], list.clone())
+            .expect("fits");
+    }
+    document.remove_item(alice, &path!["b", 0]).expect("exists");
+    document.remove_item(alice, &path!["c"]).expect("exists");
+
+    let before = document.value();
+    for key in ["a", "b"] {
+        let value = document.get(&path![key]).expect("exists");
+        document.remove_item(bob, &path![key]).expect("exists");
+        document.set(bob, &path![key], value).expect("fits");
+    }
+    assert_eq!(document.retire(alice, &[]), Ok(()));
+    assert_eq!(document.value(), before);
 }
 
 /// Each state is compared with a copy that never forgets a replica. Both must have the same elements at all times.
