@@ -12,6 +12,7 @@
 import { Parts } from "../lib/parts.js";
 import { fromBase64, randomId, toBase64 } from "./bytes.js";
 import { StoredCopy, deletions, deltasIn, markersIn } from "./copy.js";
+import { EarlyDefaults } from "./defaults.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
 import { Markers, idOf } from "./markers.js";
 import { Observable } from "./observable.js";
@@ -62,6 +63,7 @@ export class StateSync {
   #copy;
   #path;
   #schema;
+  #defaults;
   /** The encoding of an empty replica, in base64. @type {string | undefined} */
   #empty;
   #page = randomId();
@@ -106,6 +108,7 @@ export class StateSync {
     this.#path = `/v1/states/${encodeURIComponent(key)}`;
     this.#schema = schema;
     this.replica = createReplica(schema);
+    this.#defaults = new EarlyDefaults(this.replica);
 
     const { site, escalate } = context.connection;
     this.#sender = new Task(() => (site ? this.#send() : this.#storeAgain()), escalate);
@@ -483,7 +486,7 @@ export class StateSync {
   async #send() {
     if (this.removed && !(await this.#hasReturned())) return;
     try {
-      if (this.#needsExchange || !this.#outgoing) await this.#exchange();
+      if (this.#needsExchange || !this.#outgoing || this.#defaults.isWaiting) await this.#exchange();
       else if (this.#outgoing.deltas.length > 0) await this.#sendDeltas(this.#outgoing.deltas);
     } catch (error) {
       this.#outgoing = undefined;
@@ -600,6 +603,7 @@ export class StateSync {
       const pulled = delta ? fromBase64(delta) : undefined;
       if (pulled) this.#accept(pulled);
       if (!this.#needsExchange) incoming.deltas.forEach((later) => this.#accept(later));
+      this.#defaults.repeat();
       this.loaded = true;
       return { version, pulled };
     } finally {

@@ -5,7 +5,7 @@ import { readdirSync, rmSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { after, describe, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { Cart, GSet, MinuteCounter, PnCounterMap, Text } from "quipu-crdt";
+import { Cart, Document, GSet, MinuteCounter, PnCounterMap, Text } from "quipu-crdt";
 import { Site, TOKEN_SECRET } from "../../../examples/launcher/site.js";
 import { device, eventually, network, newStorage, redis, tokenFor } from "./support.js";
 
@@ -48,6 +48,33 @@ describe("states", { concurrency: true }, () => {
     link.cut();
     assert.equal((await device(t, link, { storage }).open("cart", Cart)).saved, true);
   });
+
+  for (const [name, schema] of [["document", Document], ["part", { settings: Document }]]) {
+    test(`the defaults of a ${name} that have yielded never leave a new device, so release 0.1.5 cannot show them`, async (t) => {
+      const key = `defaults:${name}`;
+      const first = device(t, paris);
+      const theirs = await first.open(key, schema);
+      const user = { name: "Ada", folders: ["Work"] };
+      (theirs.settings ?? theirs).set(["user"], user);
+      await first.sync();
+      const received = [];
+      theirs.observe(({ delta }) => received.push(delta));
+
+      const second = device(t, paris);
+      const ours = await second.open(key, schema);
+      const defaults = { name: "unnamed", folders: ["unnamed"] };
+      const delta = (ours.settings ?? ours).ensure(["user"], defaults);
+      (ours.settings ?? ours).ensureCounter(["visits"]);
+      defaults.added = "later";
+      assert.ok(!ours.loaded && Buffer.from(delta).includes("unnamed"));
+      await second.sync();
+
+      await eventually(() => (theirs.settings ?? theirs).value, { user, visits: 0 });
+      assert.ok(!Buffer.concat(received).includes("unnamed"));
+      const state = await stored(paris, key);
+      assert.deepEqual(state.settings ?? state, { user, visits: 0 });
+    });
+  }
 
   test("counts by key merge between sites, and a removal spares an offline increment", async (t) => {
     const link = await network(t, paris);
