@@ -6,11 +6,14 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { launch } from "../browser.js";
 
-/** Serves a page with a module of this directory, whose exports become globals. `errors` has what the page throws or logs. */
-export async function openPage(module) {
+/**
+ * Serves a page with a module of this directory or of an esbuild plugin, whose exports become globals. `errors` has what the
+ * page throws or logs.
+ */
+export async function openPage(module, plugins = []) {
   const contents = `import * as all from "./${module}"; Object.assign(globalThis, all);`;
   const resolveDir = fileURLToPath(new URL(".", import.meta.url));
-  const [browser, { outputFiles }] = await Promise.all([launch(), build({ stdin: { contents, resolveDir }, bundle: true, write: false })]);
+  const [browser, { outputFiles }] = await Promise.all([launch(), build({ stdin: { contents, resolveDir }, bundle: true, write: false, plugins })]);
 
   const html = `<!doctype html><meta charset="utf-8"><link rel="icon" href="data:,"><body><script src="/page.js"></script>`;
   const server = createServer(({ url }, response) => {
