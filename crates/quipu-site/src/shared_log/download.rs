@@ -179,7 +179,7 @@ impl SharedLog {
         } else {
             download.mark.position
         };
-        let after_snapshot = || LogReader::after(covered, self.owner);
+        let after_snapshot = || LogReader::after(covered, self.origin.owner());
         let position = download.reader.get_or_insert_with(after_snapshot).position;
         let has_next = (self.loss.until()..self.fence.position() - 1).contains(&position);
         if has_next && members::cluster(cx.store) != 0 && !download.is_complete(cx) {

@@ -25,7 +25,8 @@
 //! - `content.rs`: the changes that the log has. `loss.rs`: removed messages. `space.rs`: the log's size limit.
 //! - `catch_up.rs`: the limits of a site that is behind. `download.rs`: loading a snapshot. `error.rs`: its errors.
 //! - `snapshot.rs`: the newest snapshot, and when the next is due. `save.rs`: writing it.
-//! - `keepalive.rs`: absent members. `reader.rs`: a plain decoder. `invariants.rs`: assertions.
+//! - `origin.rs`: the log's first message and cluster. `joins.rs`: new sites. `keepalive.rs`: absent members.
+//! - `reader.rs`: a plain decoder. `invariants.rs`: assertions.
 
 mod append;
 mod catch_up;
@@ -33,8 +34,10 @@ mod content;
 mod download;
 mod error;
 mod invariants;
+mod joins;
 mod keepalive;
 mod loss;
+mod origin;
 mod parts;
 pub(crate) mod reader;
 mod receive;
@@ -46,23 +49,24 @@ mod space;
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{LogIdentity, Store, Version};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::protocol::{Effect, EngineReply, EngineRequest, MonotonicTime, WalOffset};
-use crate::replica::{Cx, members};
-use crate::replication::{JOIN_TIMEOUT, Peers};
+use crate::protocol::{Effect, EngineReply, EngineRequest, WalOffset};
+use crate::replica::Cx;
+use crate::replication::Peers;
 use crate::snapshot::Snapshots;
 use append::Appender;
 use catch_up::LogCatchUp;
 use content::Content;
 use download::Download;
+use joins::Joins;
 use keepalive::Keepalives;
 use loss::Loss;
+use origin::Origin;
 use parts::Incoming;
 use save::Saver;
 use session::{Fence, RETRY, Stage};
@@ -77,29 +81,31 @@ pub(crate) use keepalive::KEEPALIVES;
 pub(crate) struct SharedLog {
     /// True while the site leads the elected home. It then appends committed entries like its own frames.
     pub(crate) sends_group_frames: bool,
+
+    // The session.
     stage: Stage,
     fence: Fence,
-    /// The site that sent the very first message. It creates the cluster, unless it has one.
-    founder: Option<NodeName>,
-    /// The checksum of that message, which tells this log from others.
-    first_checksum: Option<u32>,
-    /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
-    owner: u64,
-    content: Content,
     appender: Appender,
+
+    // The progress of reading.
     /// The last message that was read.
     read: Mark,
     /// The last message before the incomplete payloads, if there are any.
     boundary: Mark,
-    /// The sites that have begun a session without a cluster and are not members yet, and when that was read.
-    joining: BTreeMap<NodeName, MonotonicTime>,
     incoming: Incoming,
-    loss: Loss,
-    keepalives: Keepalives,
-    saver: Saver,
-    space: LogSpace,
-    snapshot: KnownSnapshot,
     catch_up: LogCatchUp,
+
+    // What the messages have shown about the log and the other sites.
+    origin: Origin,
+    content: Content,
+    loss: Loss,
+    space: LogSpace,
+    joins: Joins,
+    keepalives: Keepalives,
+
+    // The log's snapshot.
+    snapshot: KnownSnapshot,
+    saver: Saver,
     download: Option<Download>,
 }
 
@@ -195,13 +201,8 @@ impl SharedLog {
             self.check_title_if_due(cx);
             self.update_gap(cx);
         }
-        if !self.joining.is_empty() {
-            let members = members::names(cx.store);
-            self.joining.retain(|name, since| {
-                !members.contains(name) && cx.now.monotonic < *since + JOIN_TIMEOUT
-            });
-        }
 
+        self.joins.tick(cx.store, cx.now.monotonic);
         self.keepalives.tick(self.is_open(), peers, cx.store);
         self.append_frames(cx);
         if self.reload_if_behind(cx) || !self.has_caught_up() {
@@ -245,7 +246,7 @@ impl SharedLog {
     /// Returns changes that any joining site is certain to have before it writes. A new site reads the log up to its
     /// own fence, so these are all changes read here, unless a site is joining right now. The result is then empty.
     pub(crate) fn preceding_joins(&self) -> Version {
-        if self.joining.is_empty() {
+        if self.joins.is_empty() {
             self.content.seen().clone()
         } else {
             Version::default()
@@ -264,8 +265,7 @@ impl SharedLog {
     }
 
     pub(crate) fn identity(&self) -> LogIdentity {
-        self.first_checksum
-            .map_or(LogIdentity::Unknown, LogIdentity::Known)
+        self.origin.identity()
     }
 
     /// Returns true if a new site must not serve clients yet. One that has served needs no session to do so again.

@@ -1,13 +1,13 @@
 //! Reading the messages of all sites, and applying their frames.
 
-use quipu_store::{Store, Version};
+use quipu_store::Version;
 
 use super::parts::{Incoming, MissingFirstPart, take_frame};
 use super::session::{RETRY, Stage};
 use super::space::MESSAGE_OVERHEAD;
 use super::{Head, Mark, SharedLog, request, show};
 use crate::protocol::{EngineRequest, Now, Reason, StoredMessage};
-use crate::replica::{Cx, members};
+use crate::replica::Cx;
 use crate::snapshot::Snapshots;
 
 impl SharedLog {
@@ -86,26 +86,10 @@ impl SharedLog {
         }
     }
 
-    /// Records the cluster that owns the shared log, unless that is known. Fails if this site belongs to another
-    /// cluster.
-    pub(super) fn record_owner(&mut self, number: u64, store: &Store) -> Result<(), Reason> {
-        if self.owner == 0 {
-            self.owner = number;
-        }
-        if [0, self.owner].contains(&members::cluster(store)) || self.owner == 0 {
-            return Ok(());
-        }
-        Err(Reason::local(
-            "the shared log belongs to another cluster: to keep this site's data, give the log another name at all sites \
-             that have it; to join the other cluster without this data, start with a new data directory",
-        ))
-    }
-
     /// Advances the read position to a message, and returns the payload that the message completes.
     fn assemble(&mut self, stored: &StoredMessage, checksum: u32, cx: &Cx<'_>) -> Option<Vec<u8>> {
         if stored.position == 1 {
-            self.founder = Some(stored.site);
-            self.first_checksum = Some(checksum);
+            self.origin.record_first_message(stored.site, checksum);
         }
         if stored.position > self.read.position + 1 {
             self.loss.record_removed(stored.position - 1);
@@ -136,13 +120,13 @@ impl SharedLog {
     fn apply(&mut self, payload: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
         let (head, mut rest) =
             postcard::take_from_bytes::<Head<'_>>(payload).map_err(Reason::corrupt)?;
-        self.record_owner(head.cluster, cx.store)?;
-        if ![0, self.owner].contains(&head.cluster) {
+        self.origin.record_owner(head.cluster, cx.store)?;
+        if !self.origin.admits(head.cluster) {
             return Ok(());
         }
 
         if head.cluster == 0 {
-            self.joining.insert(head.incarnation.node, cx.now.monotonic);
+            self.joins.record(head.incarnation.node, cx.now.monotonic);
         }
 
         // The first part of the snapshot has shown what was there when the session began.

@@ -141,11 +141,11 @@ impl SharedLog {
             return;
         }
 
-        let is_founder = self.founder == Some(cx.name())
+        let is_founder = self.origin.is_founder(cx.name())
             && self.snapshot.newest.is_none()
             && !cx.replica.is_read_replica();
         if members::cluster(cx.store) == 0 && is_founder {
-            members::create_cluster(cx.store, self.owner, cx.replica.settings());
+            members::create_cluster(cx.store, self.origin.owner(), cx.replica.settings());
         }
         if members::cluster(cx.store) != 0 {
             cx.replica.finish_loading(cx.store);
@@ -170,8 +170,7 @@ impl SharedLog {
     pub(super) fn start_over(&mut self, now: Now) {
         self.read = Mark::default();
         self.snapshot.newest = None;
-        self.owner = 0;
-        self.first_checksum = None;
+        self.origin.start_over();
         self.incoming = Incoming::default();
         self.content.clear(now);
     }

@@ -80,7 +80,8 @@ impl SharedLog {
 
     /// Records the snapshot with this title.
     pub(super) fn record_title(&mut self, title: &Title<'_>, cx: &Cx<'_>) -> Result<(), LoadError> {
-        self.record_owner(title.cluster, cx.store)
+        self.origin
+            .record_owner(title.cluster, cx.store)
             .map_err(LoadError::OtherCluster)?;
         let version = Version::decode(title.version).map_err(|_| LoadError::Corrupt)?;
         self.record_snapshot(title.mark.position, version, false, cx.now);
