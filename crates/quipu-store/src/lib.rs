@@ -127,7 +127,6 @@ pub use protocol::{
     glob_matches, play, split_replies,
 };
 pub use quipu_rdb::Omission;
-pub use replay::state::Replay;
 pub use replay::{
     PRODUCER_IDS, ReplayCall, ReplayError, Translation, replay, split_by_key, translate,
 };
@@ -144,8 +143,8 @@ pub use store::races::{
 pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, has_first_voters};
 pub use store::split::SplitKey;
 pub use store::{
-    Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced,
-    HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
+    Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, Forced, HomeMap,
+    KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
     RETURN_WINDOW_MS, ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale,
     StaleKey, Standing, Store, TooManyStarts, Ttl, UnknownPolicy, Watches, fold_edits,
     mark_string_conflicting, raise_expired, rewrite_string,

@@ -125,7 +125,7 @@ impl Site {
     /// Enters the replay mode, in which the source Redis decides when its keys expire. Call it regularly during a
     /// replay: a snapshot from another site resets this state.
     pub const fn begin_replay(&mut self) {
-        self.store.replay.begin();
+        self.store.begin_replay();
     }
 
     /// Translates a command of the Redis into the calls that have the same effect on the current content.

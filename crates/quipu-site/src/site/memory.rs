@@ -38,7 +38,7 @@ pub enum EvictionResult {
 impl Site {
     /// Returns the eviction policy and its number of samples.
     pub const fn eviction_settings(&self) -> EvictionSettings {
-        let (policy, samples) = self.store.eviction.policy();
+        let (policy, samples) = self.store.policy();
         EvictionSettings { policy, samples }
     }
 
@@ -81,7 +81,7 @@ impl Site {
                 self.store.raise('e', "evicted", &name);
                 EvictionResult::Evicted(name)
             }
-            None if self.store.eviction.is_searching(&self.store.keys) => EvictionResult::Searching,
+            None if self.store.is_searching_for_eviction() => EvictionResult::Searching,
             None => EvictionResult::Exhausted,
         }
     }

@@ -41,7 +41,7 @@ pub(crate) struct ClientChanges {
     clippy::struct_excessive_bools,
     reason = "they do not depend on each other"
 )]
-pub struct Replay {
+pub(crate) struct Replay {
     /// True while a command of the source runs.
     is_running: bool,
     /// True from the first replayed command until the release.
@@ -57,8 +57,8 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// Begins to record the changes of clients. The host calls this regularly until the replay ends.
-    pub const fn begin(&mut self) {
+    /// Begins to record the changes of clients.
+    pub(crate) const fn begin(&mut self) {
         self.is_on = true;
     }
 

@@ -107,7 +107,7 @@ impl fmt::Display for Policy {
 }
 
 /// The eviction settings, and the best candidates so far.
-pub struct EvictionPool {
+pub(crate) struct EvictionPool {
     policy: Policy,
     /// Number of keys that are sampled for each one that is removed.
     samples: usize,
@@ -137,7 +137,7 @@ impl EvictionPool {
     }
 
     /// Returns the policy, and the number of keys that are sampled for each one that is removed.
-    pub const fn policy(&self) -> (Policy, usize) {
+    pub(crate) const fn policy(&self) -> (Policy, usize) {
         (self.policy, self.samples)
     }
 
@@ -152,7 +152,7 @@ impl EvictionPool {
     }
 
     /// Returns true if further attempts may still find a key to evict, although the last attempt found none.
-    pub fn is_searching(&self, keys: &Keyspace) -> bool {
+    pub(crate) fn is_searching(&self, keys: &Keyspace) -> bool {
         self.misses < self.sweep_length(keys)
     }
 

@@ -97,7 +97,8 @@ pub use chunk::ChunkKeys;
 pub use edits::{CommonProgress, fold_edits, mark_string_conflicting, rewrite_string};
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
-pub use eviction::{EvictionOrder, EvictionPool, Policy, UnknownPolicy};
+use eviction::EvictionPool;
+pub use eviction::{EvictionOrder, Policy, UnknownPolicy};
 use expired_sums::ExpiredSum;
 use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::RecentFrames;
@@ -164,8 +165,6 @@ pub struct Store {
     pub pending_frames: PendingFrames,
     /// The frames that must be applied again after a concurrent `FLUSHALL` of another site.
     pub recent: RecentFrames,
-    /// The eviction policy and its candidates.
-    pub eviction: EvictionPool,
     /// The keys that clients watch or wait for.
     pub watches: Watches,
     /// The keys that clients cache.
@@ -184,9 +183,11 @@ pub struct Store {
     pub directories: Directories,
     /// The known scripts.
     pub scripts: Scripts,
+    /// The eviction policy and its candidates.
+    pub(crate) eviction: EvictionPool,
     /// The state of a migration that replays the commands of a Redis: its held TTLs, and the changes of this cluster's
     /// clients.
-    pub replay: Replay,
+    pub(crate) replay: Replay,
     /// The known incarnations and their changes, and what each of them has seen (a matrix clock).
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,

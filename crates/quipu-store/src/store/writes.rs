@@ -420,6 +420,16 @@ impl Store {
         self.keys.set_measure(self.eviction.measure());
     }
 
+    /// Returns the arguments of the latest [`Store::set_policy`].
+    pub const fn policy(&self) -> (Policy, usize) {
+        self.eviction.policy()
+    }
+
+    /// Returns true if further attempts may still find a key to evict, although the last attempt found none.
+    pub fn is_searching_for_eviction(&self) -> bool {
+        self.eviction.is_searching(&self.keys)
+    }
+
     /// Chooses the next key that the policy removes, and returns its rank, or `None` if there is no such key. Of
     /// several stores, the one with the lowest rank should evict.
     pub fn eviction_rank(&mut self) -> Option<u64> {
@@ -596,6 +606,11 @@ impl Store {
         self.keys
             .content(at.key)
             .map_or_else(Vec::new, |content| self.sums().in_field(content, at))
+    }
+
+    /// Begins to record the changes of clients. The host calls this regularly until the replay ends.
+    pub const fn begin_replay(&mut self) {
+        self.replay.begin();
     }
 
     /// Ends a migration's replay of the commands of a Redis, and turns its held TTLs into real ones. This applies
