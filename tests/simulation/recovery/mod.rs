@@ -7,12 +7,13 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod damaged_snapshot;
+mod restore;
 mod split;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
     DataDirWriter, File as _, Files as _, PendingSync, WalWriter, append_record, file_name,
-    has_manifest, identify, open, record, records, repair,
+    has_manifest, identify, open, record, records, repair, write_name,
 };
 use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
 
@@ -59,6 +60,34 @@ fn count(store: &mut Store) -> i64 {
         Some(Reply::Bulk(count)) => std::str::from_utf8(&count).unwrap().parse().unwrap(),
         _ => 0,
     }
+}
+
+/// Returns a directory with the pending frames of a store.
+fn save(store: &mut Store) -> Disk {
+    let disk = Disk::new(1);
+    let tail = open(&disk, store.id(), 1).unwrap().tail;
+    let mut writer = WalWriter::new(disk.clone(), tail);
+    for frame in store.take_frames() {
+        let mut record = Rope::default();
+        append_record(&mut record, &frame.bytes);
+        writer.add(&record);
+    }
+
+    writer.write().unwrap();
+    writer.sync().unwrap();
+    write_name(&disk, store.id().node.as_str()).unwrap();
+    disk
+}
+
+/// Runs a command, and returns its reply.
+fn call(store: &mut Store, line: &str) -> Reply {
+    let mut replies = Replies::default();
+    execute(store, Database::STORED, &words(line), &mut replies);
+    replies.take().remove(0)
+}
+
+fn words(line: &str) -> Vec<&[u8]> {
+    line.split(' ').map(str::as_bytes).collect()
 }
 
 impl Process {

@@ -1,6 +1,6 @@
 //! The split of two members that have run the same transaction, and have stopped before they corrected it.
 
-use quipu_site::data_dir::{SplitChild, SplitParent, write_name};
+use quipu_site::data_dir::{SplitChild, SplitParent};
 use quipu_store::{Frame, Version, once};
 
 use super::*;
@@ -66,24 +66,7 @@ fn directories_with_duplicate() -> [Disk; 2] {
         }
         once::end(store, Vec::new());
     }
-    [oslo, paris].map(save)
-}
-
-/// Returns a directory with the frames of a store.
-fn save(mut store: Store) -> Disk {
-    let disk = Disk::new(1);
-    let tail = open(&disk, store.id(), 1).unwrap().tail;
-    let mut writer = WalWriter::new(disk.clone(), tail);
-    for frame in store.take_frames() {
-        let mut record = Rope::default();
-        append_record(&mut record, &frame.bytes);
-        writer.add(&record);
-    }
-
-    writer.write().unwrap();
-    writer.sync().unwrap();
-    write_name(&disk, store.id().node.as_str()).unwrap();
-    disk
+    [&mut oslo, &mut paris].map(save)
 }
 
 /// Loads the members, and brings them to the same version.
@@ -129,14 +112,4 @@ fn child_of(parent: &SplitParent<Disk>, number: u16) -> Store {
     parent.write_child(&disk, &child).unwrap();
     let me = ReplicaId::new(parent.name().into(), 40);
     open(&disk, me, 40).unwrap().content.store
-}
-
-fn call(store: &mut Store, line: &str) -> Reply {
-    let mut replies = Replies::default();
-    execute(store, Database::STORED, &words(line), &mut replies);
-    replies.take().remove(0)
-}
-
-fn words(line: &str) -> Vec<&[u8]> {
-    line.split(' ').map(str::as_bytes).collect()
 }
