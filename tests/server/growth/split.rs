@@ -371,6 +371,21 @@ fn a_split_is_refused_if_no_machine_has_some_range() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
+fn a_range_that_is_not_fetched_completely_is_not_split() {
+    let mut ann = Machine::start("--site ann --ranges 2");
+    assert_eq!(cluster_call(ann.port, "INCR foo"), ":1");
+    ann.stop();
+
+    let marker = ann.dir.path().join("data/range-1-of-2/fetching");
+    fs::write(&marker, "").unwrap();
+    expect_exit(&ann, "split --data data --ranges 4", 254, "still fetching");
+
+    fs::remove_file(marker).unwrap();
+    split(&ann, "--ranges 4");
+}
+
+#[test]
 #[ignore = "needs nats-server"]
 fn a_refused_split_changes_no_file() {
     let nats = Nats::start();

@@ -179,6 +179,11 @@ fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
         "still fetching",
     );
 
+    let before = files_under(&bob.dir.path().join("data"));
+    let split = format!("split --data data --ranges 6 --timeout 0 {}", nats.option());
+    expect_exit(&bob, &split, 254, "still fetching");
+    assert!(files_under(&bob.dir.path().join("data")) == before);
+
     proxy.shape(0, None);
     bob.restart();
     until_field(&bob, "ranges_caught_up", "0,1");

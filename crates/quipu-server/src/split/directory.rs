@@ -28,7 +28,7 @@ use crate::offline::resources::{MemoryLimit, SHARD_OVERHEAD, check_disk, share_d
 use crate::offline::{MOVED_FILES, OfflineError, check_finished, copy_if_present, is_written};
 use crate::slots::{Range, slot};
 use crate::storage::files::Directory;
-use crate::storage::ranges::{ASSIGNED, DataRoot, SPLIT_PREFIX, UNFINISHED};
+use crate::storage::ranges::{ASSIGNED, DataRoot, SPLIT_PREFIX, UNFINISHED, is_fetching};
 use crate::storage::recovery::{ORPHANS, WITNESS, lock};
 use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
@@ -140,6 +140,10 @@ impl SplitDir {
                 .map(|number| (number, path.join(directory_name(number, count))))
                 .collect(),
         };
+        if !directory.unfinished().exists() {
+            check_fetched(&ranges)?;
+        }
+
         let progress = |done| {
             (plan.progress)(format!(
                 "loading {}: {done} of {} ranges",
@@ -486,6 +490,14 @@ impl ParentRange {
             Ttl::Never => Some(u64::MAX),
             Ttl::Until(time) => Some(time),
         }
+    }
+}
+
+/// Fails if a server was still fetching one of these ranges. Its children would pass for complete.
+fn check_fetched(ranges: &[(u16, PathBuf)]) -> Result<(), OfflineError> {
+    match ranges.iter().find(|(_, path)| is_fetching(path)) {
+        Some((_, path)) => Err(OfflineError::PartlyFetched(path.clone())),
+        None => Ok(()),
     }
 }
 
