@@ -102,10 +102,7 @@ fn unchecked_sites(survey: &Survey) -> Vec<Finding> {
 
 /// Returns the sites that can observe the others. Without its shared log, a site would report running sites as lost.
 fn observers(survey: &Survey) -> impl Iterator<Item = &SiteStatus> {
-    survey
-        .sites
-        .iter()
-        .filter(|site| site.text("shared_log_problem").is_empty())
+    survey.sites.iter().filter(|site| !site.lacks_shared_log())
 }
 
 fn home_problems(survey: &Survey) -> Vec<Finding> {

@@ -26,8 +26,8 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
             let is_down = site.links().any(|link| link.to == to && !link.is_up)
                 && survey.unanswered.iter().any(|silent| silent.name == to);
             // So has a lost connection to the shared log.
-            let is_disconnected = subfield(route, "address") == SHARED_LOG
-                && !site.text("shared_log_problem").is_empty();
+            let is_disconnected =
+                subfield(route, "address") == SHARED_LOG && site.lacks_shared_log();
             if !is_down && !is_disconnected {
                 sources.entry(route).or_default().insert(source);
             }

@@ -355,6 +355,12 @@ impl SiteStatus {
         self.text(field) == "1"
     }
 
+    /// Returns true if the site has lost its shared log, or has not reached it yet.
+    pub(super) fn lacks_shared_log(&self) -> bool {
+        !self.text("shared_log_problem").is_empty()
+            || subfield(self.text("shared_log"), "link") == "down"
+    }
+
     /// Returns false for an older Quipu, which has no `QUIPU.RACES`.
     fn counts_races(&self) -> bool {
         self.info.contains_key("total_races")

@@ -582,7 +582,7 @@ fn replication(server: &Server, info: &mut Info) {
     let Server { shards, global, .. } = server;
     let host = &shards.first().host;
     let (site, wal) = (host.site(), host.wal());
-    let error = super::shared_log_error(server);
+    let is_log_up = !super::lacks_shared_log(server);
     let following = global.migration.following();
 
     let master = server.cluster_master();
@@ -600,12 +600,12 @@ fn replication(server: &Server, info: &mut Info) {
         let (host, port) = shards.first().upstream();
         info.add("master_host", host);
         info.add("master_port", port);
-        info.add("master_link_status", link_status(error.is_none()));
+        info.add("master_link_status", link_status(is_log_up));
         info.add_flag("slave_read_only", true);
     } else if let Some((host, port)) = master {
         info.add("master_host", host);
         info.add("master_port", port);
-        info.add("master_link_status", link_status(error.is_none()));
+        info.add("master_link_status", link_status(is_log_up));
         info.add_flag("slave_read_only", false);
     }
 
@@ -667,7 +667,7 @@ fn replication(server: &Server, info: &mut Info) {
             server.global.signer.requires_signatures(),
         );
     }
-    if let Some(error) = error {
+    if let Some(error) = super::shared_log_error(server) {
         info.add("shared_log_problem", error.to_string());
     }
     peers(shards.first(), info);

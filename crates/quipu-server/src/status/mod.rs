@@ -88,6 +88,11 @@ fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     ))
 }
 
+/// Returns true if a shard does not follow its shared log, whether it has lost it or has not reached it yet.
+fn lacks_shared_log(server: &Server) -> bool {
+    shared_log_state(server).is_some_and(|(is_up, _)| !is_up)
+}
+
 /// Returns the risks that the shards have found in NATS, each once.
 fn shared_log_warnings(server: &Server) -> Vec<String> {
     let sessions = server.shards.iter().filter_map(Shard::nats);
@@ -107,19 +112,21 @@ pub(crate) struct SharedLogDown {
     link_state: String,
 }
 
-/// Returns the error if a shard cannot reach its shared log, or has missed some of its messages.
+/// Returns the error if a shard cannot reach its shared log, or has missed some of its messages. A shard that is still
+/// opening its first session has no error.
 pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
     server.global.config.shared_log.as_ref()?;
-    let shard = server
+    let state = server
         .shards
         .iter()
-        .find(|shard| !shard.follows_shared_log())?;
+        .filter(|shard| !shard.follows_shared_log())
+        .find_map(|shard| shard.logger.latest_link_state(SHARED_LOG))?;
 
-    let reason = shard
-        .logger
-        .latest_link_state(SHARED_LOG)
-        .filter(|state| *state != IN_SYNC)
-        .unwrap_or("connecting");
+    let reason = if state == IN_SYNC {
+        "reconnecting"
+    } else {
+        state
+    };
     Some(SharedLogDown {
         link_state: reason.replace(['\r', '\n'], " "),
     })

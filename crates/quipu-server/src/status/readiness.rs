@@ -7,7 +7,7 @@ use quipu_crdt::NodeName;
 use quipu_site::HomeState;
 use quipu_store::{ELECTED, Mode};
 
-use super::{SharedLogDown, shared_log_error};
+use super::{SharedLogDown, lacks_shared_log, shared_log_error};
 use crate::server::Server;
 use crate::shard::{Shard, Unavailable};
 
@@ -49,8 +49,9 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     }
     if first.host.site().is_read_replica() {
         // Without the shared log, its data can be of any age.
-        if let Some(error) = shared_log_error(server) {
-            return Err(NotReady::SharedLogDown(error));
+        if lacks_shared_log(server) {
+            let error = shared_log_error(server);
+            return Err(error.map_or(NotReady::BehindSharedLog, NotReady::SharedLogDown));
         }
         return Ok(first.check_can_read()?);
     }
