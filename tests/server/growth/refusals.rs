@@ -1,7 +1,7 @@
 //! The checks before a move or a drain, and the guards that depend on the layout.
 
 use quipu_admin::{Access, sites};
-use quipu_testkit::temp_dir;
+use quipu_testkit::{Proxy, temp_dir};
 
 use super::{drain, expect_exit, until_field, until_reply};
 use crate::nats::Nats;
@@ -155,4 +155,58 @@ fn a_move_keeps_a_range_that_its_target_has_received_since_the_check() {
 
     bob.client(0)
         .expect(&[("CONFIG GET hold", "*[\"hold\" \"0,1,2\"]")]);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn the_first_connection_of_a_range_is_no_outage() {
+    let nats = Nats::start();
+    let ann = Machine::holding(&nats, "ann", "0-2");
+    until_field(&ann, "ranges_caught_up", "0,1,2");
+
+    let proxy = Proxy::start();
+    proxy.set_target(nats.port);
+    let log = Nats::option_at(proxy.port);
+    let bob = Machine::start(&format!("--site bob --ranges 3 --hold 0 {log}"));
+    until_field(&bob, "ranges_caught_up", "0");
+
+    proxy.shape(20, None);
+    let mut client = bob.client(0);
+    client.expect(&[("CONFIG SET hold 0,1", "+OK")]);
+    client.until("INFO cluster replication", |info| {
+        assert!(!info.contains("shared_log_problem"), "{info}");
+        info.contains("ranges_caught_up:0,1")
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn two_moves_that_change_a_server_at_the_same_moment_both_succeed() {
+    let nats = Nats::start();
+    let [ann, bob] = [("ann", "0,1,2"), ("bob", "0")].map(|(name, hold)| {
+        let machine = Machine::holding(&nats, name, hold);
+        until_field(&machine, "ranges_caught_up", hold);
+        until_field(&machine, "machine_ranges", hold);
+        machine
+    });
+    bob.client(0)
+        .expect(&[("QUIPU.HOLD 0,2 0,1,2", ":0"), ("QUIPU.HOLD 0 0", ":1")]);
+
+    // The delay lets both moves read the ranges of the target before either has changed them.
+    let proxy = Proxy::start();
+    proxy.set_target(bob.port);
+    proxy.shape(50, None);
+    let ports = [ann.port, proxy.port];
+    std::thread::scope(|scope| {
+        for range in [1, 2] {
+            scope.spawn(move || {
+                let [from, to] =
+                    ports.map(|port| Access::new(format!("127.0.0.1:{port}").parse().unwrap()));
+                sites::move_range(range, &from, &to, false, &mut drop).unwrap();
+            });
+        }
+    });
+
+    until_field(&ann, "ranges_held", "0");
+    until_field(&bob, "ranges_held", "0,1,2");
 }

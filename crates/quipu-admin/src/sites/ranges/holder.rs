@@ -25,6 +25,9 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two requests to a process that is about to stop. It waits until commands cease.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
+/// The reason for a failed release if another command has changed the wanted ranges.
+const INTERFERENCE: &str = "another move or drain has interfered: run them one at a time";
+
 /// A running process, with its state at the time of the latest fetch.
 #[derive(Clone)]
 pub(super) struct RangeHolder {
@@ -122,7 +125,7 @@ impl RangeHolder {
         Ok(own.map_or_else(|| self.access.address(), |[_, address, _]| address.clone()))
     }
 
-    /// Returns true if the process has the commands for the checks before a move. They came with this field.
+    /// Returns true if the process has the commands for the checks before a move, and `QUIPU.HOLD`. They came with this field.
     fn has_preflight(&self) -> bool {
         self.state.field("draining").is_some()
     }
@@ -156,20 +159,18 @@ impl RangeHolder {
 /// The steps of a move.
 impl RangeHolder {
     /// Adds a range to the wanted ones. The attempt changes nothing if these differ from the ones that were checked.
-    ///
-    /// Two commands can still write at the same moment. The later one then replaces the range of the earlier one, which
-    /// fails while it waits for that range.
     pub(super) fn request_range(&self, range: u16) -> Attempt<()> {
-        let wanted = self.refetch()?.wanted;
-        if wanted != self.state.wanted {
-            let address = self.access.address();
-            return Ok(Err(AdminError::RangeRefused { address, range }));
-        }
+        let checked = &self.state.wanted;
+        let is_requested = if checked.contains(&range) {
+            self.refetch()?.wanted == *checked
+        } else {
+            self.replace_hold(checked, &(checked | &[range].into()))?
+        };
 
-        if !wanted.contains(&range) {
-            self.set_hold(&(&wanted | &[range].into()))?;
-        }
-        Ok(Ok(()))
+        let address = self.access.address();
+        Ok(is_requested
+            .then_some(())
+            .ok_or(AdminError::RangeRefused { address, range }))
     }
 
     /// Waits until the process has the data of a requested range.
@@ -230,17 +231,17 @@ impl RangeHolder {
             if rest.is_empty() {
                 rest = &state.held - &[range].into();
             }
-            Ok(self.set_hold(&rest).map(|()| rest.is_empty()))
+            Ok(match self.replace_hold(&state.wanted, &rest) {
+                Ok(true) => Ok(rest.is_empty()),
+                Ok(false) => Err(self.not_released(range, INTERFERENCE)),
+                Err(error) => Err(error),
+            })
         })?;
 
         let result = self.await_release(range, is_last, progress);
-        if result.is_err()
-            && let Ok(mut state) = self.refetch()
-            && state.held.contains(&range)
-            && state.wanted.insert(range)
-        {
+        if result.is_err() {
             // Otherwise it would leave at some later time, when nobody expects that.
-            self.set_hold(&state.wanted)?;
+            self.call_off_release(range)?;
         }
         result.map(|()| is_last)
     }
@@ -277,11 +278,7 @@ impl RangeHolder {
         progress: &mut dyn FnMut(String),
     ) -> Result<(), AdminError> {
         let address = self.access.address();
-        let failed = |reason: &str| AdminError::RangeNotReleased {
-            address: address.clone(),
-            range,
-            reason: reason.to_owned(),
-        };
+        let failed = |reason: &str| self.not_released(range, reason);
         let pending = || Ok(Err(failed("see its log")));
         let (mut last_request, mut last_healthy) = (now(), now());
 
@@ -301,9 +298,7 @@ impl RangeHolder {
                 state => state?,
             };
             if state.wanted.contains(&range) || is_last && !state.wanted.is_empty() {
-                return Err(failed(
-                    "another move or drain has interfered: run them one at a time",
-                ));
+                return Err(failed(INTERFERENCE));
             }
             if !state.held.contains(&range) {
                 return Ok(Ok(()));
@@ -323,12 +318,46 @@ impl RangeHolder {
         })
     }
 
-    fn set_hold(&self, ranges: &BTreeSet<u16>) -> Result<(), AdminError> {
+    /// Makes the process want a range again, if it still runs and holds that range.
+    fn call_off_release(&self, range: u16) -> Result<(), AdminError> {
+        while let Ok(ProcessState { wanted, held, .. }) = self.refetch()
+            && held.contains(&range)
+            && !wanted.contains(&range)
+        {
+            if self.replace_hold(&wanted, &(&wanted | &[range].into()))? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the wanted ranges by compare-and-swap. Returns false, and changes nothing, if they are not the `expected`
+    /// ones. Releases up to 0.1.5 need two requests for that, so a change between those is overwritten.
+    fn replace_hold(
+        &self,
+        expected: &BTreeSet<u16>,
+        ranges: &BTreeSet<u16>,
+    ) -> Result<bool, AdminError> {
         let list = format_ranges(ranges);
         let value = if list.is_empty() { "none" } else { &list };
-        self.access
-            .execute(&["CONFIG", "SET", "hold", value])
-            .map(drop)
+        if self.has_preflight() {
+            let request = ["QUIPU.HOLD", &format_ranges(expected), value];
+            return Ok(self.access.execute(&request)? == ["1"]);
+        }
+
+        if self.refetch()?.wanted != *expected {
+            return Ok(false);
+        }
+        self.access.execute(&["CONFIG", "SET", "hold", value])?;
+        Ok(true)
+    }
+
+    fn not_released(&self, range: u16, reason: &str) -> AdminError {
+        AdminError::RangeNotReleased {
+            address: self.access.address(),
+            range,
+            reason: reason.to_owned(),
+        }
     }
 }
 

@@ -65,6 +65,17 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     OK
 }
 
+/// `QUIPU.HOLD expected ranges`: changes the setting `hold` if it has the expected value. Replies with 1, or with 0 if
+/// it has another value.
+pub(super) fn replace_hold(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    if read(server, "hold").is_none_or(|hold| hold.as_bytes() != args[0]) {
+        return Ok(0_usize.into());
+    }
+
+    set(server, session, &[b"hold", args[1]])?;
+    Ok(1_usize.into())
+}
+
 /// Changes settings until one fails, and adds their names and old values to `before`.
 fn change(
     server: &mut Server,

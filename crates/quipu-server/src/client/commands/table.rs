@@ -361,6 +361,7 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
     (Spec::new("quipu.expel", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Refuses the return of a site that was forgotten before format 9"), InRange(sites::expel)),
     (Spec::new("quipu.successor", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range address", "Names the server that takes over a range"), OnServer(sites::successor)),
+    (Spec::new("quipu.hold", 3, OPERATOR | CONTROL).doc("expected ranges", "Changes the ranges of a server unless they have changed"), OnServer(config::replace_hold)),
     (Spec::new("quipu.rangesize", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range cursor", "Measures a range before a move"), OnServer(preflight::range_size)),
     (Spec::new("quipu.obstacles", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range role", "Lists what prevents the release of a range"), OnServer(preflight::obstacles)),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), InRange(replay::replay)),
