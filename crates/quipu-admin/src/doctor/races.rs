@@ -9,6 +9,9 @@ use super::command::shell_quote;
 use super::report::{Finding, Severity, counted};
 use super::survey::{RaceEntry, SiteStatus, Survey};
 
+/// The warning that precedes each suggestion of the strong mode.
+const COST_OF_STRONG_MODE: &str = "Strong mode prevents these races, but its keys are unavailable at a site that is cut off from their home.";
+
 /// The races on the keys with one prefix, at all sites.
 struct RacedPrefix<'a> {
     prefix: &'a str,
@@ -141,10 +144,11 @@ impl<'a> RacedPrefix<'a> {
                 preset.package, preset.reason
             )
         }));
-        finding.details.push(self.advice(is_harmless).to_owned());
         if self.mode != Mode::Strong {
+            finding.details.push(COST_OF_STRONG_MODE.to_owned());
             finding.command = Some(survey.command(&self.arguments(), server));
         }
+        finding.details.push(self.advice(is_harmless).to_owned());
 
         let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
         let fields = [

@@ -283,6 +283,18 @@ fn a_race_has_the_command_that_orders_it() {
 }
 
 #[test]
+fn a_suggestion_of_the_strong_mode_names_its_cost() {
+    let names_cost = |survey: &Survey| findings(survey)[0].to_string().contains("cut off");
+    let mut survey = with_race("job:", "job:7", "add");
+    assert!(names_cost(&survey));
+
+    for site in &mut survey.sites {
+        site.modes.push(("job:".to_owned(), Mode::Strong));
+    }
+    assert!(!names_cost(&survey));
+}
+
+#[test]
 fn a_race_is_only_a_note_once_the_operator_has_decided() {
     for (prefix, mode, expected) in [
         ("job:", Mode::Strong, "note race"),

@@ -11,9 +11,25 @@ const LONG_ID: usize = 20;
 
 /// Returns the probable prefix of a key. It is valid UTF-8 without control characters, and can be empty.
 ///
-/// The prefix ends before the first id. A key without an id is read as `prefix:name` or
-/// `prefix:name:attribute`.
+/// A prefix that would end inside a hash tag ends before that tag. The exception is the fixed start of a tag that begins
+/// the key, as in `{user:7}:likes`, because no other prefix tells such keys from the rest.
 pub(super) fn guess_prefix(key: &[u8]) -> &str {
+    let prefix = fixed_part(key);
+    let Some((before, tag)) = prefix.split_once('{') else {
+        return prefix;
+    };
+
+    let ends_in_tag = !tag.contains('}') && key[prefix.len()..].contains(&b'}');
+    let is_only_choice = before.is_empty() && !tag.is_empty();
+    if ends_in_tag && !is_only_choice {
+        before
+    } else {
+        prefix
+    }
+}
+
+/// Returns the text before the first id. A key without an id is read as `prefix:name` or `prefix:name:attribute`.
+fn fixed_part(key: &[u8]) -> &str {
     let text = key[..key.len().min(MAX_PREFIX_LEN)]
         .utf8_chunks()
         .next()
@@ -91,6 +107,12 @@ mod tests {
             "ratelimit:|10.0.0.7",
             ":1:views.cache.|d41d8cd98f00b204e9800998ecf8427e",
             "{user:|7}:likes",
+            "cart:|{42}:items",
+            "cart:|{user:7}",
+            "cart:|{shop:eu}:items",
+            "bull:{mail}:|42",
+            "|{42}:items",
+            "no:{tag:|7",
             "user|42",
             "größe:|17",
             "leaderboard|",
