@@ -27,7 +27,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("quipu-site", &["quipu-crdt", "quipu-store"]),
     (
         "quipu-server",
-        &["quipu-crdt", "quipu-rdb", "quipu-store", "quipu-site"],
+        &[
+            "quipu-crdt",
+            "quipu-rdb",
+            "quipu-store",
+            "quipu-site",
+            "quipu-testkit",
+        ],
     ),
     ("quipu-node", &["quipu-crdt", "quipu-store", "quipu-site"]),
     ("quipu-node-tests", &["quipu-crdt", "quipu-node"]),

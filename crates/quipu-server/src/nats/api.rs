@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::header::NATS_EXPECTED_LAST_SUBJECT_SEQUENCE;
+use async_nats::header::{NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, NATS_ROLLUP};
 use async_nats::jetstream::stream::RawMessage;
 use async_nats::jetstream::{Context, ContextBuilder, ErrorCode, message};
 use async_nats::{Client, HeaderMap, PublishError, Request, RequestErrorKind, Subject};
@@ -17,12 +17,13 @@ use axum::body::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::connection::{NatsConnection, TIMEOUT};
 use super::engine::parse_address;
 use super::error::{FailureKind, NatsError, failed};
+use super::request::ApiRequest;
 use super::risks::Risk;
 use super::signer::{Signer, signature};
 use super::traffic::Traffic;
@@ -119,9 +120,13 @@ impl JetStream {
             .build(self.client().clone())
     }
 
-    /// Returns the subject of an operation such as `STREAM.INFO.NAME`.
-    pub(super) fn subject(&self, operation: &str) -> String {
-        format!("{}.{operation}", self.prefix)
+    pub(super) fn subject(&self, request: ApiRequest<'_>) -> String {
+        format!("{}.{}", self.prefix, request.operation())
+    }
+
+    /// Returns the subject on which `async-nats` creates a stream.
+    pub(super) fn creation_subject(&self, stream: &str) -> String {
+        format!("{}.STREAM.CREATE.{stream}", self.prefix)
     }
 
     /// Returns the streams with the log and the snapshot of a range.
@@ -174,18 +179,14 @@ impl JetStream {
             .await
     }
 
-    /// Calls an operation that is safe to repeat.
+    /// Sends a request that is safe to repeat.
     pub(super) async fn call(
         &self,
-        operation: &str,
-        body: Value,
+        request: ApiRequest<'_>,
         what: &'static str,
     ) -> Result<Value, NatsError> {
-        check(
-            self.request(operation, body, what).await?,
-            what,
-            &self.subject(operation),
-        )
+        let reply = self.request(request, what).await?;
+        check(reply, what, &self.subject(request))
     }
 
     /// Returns the settings and the state of a stream, or `None` if it does not exist.
@@ -195,7 +196,7 @@ impl JetStream {
         what: &'static str,
     ) -> Result<Option<Value>, NatsError> {
         let reply = self
-            .request(&format!("STREAM.INFO.{stream}"), json!({}), what)
+            .request(ApiRequest::StreamInfo { stream }, what)
             .await?;
         if error_code(&reply) == Some(ErrorCode::STREAM_NOT_FOUND) {
             return Ok(None);
@@ -210,8 +211,8 @@ impl JetStream {
         subject: &str,
         what: &'static str,
     ) -> Result<Option<StreamMessage>, NatsError> {
-        self.message(stream, json!({ "last_by_subj": subject }), what)
-            .await
+        let request = ApiRequest::LastMessage { stream, subject };
+        self.message(stream, request, what).await
     }
 
     /// Returns the sequence number of a subject's last message, or 0, without fetching the message. It sends a write
@@ -235,12 +236,12 @@ impl JetStream {
         after: u64,
         what: &'static str,
     ) -> Result<Option<StreamMessage>, NatsError> {
-        self.message(
+        let request = ApiRequest::NextMessage {
             stream,
-            json!({ "seq": after + 1, "next_by_subj": filter }),
-            what,
-        )
-        .await
+            filter,
+            after,
+        };
+        self.message(stream, request, what).await
     }
 
     /// Signs a message, and stores it at most once.
@@ -252,7 +253,7 @@ impl JetStream {
         let mut headers = self.signer.sign(write.subject, &write.payload);
         headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, write.after.to_string());
         if write.is_rollup {
-            headers.insert("Nats-Rollup", "sub");
+            headers.insert(NATS_ROLLUP, "sub");
         }
 
         for _ in 0..MAX_LOOKUPS {
@@ -305,12 +306,10 @@ impl JetStream {
     async fn message(
         &self,
         stream: &str,
-        query: Value,
+        request: ApiRequest<'_>,
         what: &'static str,
     ) -> Result<Option<StreamMessage>, NatsError> {
-        let reply = self
-            .request(&format!("STREAM.MSG.GET.{stream}"), query, what)
-            .await?;
+        let reply = self.request(request, what).await?;
         if error_code(&reply) == Some(ErrorCode::NO_MESSAGE_FOUND) {
             return Ok(None);
         }
@@ -331,11 +330,10 @@ impl JetStream {
     /// Like [`JetStream::call`], but returns an error of JetStream as a reply.
     pub(super) async fn request(
         &self,
-        operation: &str,
-        body: Value,
+        request: ApiRequest<'_>,
         what: &'static str,
     ) -> Result<Value, NatsError> {
-        let (subject, payload) = (self.subject(operation), body.to_string().into());
+        let (subject, payload) = (self.subject(request), request.payload());
         Box::pin(self.exchange(&subject, None, &payload, what)).await
     }
 
@@ -434,6 +432,8 @@ fn is_full(reply: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

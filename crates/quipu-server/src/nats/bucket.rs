@@ -24,6 +24,7 @@ use super::api::{ConditionalWrite, JetStream, MAX_LOOKUPS, WriteOutcome};
 use super::error::{FailureKind, NatsError, failed};
 use super::object::{ObjectProgress, ObjectReader, format_digest};
 use super::reader::StreamReader;
+use super::request::ApiRequest;
 use super::risks::{Risk, checked_config, stream_warning};
 use super::{SHORT_TIMEOUT, admission};
 use crate::clock::instant;
@@ -120,7 +121,7 @@ impl Bucket {
                 max_bytes: log.max_bytes,
                 ..Default::default()
             };
-            let subject = api.subject(&format!("STREAM.CREATE.{stream}"));
+            let subject = api.creation_subject(&stream);
             api.connection
                 .unless_denied(&subject, api.context().create_object_store(config))
                 .await?
@@ -417,13 +418,13 @@ impl Bucket {
 
     /// Removes the chunks of an object, or those before a sequence number.
     async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), NatsError> {
-        let request = json!({ "filter": self.subject(id), "seq": before.unwrap_or(0) });
+        let request = ApiRequest::Purge {
+            stream: &self.stream,
+            subject: Some(&self.subject(id)),
+            before,
+        };
         self.api
-            .call(
-                &format!("STREAM.PURGE.{}", self.stream),
-                request,
-                "cannot remove an old snapshot",
-            )
+            .call(request, "cannot remove an old snapshot")
             .await
             .map(drop)
     }
@@ -471,11 +472,10 @@ impl Bucket {
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
     async fn fetch_chunk_counts(&self) -> Result<ChunkCounts, NatsError> {
-        let request = json!({ "subjects_filter": ">" });
-        let info = self
-            .api
-            .call(&format!("STREAM.INFO.{}", self.stream), request, NO_BUCKET)
-            .await?;
+        let request = ApiRequest::StreamInfoWithSubjects {
+            stream: &self.stream,
+        };
+        let info = self.api.call(request, NO_BUCKET).await?;
         checked_config(&info)?;
         self.api
             .set_warning(Risk::BucketSettings, stream_warning(&info));

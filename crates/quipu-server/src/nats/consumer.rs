@@ -5,17 +5,16 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use async_nats::jetstream::consumer::pull::BatchConfig;
-use async_nats::jetstream::consumer::{AckPolicy, Config, DeliverPolicy};
+use async_nats::header::NATS_LAST_CONSUMER;
 use async_nats::jetstream::{self, Context, ErrorCode};
-use async_nats::{Message, StatusCode, Subscriber};
+use async_nats::{Message, PublishError, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::time::sleep;
 
 use super::api::{JetStream, StreamMessage, check, error_code};
 use super::error::{FailureKind, NatsError, failed};
+use super::request::ApiRequest;
 use super::risks::Risk;
 use super::signer::signature;
 
@@ -26,8 +25,7 @@ const MAX_MESSAGES: usize = 16_384;
 /// Maximum number of messages that are passed on at a time.
 const MAX_BATCH: usize = 256;
 
-/// The duration of a pull request, and the interval at which NATS confirms an idle one.
-const EXPIRES: Duration = Duration::from_secs(20);
+/// The interval at which NATS confirms an idle pull request.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// That interval for a replicated stream, which another node can serve.
@@ -50,12 +48,11 @@ const LOST: &str = "a delivery was lost";
 pub(super) struct Consumer {
     api: Rc<JetStream>,
     context: Context,
-    /// The subjects of pull requests, and of their replies.
-    subject: String,
+    stream: String,
+    name: String,
+    /// The subject of the replies to pull requests.
     inbox: String,
     messages: Subscriber,
-    /// The subject that deletes this consumer.
-    deletion: String,
     /// The number of messages of a pull request.
     batch: usize,
     /// The number of messages that this consumer has received.
@@ -73,42 +70,26 @@ impl Consumer {
         filter: String,
         position: u64,
     ) -> Result<Self, NatsError> {
-        // Only `Config` has the field names of NATS, which refuses others since 2.12. `pull::Config` does not.
-        let config = Config {
-            deliver_policy: match position {
-                0 => DeliverPolicy::All,
-                _ => DeliverPolicy::ByStartSequence {
-                    start_sequence: position + 1,
-                },
-            },
-            filter_subject: filter,
-            ack_policy: AckPolicy::None,
-            inactive_threshold: Duration::from_secs(30),
-            num_replicas: 1,
-            memory_storage: true,
-            ..Config::default()
-        };
-
         // NATS chooses a name and a node for each copy of this request, so one of them avoids a failed node.
-        let request = json!({ "stream_name": stream, "config": config });
-        let operation = format!("CONSUMER.CREATE.{stream}");
+        let request = ApiRequest::CreateConsumer {
+            stream: &stream,
+            filter: &filter,
+            after: position,
+        };
         let info = loop {
-            let reply = api
-                .request(&operation, request.clone(), CANNOT_READ)
-                .await?;
+            let reply = api.request(request, CANNOT_READ).await?;
             // The consumer of a killed process counts until it expires.
             let is_at_limit = error_code(&reply) == Some(ErrorCode::MAXIMUM_CONSUMERS_LIMIT);
             api.set_warning(Risk::Consumers, is_at_limit.then(|| NO_CONSUMER.to_owned()));
             if !is_at_limit {
-                break check(reply, CANNOT_READ, &api.subject(&operation))?;
+                break check(reply, CANNOT_READ, &api.subject(request))?;
             }
             sleep(RETRY_INTERVAL).await;
         };
 
         // NATS gives each consumer its `max_request_batch`, and refuses larger requests.
         let max_batch = usize::deserialize(&info["config"]["max_batch"]);
-        let name = info["name"].as_str().unwrap_or_default();
-        let subject = api.subject(&format!("CONSUMER.MSG.NEXT.{stream}.{name}"));
+        let name = info["name"].as_str().unwrap_or_default().to_owned();
 
         let client = api.client();
         let inbox = client.new_inbox();
@@ -119,10 +100,10 @@ impl Consumer {
 
         Ok(Self {
             context: api.context(),
-            deletion: api.subject(&format!("CONSUMER.DELETE.{stream}.{name}")),
             batch: max_batch.map_or(MAX_MESSAGES, |max| max.clamp(1, MAX_MESSAGES)),
             api,
-            subject,
+            stream,
+            name,
             inbox,
             messages,
             delivered: 0,
@@ -134,7 +115,7 @@ impl Consumer {
     /// Waits for the next messages, and returns at least one. Fails if the heartbeats stop.
     pub(super) async fn read(&mut self) -> Result<Vec<StreamMessage>, NatsError> {
         let api = Rc::clone(&self.api);
-        let subject = self.subject.clone();
+        let subject = api.subject(self.pull_request());
         let mut batch = Vec::new();
         while batch.is_empty() {
             let mut next = tokio::select! {
@@ -158,24 +139,7 @@ impl Consumer {
     /// Waits for a message or a status. Sends a new pull request if the previous one is used up.
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending_messages == 0 || self.pending_bytes == 0 {
-            let heartbeat = if self.api.is_replicated.get() {
-                FAST_HEARTBEAT
-            } else {
-                HEARTBEAT
-            };
-            let request = BatchConfig {
-                batch: self.batch,
-                max_bytes: MAX_BYTES,
-                expires: Some(EXPIRES),
-                idle_heartbeat: heartbeat,
-                ..BatchConfig::default()
-            };
-            let request = serde_json::to_vec(&request).map_err(failed(CANNOT_READ))?;
-            let sent = self.api.client().publish_with_reply(
-                self.subject.clone(),
-                self.inbox.clone(),
-                request.into(),
-            );
+            let sent = self.send(self.pull_request());
             sent.await.map_err(failed(CANNOT_READ))?;
             self.pending_messages = self.batch;
             self.pending_bytes = MAX_BYTES;
@@ -198,7 +162,7 @@ impl Consumer {
                 let last = message
                     .headers
                     .as_ref()
-                    .and_then(|headers| headers.get("Nats-Last-Consumer"));
+                    .and_then(|headers| headers.get(NATS_LAST_CONSUMER));
                 let last = last
                     .and_then(|last| last.as_str().parse().ok())
                     .unwrap_or(self.delivered);
@@ -245,17 +209,39 @@ impl Consumer {
             signature: signature(message.headers.as_ref()),
         }))
     }
+
+    fn pull_request(&self) -> ApiRequest<'_> {
+        ApiRequest::Pull {
+            stream: &self.stream,
+            consumer: &self.name,
+            batch: self.batch,
+            max_bytes: MAX_BYTES,
+            heartbeat: if self.api.is_replicated.get() {
+                FAST_HEARTBEAT
+            } else {
+                HEARTBEAT
+            },
+        }
+    }
+
+    /// Sends a request once. Its replies arrive in the inbox.
+    async fn send(&self, request: ApiRequest<'_>) -> Result<(), PublishError> {
+        let subject = self.api.subject(request);
+        self.api
+            .client()
+            .publish_with_reply(subject, self.inbox.clone(), request.payload())
+            .await
+    }
 }
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        let request = self.api.client().publish_with_reply(
-            self.deletion.clone(),
-            self.inbox.clone(),
-            "".into(),
-        );
+        let request = ApiRequest::DeleteConsumer {
+            stream: &self.stream,
+            consumer: &self.name,
+        };
         // If the client cannot take the request at once, NATS deletes the consumer after its inactivity.
-        let _ = request.now_or_never();
+        let _ = self.send(request).now_or_never();
     }
 }
 

@@ -17,7 +17,6 @@ use quipu_crdt::NodeName;
 use quipu_site::ownership::LayoutError;
 use quipu_site::{EngineReply, EngineRequest, StoredMessage};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
@@ -31,6 +30,7 @@ use super::error::{FailureKind, NatsError, failed};
 use super::layout::LayoutStore;
 use super::object::ObjectProgress;
 use super::reader::StreamReader;
+use super::request::ApiRequest;
 use super::risks::{
     REPLICAS, Risk, can_replicate, check_replicas, check_retention, checked_config, stream_warning,
     version_warning,
@@ -444,11 +444,14 @@ impl Engine {
 
     /// Fetches the settings and the state of the stream. Fails if it could lose or reorder messages.
     async fn info(&self, with_deleted: bool) -> Result<(Config, State), NatsError> {
-        let request = json!({ "deleted_details": with_deleted });
-        let info = self
-            .api
-            .call(&format!("STREAM.INFO.{}", self.stream), request, "NATS")
-            .await?;
+        let stream = &self.stream;
+        let request = if with_deleted {
+            ApiRequest::StreamInfoWithDeleted { stream }
+        } else {
+            ApiRequest::StreamInfo { stream }
+        };
+
+        let info = self.api.call(request, "NATS").await?;
         let config = checked_config(&info)?;
         check_replicas(&self.client().server_info().version, config.num_replicas)?;
 
@@ -498,14 +501,12 @@ impl Engine {
     async fn trim(&self, before: u64) -> Result<(), NatsError> {
         // NATS takes a lower number as a request to remove everything.
         if before > 1 {
-            let operation = format!("STREAM.PURGE.{}", self.stream);
-            self.api
-                .call(
-                    &operation,
-                    json!({ "seq": before }),
-                    "cannot remove old messages",
-                )
-                .await?;
+            let request = ApiRequest::Purge {
+                stream: &self.stream,
+                subject: None,
+                before: Some(before),
+            };
+            self.api.call(request, "cannot remove old messages").await?;
         }
         Ok(())
     }

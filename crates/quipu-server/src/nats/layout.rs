@@ -6,12 +6,12 @@ use std::sync::Arc;
 use async_nats::{Client, PublishError};
 use quipu_crdt::NodeName;
 use quipu_site::ownership::{self, Layout, LayoutError, LayoutFailure};
-use serde_json::json;
 
 use super::api::{ConditionalWrite, JetStream, WriteOutcome};
 use super::connection::NatsConnection;
 use super::engine::parse_address;
 use super::error::{FailureKind, NatsError, failed};
+use super::request::ApiRequest;
 use super::signer::Signer;
 use super::{admission, provision};
 use crate::config::network::{SharedLog, Tls};
@@ -128,11 +128,8 @@ impl LayoutStore {
         const FAILED: &str = "cannot delete the streams of a range that was split";
 
         for stream in self.api.streams_of(range) {
-            let deleted = self
-                .api
-                .call(&format!("STREAM.DELETE.{stream}"), json!({}), FAILED)
-                .await;
-            if let Err(error) = deleted
+            let request = ApiRequest::DeleteStream { stream: &stream };
+            if let Err(error) = self.api.call(request, FAILED).await
                 && self.exists(&stream).await?
             {
                 return Err(error);

@@ -13,11 +13,12 @@
 //!   requires limits, each stream gets at most 1 GB.
 
 use async_nats::jetstream::ErrorCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::api::{JetStream, description, error_code};
 use super::error::{FailureKind, NatsError};
 use super::provision::share_of_account;
+use super::request::ApiRequest;
 use crate::slots::Range;
 
 /// The storage of NATS up to which streams get limits, in bytes. NATS reserves each limit, and may refuse to load the
@@ -31,9 +32,6 @@ const MAX_STORAGE: u64 = 1 << 40;
 /// The number of steps of the measurement. The result is at most a fifth too low.
 const PROBES: usize = 6;
 
-/// The largest number of replicas that NATS supports.
-const MAX_REPLICAS: usize = 5;
-
 /// The description of a stream whose limit no operator has chosen. The limit follows.
 const AUTOMATIC: &str = "Quipu has chosen the limit ";
 
@@ -45,6 +43,7 @@ struct StreamSize {
     name: String,
     /// As JSON, the settings keep the fields that only a newer NATS knows.
     config: Value,
+    description: Option<String>,
     limit: Option<u64>,
     used: u64,
 }
@@ -52,10 +51,11 @@ struct StreamSize {
 impl StreamSize {
     async fn fetch(api: &JetStream, name: &str) -> Result<Self, NatsError> {
         let mut info = api
-            .call(&format!("STREAM.INFO.{name}"), json!({}), CANNOT_LIMIT)
+            .call(ApiRequest::StreamInfo { stream: name }, CANNOT_LIMIT)
             .await?;
         Ok(Self {
             name: name.to_owned(),
+            description: info["config"]["description"].as_str().map(str::to_owned),
             limit: info["config"]["max_bytes"]
                 .as_u64()
                 .filter(|limit| *limit > 0),
@@ -71,11 +71,11 @@ impl StreamSize {
     /// Returns true unless an operator has chosen the limit.
     fn is_automatic(&self) -> bool {
         self.limit
-            .is_none_or(|limit| self.config["description"] == format!("{AUTOMATIC}{limit}"))
+            .is_none_or(|limit| self.description == Some(format!("{AUTOMATIC}{limit}")))
     }
 
     /// Changes the limit. NATS removes the messages beyond a new limit, so the stream must be well below it.
-    async fn set_limit(mut self, api: &JetStream, limit: Option<u64>) -> Result<(), NatsError> {
+    async fn set_limit(&self, api: &JetStream, limit: Option<u64>) -> Result<(), NatsError> {
         let (name, used) = (&self.name, self.used);
         if let Some(limit) = limit
             && self.limit.is_none_or(|old| old > limit)
@@ -88,12 +88,13 @@ impl StreamSize {
             return Err(error.with_kind(FailureKind::Refused));
         }
 
-        self.config["max_bytes"] = limit.map_or(json!(-1), Value::from);
-        self.config["discard"] = "new".into();
-        match api
-            .call(&format!("STREAM.UPDATE.{name}"), self.config, CANNOT_LIMIT)
-            .await
-        {
+        let request = ApiRequest::SetLimit {
+            stream: name,
+            config: &self.config,
+            max_bytes: limit,
+            description: self.description.as_deref(),
+        };
+        match api.call(request, CANNOT_LIMIT).await {
             Ok(_) => Ok(()),
             Err(error) => Err(
                 NatsError::new(format!("{error}; see --shared-log-max-bytes"))
@@ -133,7 +134,7 @@ pub(super) async fn apply_default(
         return Ok(());
     }
 
-    let account = match api.call("INFO", json!({}), CANNOT_MEASURE).await {
+    let account = match api.call(ApiRequest::AccountInfo, CANNOT_MEASURE).await {
         Err(error) if error.kind == FailureKind::Denied => Value::Null,
         result => result?,
     };
@@ -170,12 +171,12 @@ pub(super) async fn apply_default(
             (old, new) => old != new,
         };
         if is_due && stream.is_automatic() {
-            if stream.config["description"]
-                .as_str()
+            if stream
+                .description
+                .as_ref()
                 .is_none_or(|text| text.starts_with(AUTOMATIC))
             {
-                stream.config["description"] =
-                    limit.map(|limit| format!("{AUTOMATIC}{limit}")).into();
+                stream.description = limit.map(|limit| format!("{AUTOMATIC}{limit}"));
             }
             result = result.and(stream.set_limit(api, limit).await);
         }
@@ -206,19 +207,18 @@ async fn measure(api: &JetStream, subject: &str) -> Result<(u64, bool), NatsErro
 
 /// Requests a stream with a subject that is `taken`, or else with too many replicas. A cluster checks subjects first.
 async fn probe(api: &JetStream, size: u64, taken: Option<&str>) -> Result<Value, NatsError> {
-    let name = format!("{}-probe", api.name);
-    let config = match taken {
-        Some(subject) => json!({ "name": name, "max_bytes": size, "subjects": [subject] }),
-        None => json!({ "name": name, "max_bytes": size, "num_replicas": MAX_REPLICAS }),
+    let stream = &format!("{}-probe", api.name);
+    let request = ApiRequest::ProbeStorage {
+        stream,
+        max_bytes: size,
+        taken,
     };
-    let reply = api
-        .request(&format!("STREAM.CREATE.{name}"), config, CANNOT_MEASURE)
-        .await?;
+    let reply = api.request(request, CANNOT_MEASURE).await?;
 
     // A cluster of five nodes does create the stream.
     let code = error_code(&reply);
     if matches!(code, None | Some(ErrorCode::STREAM_NAME_EXIST)) {
-        api.request(&format!("STREAM.DELETE.{name}"), json!({}), CANNOT_MEASURE)
+        api.request(ApiRequest::DeleteStream { stream }, CANNOT_MEASURE)
             .await?;
     }
     if code == Some(ErrorCode::STREAM_NAME_EXIST) {

@@ -1,7 +1,8 @@
 //! NATS JetStream as the engine of the shared log.
 //!
 //! - `engine.rs` executes the site's requests. `bucket.rs` holds the snapshot, and `object.rs` reads its parts.
-//! - `api.rs` repeats requests during elections. `reader.rs` reads a stream, usually through `consumer.rs`.
+//! - `request.rs` builds the requests to JetStream, and `api.rs` repeats them during elections.
+//! - `reader.rs` reads a stream, usually through `consumer.rs`.
 //! - `connection.rs` moves between the nodes of a cluster, and `login.rs` authenticates.
 //! - `provision.rs` creates the stream, `limits.rs` limits its size, and `risks.rs` checks its settings.
 //! - `signer.rs` signs messages. `keyring.rs` says which signatures count, and `admission.rs` keeps that in NATS.
@@ -24,6 +25,7 @@ mod login;
 mod object;
 mod provision;
 mod reader;
+mod request;
 mod risks;
 pub(crate) mod signer;
 mod thread;

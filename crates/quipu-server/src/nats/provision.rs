@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::api::JetStream;
 use super::engine::new_stream;
 use super::error::{FailureKind, NatsError, failed};
+use super::request::ApiRequest;
 use crate::config::network::SharedLog;
 
 /// The size limit of a register, in bytes. It has room for a message and its successor.
@@ -27,7 +28,7 @@ pub(super) async fn get_or_create(
     streams: i64,
 ) -> Result<Config, NatsError> {
     let context = api.context();
-    let subject = api.subject(&format!("STREAM.CREATE.{}", config.name));
+    let subject = api.creation_subject(&config.name);
     loop {
         if config.max_bytes > 0 {
             config.discard = DiscardPolicy::New;
@@ -52,7 +53,8 @@ pub(super) async fn get_or_create(
                 config.num_replicas = 1;
             }
             Some(ErrorCode::STREAM_MAX_BYTES_REQUIRED) if config.max_bytes <= 0 => {
-                let account = context.request("INFO", &()).await.unwrap_or_default();
+                let account = api.call(ApiRequest::AccountInfo, "NATS").await;
+                let account = account.unwrap_or_default();
                 config.max_bytes = default_max_bytes(&account, config.num_replicas, streams);
             }
             Some(ErrorCode::CLUSTER_NO_PEERS) if !error.to_string().contains("insufficient") => {
