@@ -6,7 +6,7 @@
 //! - **The asking site resends a request** on a new link, and to the new home after a move. If the client has
 //!   disconnected, it sends only a cancellation. The home then returns a known result, or never runs the request.
 //! - **A home deduplicates requests by serial number.** Later requests acknowledge results, which sites then forget.
-//! - **A blocking request that needs no home after a change of mode is cancelled there,** before it runs at its own site.
+//! - **A pop or a sale that needs no home after a change of mode is cancelled there,** before it runs at its own site.
 //! - **The requests of one site run in order,** so a connection can pipeline them.
 //! - **A site that stops withdraws its blocked requests,** and awaits their results. Popped elements still arrive.
 //! - **Only a change of a link, a move, `SWAPDB` and a stop iterate over all requests or blocked clients.** Idle
@@ -62,7 +62,7 @@ use orphans::Orphans;
 use previews::PreviewDigests;
 use readiness::Readiness;
 use requests::Requests;
-use routing::{blocks_without_home, home_of, is_elsewhere};
+use routing::{home_of, is_elsewhere};
 
 use watch::{Positions, versioned_keys};
 
@@ -103,7 +103,7 @@ impl ReplyTo {
     /// site of its client.
     fn is_misrouted(self, task: &Task, store: &Store, replica: &Replica) -> bool {
         is_elsewhere(task, store, replica)
-            || self.incarnation != store.id() && blocks_without_home(task, store, replica)
+            || self.incarnation != store.id() && home_of(task, store, replica).is_none()
     }
 }
 

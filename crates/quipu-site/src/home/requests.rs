@@ -18,7 +18,7 @@ use serde_bytes::Bytes;
 use super::blocked::Blocked;
 use super::executor::put_back;
 use super::previews::Previews;
-use super::routing::{blocks_without_home, home_of, home_of_key};
+use super::routing::{home_of, home_of_key};
 use super::scripts::LinkScripts;
 use super::watch::{self, versioned_keys};
 use crate::protocol::{Effect, Message, MonotonicTime, Now, Outcome, Task};
@@ -122,6 +122,15 @@ impl Request {
     /// Returns true if the client waits for an element, or for units of a stock.
     const fn is_waiting(&self) -> bool {
         self.is_blocking && matches!(self.withdrawal, None | Some(Withdrawal::Rerouted))
+    }
+
+    /// Returns true if a client waits for the reply of a command that does not block, or of a sale.
+    fn must_run_once(&self) -> bool {
+        if self.is_blocking {
+            self.is_waiting() && self.task.units().is_some()
+        } else {
+            self.withdrawal.is_none()
+        }
     }
 
     /// Returns the task to run or send, or `None` if the request is withdrawn. If a key that it watches by version has
@@ -232,8 +241,7 @@ impl Requests {
             let request = &self.open[&number];
             let may_run_twice =
                 is_forced && request.sent_to.is_some_and(|home| home != request.home);
-            let is_sale = || request.is_waiting() && request.task.units().is_some();
-            if may_run_twice && (self.timed.contains(&number) || is_sale()) {
+            if may_run_twice && request.must_run_once() {
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
                 cx.out.push(Effect::Answer(number, Outcome::Unknown));
             }
@@ -440,13 +448,17 @@ impl Requests {
             .unwrap_or(self.last_serial + 1)
     }
 
-    /// Withdraws a sent request that no longer needs its home. The client fails if the home does not answer in time.
+    /// Withdraws a sent pop or sale that no longer needs its home. The client fails if the home does not answer in time.
     fn reroute_if_local(&mut self, number: u64, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         let Some(request) = self.open.get_mut(&number) else {
             return;
         };
         let is_at_home = request.serial.is_some() && request.withdrawal.is_none();
-        if !is_at_home || !blocks_without_home(&request.task, cx.store, cx.replica) {
+        if !is_at_home || home_of(&request.task, cx.store, cx.replica).is_some() {
+            return;
+        }
+        // A read may run twice.
+        if !request.task.blocking_command().is_some_and(|it| it.writes) {
             return;
         }
 
@@ -481,8 +493,8 @@ impl Requests {
             .entry(request.home)
             .and_modify(|queue| queue.remove(number, request.resend_at));
 
-        // Only the home can tell whether a sent request has run.
-        let home = match request.serial {
+        // Only the home can tell whether a withdrawn request has run.
+        let home = match request.withdrawal {
             Some(_) => home_of_key(&request.task.key, store, replica),
             None => home_of(&request.task, store, replica),
         };

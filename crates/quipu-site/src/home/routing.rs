@@ -205,11 +205,6 @@ pub(super) fn home_of_key<'a>(key: &[u8], store: &'a Store, replica: &Replica) -
     site_of(store, key).filter(|_| !replica.is_read_replica())
 }
 
-/// Returns true if a task blocks, and its key's mode lets it do so at the site of its client.
-pub(super) fn blocks_without_home(task: &Task, store: &Store, replica: &Replica) -> bool {
-    home_of(task, store, replica).is_none() && task.blocking_command().is_some()
-}
-
 fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
     store
         .homes

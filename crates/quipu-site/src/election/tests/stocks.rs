@@ -7,7 +7,7 @@ use serde_bytes::ByteBuf;
 use super::Cluster;
 use crate::home::executor::decode;
 use crate::testing::{sample_calls, task};
-use crate::{Input, Outcome, Task};
+use crate::{Effect, Input, Outcome, Task};
 
 impl Cluster {
     fn with_mode(mode: Mode, is_elected: bool) -> Self {
@@ -214,6 +214,25 @@ fn a_blocking_command_runs_once_if_its_mode_changes_on_its_way_to_the_home() {
             }
         }
     }
+}
+
+#[test]
+fn a_request_runs_once_if_its_key_loses_its_home_on_the_way() {
+    let mut cluster = Cluster::with_mode(Mode::Strong, false);
+    let request = cluster.ask(1, task("INCR n"));
+    let in_transit = cluster.hosts[1].step_and_save(Input::Writable("paris".into(), 1 << 20));
+
+    cluster.hosts[0].call("QUIPU.HOME * NONE");
+    cluster.step(0, Input::Writable("tokyo".into(), 1 << 20));
+    for effect in in_transit {
+        if let Effect::Send(_, message) = effect {
+            cluster.step(0, Input::Received("tokyo".into(), &message));
+        }
+    }
+    cluster.run(2000);
+
+    assert_eq!(cluster.reply(request), Some(Integer(1)));
+    assert_eq!(cluster.hosts[2].call("GET n"), super::bulk("1"));
 }
 
 #[test]
