@@ -54,9 +54,9 @@ fn forgotten_early(survey: &Survey) -> Option<Finding> {
     let names = lists.find(|names| !names.is_empty())?;
 
     let summary = format!("these sites were forgotten during an upgrade, and may return: {names}");
-    let detail = "They count for the majority for up to 30 days. A site without a majority keeps its write-ahead log, \
-                  and refuses writes once its disk is full. Bring them back, or send `QUIPU.EXPEL site` for each one \
-                  that will not return.";
+    let detail = "They still count for the majority. A site without a majority keeps its write-ahead log, and refuses \
+                  writes once its disk is full. Bring them back, or finish the upgrade and send `QUIPU.EXPEL site` for \
+                  each one that will not return.";
     Some(Finding::new(Note, "forgotten", summary, detail))
 }
 

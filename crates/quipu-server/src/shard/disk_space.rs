@@ -58,7 +58,7 @@ impl Shard {
             let remedy = if self.host.site().lacks_shared_log_session() {
                 "it keeps all writes that the shared log lacks, so make that available or free disk space"
             } else if !self.host.site().forgotten_early().is_empty() {
-                "it may keep its writes for a site that was forgotten during an upgrade: `quipu doctor` has the remedy"
+                "delete keys, free disk space, or expel the forgotten sites that `quipu doctor` names"
             } else {
                 "delete keys, free disk space, or remove a lost site with `quipu forget`"
             };

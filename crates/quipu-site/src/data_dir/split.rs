@@ -289,6 +289,7 @@ impl<F: Files> SplitParent<F> {
         store.set_time(parent.now().max(parent.latest_write()));
 
         store.write_reserved(b"", child.cluster.to_string().as_bytes());
+        members::clear_forgotten_early(&mut store);
         // A copy may come from a backup, whose parked units were sold since.
         if self.uses_shared_log() && identity::is_original(self.writer.files())? {
             carry_parking(&mut store);

@@ -8,7 +8,7 @@
 //! has room. Where a merge would not be exact, it retains them even on a full disk, and the host then refuses writes.
 //!
 //! A site that was forgotten before format 9 keeps no tombstones, so a merge with it is never exact. It still counts for the
-//! majority until it has returned or is expelled, which happens after 30 days or at an operator's command.
+//! majority until it has returned or is expelled, which needs format 9, and 30 days or an operator's command.
 //!
 //! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
 //! at every site. Those that it has not confirmed are never dropped.

@@ -180,9 +180,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
         remove(store, name.as_str());
         store.set_standing(name, Some(Standing::Left));
     }
-    for (field, _) in store.reserved_fields(FORGOTTEN_EARLY) {
-        store.remove_reserved(&field);
-    }
+    clear_forgotten_early(store);
     store.set_standing(store.id().node, None);
     store.clear_predecessors();
     store.write_reserved(b"", number.to_string().as_bytes());
@@ -193,6 +191,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
 pub(crate) fn remove(store: &mut Store, name: &str) {
     take_homes_of(store, name);
     store.remove_reserved(name.as_bytes());
+    store.remove_reserved(&[FORGOTTEN_EARLY, name.as_bytes()].concat());
     configured_modes::forget(store, name);
     store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
 }
@@ -216,6 +215,13 @@ pub(crate) fn forgotten_early(store: &Store) -> Vec<NodeName> {
         .filter(|site| store.standing(*site).is_none())
         .filter(is_former_author)
         .collect()
+}
+
+/// Drops the record of those sites from the store of a new cluster, which they cannot join.
+pub(crate) fn clear_forgotten_early(store: &mut Store) {
+    for (field, _) in store.reserved_fields(FORGOTTEN_EARLY) {
+        store.remove_reserved(&field);
+    }
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.
