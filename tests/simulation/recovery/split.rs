@@ -43,6 +43,22 @@ fn a_split_counts_a_transaction_once_although_it_separates_id_and_counter() {
     }
 }
 
+#[test]
+fn the_children_of_a_split_do_not_wait_for_a_forgotten_site() {
+    let record = b"\0forgotten early:lima";
+    let disk = Disk::new(1);
+    let paris = ReplicaId::new("paris".into(), 1);
+    let mut store = open(&disk, paris, 1).unwrap().content.store;
+    store.write_reserved(b"", b"7");
+    store.write_reserved(record, b"1");
+
+    let disk = save(&mut store);
+    let mut parent = SplitParent::load(disk.clone(), &disk, 10).unwrap();
+    parent.seal();
+    assert!(parent.store().reserved_field(record).is_some());
+    assert!(child_of(&parent, 0).reserved_field(record).is_none());
+}
+
 fn directories_with_duplicate() -> [Disk; 2] {
     let new_store = |name| {
         open(&Disk::new(1), ReplicaId::new(NodeName::new(name), 1), 1)
