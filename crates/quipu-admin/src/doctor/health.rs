@@ -55,8 +55,8 @@ fn forgotten_early(survey: &Survey) -> Option<Finding> {
 
     let summary = format!("these sites were forgotten during an upgrade, and may return: {names}");
     let detail = "They still count for the majority. A site without a majority keeps its write-ahead log, and refuses \
-                  writes once its disk is full. Bring them back, or finish the upgrade and send `QUIPU.EXPEL site` for \
-                  each one that will not return.";
+                  writes once its disk is full. Bring them back, or send `QUIPU.EXPEL site` for each one that will \
+                  not return.";
     Some(Finding::new(Note, "forgotten", summary, detail))
 }
 
@@ -194,8 +194,8 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             String::new()
         };
         let detail = format!(
-            "It misses their writes{so_far}, and catches up when it returns. Their logs have the reason. If it \
-             will not return, remove it with `quipu forget`."
+            "It misses their writes{so_far} until the link is back. Their logs have the reason, and the remedy if it \
+             refuses them. If it is lost for good, remove it with `quipu forget`."
         );
         Finding::new(Warning, "link", summary, &detail)
     };

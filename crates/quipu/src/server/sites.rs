@@ -34,7 +34,7 @@ pub struct MembersCommand {
 /// their write-ahead log for it.
 ///
 /// Keep the site's data directory: it may hold writes that no other site has. If the site starts again with that
-/// directory, it rejoins the cluster with these writes.
+/// directory within 30 days, it rejoins the cluster with these writes.
 ///
 /// The removal of a voter of an elected home needs a majority of the voters. The command waits for that.
 #[derive(Args, Debug)]
