@@ -7,7 +7,7 @@ use std::ffi::OsStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_server::FORMAT;
-use quipu_testkit::{Site, program, temp_dir, tool, wait_for};
+use quipu_testkit::{Site, free_port, program, temp_dir, tool, wait_for};
 
 use crate::nats::Nats;
 use crate::run_quipu_at;
@@ -159,7 +159,7 @@ fn sites_on_a_shared_log_are_replaced_one_at_a_time_without_losing_a_write() {
 #[ignore = "run by the step upgrade"]
 fn a_site_that_is_forgotten_during_an_upgrade_is_reported_until_it_is_expelled() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").expect("the step names a release");
-    let mut paris = Site::start_as(&previous, "paris", "");
+    let mut paris = Site::start_as(&previous, "paris", &format!("--port {}", free_port()));
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     let mut oslo = Site::start_as(&previous, "oslo", &peer);
     oslo.client().until("INCR k", |reply| reply == ":1");
@@ -177,7 +177,9 @@ fn a_site_that_is_forgotten_during_an_upgrade_is_reported_until_it_is_expelled()
     client.expect(&[("QUIPU.EXPEL oslo", ":1"), ("QUIPU.EXPEL oslo", ":0")]);
     assert!(!is_reported());
     oslo.restart_as(&program());
-    oslo.until_reported("or expelled");
+    wait_for("the refusal", || {
+        oslo.log().contains("or expelled").then_some(())
+    });
 }
 
 #[test]
