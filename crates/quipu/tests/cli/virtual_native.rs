@@ -156,3 +156,19 @@ fn a_missing_c_compiler_is_named() {
         "{stderr}"
     );
 }
+
+#[test]
+#[ignore = "needs cc and unshare"]
+fn a_cache_from_which_no_code_can_be_loaded_is_named() {
+    let dir = TempDir::new();
+    let script = r#"mkdir cache && mount -t tmpfs -o noexec none cache &&
+        XDG_CACHE_HOME="$PWD/cache" "$0" test -w echo --virtual --bin /bin/cat"#;
+    let quipu = env!("CARGO_BIN_EXE_quipu");
+    let args = ["--map-root-user", "--mount", "sh", "-c", script, quipu];
+
+    let outcome = crate::run("unshare", &args, &dir.0);
+    assert!(
+        outcome.stderr.contains("`noexec`; set XDG_CACHE_HOME"),
+        "{outcome:?}"
+    );
+}

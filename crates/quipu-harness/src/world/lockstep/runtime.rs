@@ -119,6 +119,7 @@ impl Runtime {
             }
             Kind::Native(launch) => {
                 let shim = native::build(cache, report)?;
+                cache::check_executable(&shim.directory.join(&shim.name))?;
                 let mut runtime = Self::native(launch, "native")?;
                 runtime.prepend("LD_LIBRARY_PATH", shim.directory.into(), ":");
                 runtime.prepend("LD_PRELOAD", shim.name.into(), ":");
@@ -172,6 +173,7 @@ impl Runtime {
             );
         }
 
+        cache::check_executable(&path)?;
         Ok(Self {
             variables: vec![("GOMAXPROCS", "1".into()), ("TZ", "UTC".into())],
             inherited: Some(source.environment()),

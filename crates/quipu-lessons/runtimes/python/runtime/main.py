@@ -5,6 +5,9 @@ import sys
 import types
 from pathlib import Path
 
+# With PYTHONSAFEPATH, Python does not search the script's directory.
+sys.path.insert(0, str(Path(__file__).resolve().parent))
+
 from member import ServiceError
 from stdio import serve
 

@@ -3,9 +3,13 @@
 //! Several `quipu` processes may use it at once. Names therefore contain a hash of the content, and files appear
 //! by renaming.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, fs, io, process};
+
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
 
 use super::RuntimeError;
 
@@ -80,6 +84,15 @@ pub(super) fn temporary(path: &Path) -> PathBuf {
 /// Gives a finished file its final name.
 pub(super) fn publish(temporary: &Path, path: &Path) -> Result<(), RuntimeError> {
     fs::rename(temporary, path).map_err(|error| unwritable(path, error))
+}
+
+/// Checks that the system can load a file that a compiler has built. The dynamic linker would skip it, and carry on.
+pub(super) fn check_executable(path: &Path) -> Result<(), RuntimeError> {
+    let has_permission = fs::metadata(path).is_ok_and(|file| file.mode() & 0o100 != 0);
+    if has_permission && access(path, Access::EXEC_OK) == Err(Errno::ACCESS) {
+        return Err(RuntimeError::CacheNotExecutable(path.to_path_buf()));
+    }
+    Ok(())
 }
 
 pub(super) fn unwritable(path: &Path, error: io::Error) -> RuntimeError {

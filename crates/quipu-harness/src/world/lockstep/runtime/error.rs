@@ -55,6 +55,9 @@ pub enum RuntimeError {
     /// The path of this cache directory contains a separator of `LD_LIBRARY_PATH`.
     #[error("the dynamic linker cannot search `{}`; set XDG_CACHE_HOME to a path without `:` and `;`", .0.display())]
     UnsearchableCache(PathBuf),
+    /// This file of the cache is on a file system from which no code can be loaded.
+    #[error("`{}` is on a file system that is mounted with `noexec`; set XDG_CACHE_HOME to a directory on another one", .0.display())]
+    CacheNotExecutable(PathBuf),
     /// The C library that is preloaded into native programs does not compile.
     #[error(
         "`cc` cannot compile the shim for native programs:\n{0}\n\
@@ -90,7 +93,7 @@ pub enum RuntimeError {
         version: String,
     },
     /// A Go program does not compile.
-    #[error("`{}` does not build:\n{error}{}", main.display(), wasi_hint(error))]
+    #[error("`{}` does not build:\n{error}{}", main.display(), go_hint(error))]
     GoBuild {
         /// The file with `func main`.
         main: PathBuf,
@@ -109,18 +112,30 @@ impl RuntimeError {
     }
 }
 
-/// Explains an error of Go's compiler that comes from the target, and not from a mistake in the program.
-fn wasi_hint(error: &CommandError) -> &'static str {
-    const SIGNS: [&str; 6] = [
-        "build constraints",
-        "syscall.",
-        "unix.",
-        "wasip1",
-        "@v",
-        "vendor/",
+/// Explains an error of Go's compiler that comes from a download or from the target, and not from a mistake in the program.
+fn go_hint(error: &CommandError) -> &'static str {
+    const DOWNLOAD: [&str; 6] = [
+        "Get \"http",
+        "reading http",
+        "reading file:",
+        "GOPROXY",
+        "git ls-remote",
+        "missing go.sum entry",
     ];
+    const PLATFORM: [&str; 4] = ["build constraints", "syscall.", "unix.", "wasip1"];
+
     let text = error.to_string();
-    if SIGNS.iter().any(|sign| text.contains(sign)) {
+    let has_any = |signs: &[&str]| signs.iter().any(|sign| text.contains(sign));
+    // A published module compiles for the usual targets. An error begins with the path of its file.
+    let is_in_dependency = text
+        .lines()
+        .filter_map(|line| line.split_once(".go:"))
+        .any(|(path, _)| path.contains("@v") || path.contains("vendor/"));
+
+    if has_any(&DOWNLOAD) {
+        "\nGo cannot get a module that the program needs. Check the network and GOPROXY, and run `go mod tidy` in \
+         the program's directory."
+    } else if has_any(&PLATFORM) || is_in_dependency {
         "\nVirtual time builds for WASI (GOOS=wasip1 GOARCH=wasm), which lacks cgo and many system calls. \
          Replace that code, or test the program in real time."
     } else {
@@ -158,12 +173,22 @@ mod tests {
     #[test]
     fn only_an_error_about_the_platform_mentions_wasi() {
         let hint = |stderr: &str| {
-            wasi_hint(&CommandError::Failed {
+            go_hint(&CommandError::Failed {
                 stderr: stderr.to_owned(),
             })
         };
 
         assert_eq!(hint("./main.go:9:2: undefined: totl"), "");
         assert!(hint("./main.go:9:2: undefined: syscall.Flock").contains("WASI"));
+        assert!(hint("mod/example.com/m@v1.0.0/m.go:3:1: undefined: open").contains("WASI"));
+        assert_eq!(hint("go: example.com/m@v1.0.0 requires go >= 1.99"), "");
+
+        for reason in [
+            "Get \"https://example.com/m/@v/v1.0.0.zip\": dial tcp: i/o timeout",
+            "module lookup disabled by GOPROXY=off",
+        ] {
+            let hint = hint(&format!("main.go:4:2: example.com/m@v1.0.0: {reason}"));
+            assert!(hint.contains("cannot get a module"), "{reason}: {hint}");
+        }
     }
 }

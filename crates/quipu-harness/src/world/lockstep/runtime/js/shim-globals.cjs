@@ -49,12 +49,11 @@ function replaceRandomness(link) {
     link.random.fill(bytes.subarray(0, size === undefined ? undefined : size * width));
     return target;
   };
-  const randomUUID = () => {
+  const randomUUID = () => formatUuid(fill(Buffer.alloc(16)), 4);
+  const randomUUIDv7 = () => {
     const bytes = fill(Buffer.alloc(16));
-    // Version 4, variant 1.
-    bytes[6] = (bytes[6] & 0x0f) | 0x40;
-    bytes[8] = (bytes[8] & 0x3f) | 0x80;
-    return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+    bytes.writeUIntBE(Number(link.wall() / BigInt(MILLISECOND)), 0, 6);
+    return formatUuid(bytes, 7);
   };
   /** @type {(first: number, second?: number) => number} */
   const randomInt = (first, second) => {
@@ -71,6 +70,7 @@ function replaceRandomness(link) {
     randomInt: withCallback(randomInt),
     randomUUID,
   });
+  if ("randomUUIDv7" in crypto) Object.assign(crypto, { randomUUIDv7 });
   Object.assign(crypto.webcrypto, { getRandomValues: fill, randomUUID });
 
   // Programs use the process id as a source of unique ids.
@@ -80,6 +80,18 @@ function replaceRandomness(link) {
 
   // The simulator pins some runs to one core, which must not show.
   Object.assign(os, { availableParallelism: () => os.cpus().length });
+}
+
+/**
+ * Sets the version and the variant in 16 bytes, and formats them as a UUID.
+ *
+ * @param {Buffer} bytes
+ * @param {number} version
+ */
+function formatUuid(bytes, version) {
+  bytes[6] = (bytes[6] & 0x0f) | (version << 4);
+  bytes[8] = (bytes[8] & 0x3f) | 0x80;
+  return bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }
 
 /**

@@ -59,6 +59,10 @@ class Timeout {
     return this;
   }
 
+  [Symbol.dispose]() {
+    this.close();
+  }
+
   [Symbol.toPrimitive]() {
     return this.id;
   }

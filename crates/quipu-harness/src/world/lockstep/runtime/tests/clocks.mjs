@@ -1,5 +1,5 @@
 // Uses each clock, timer and source of randomness once. `tests.rs` has the expected output.
-import { getRandomValues, randomBytes, randomInt, randomUUID } from "node:crypto";
+import crypto, { getRandomValues, randomBytes, randomInt, randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,6 +14,11 @@ for (const value of [Math.random(), randomUUID(), randomBytes(8).toString("hex")
   console.log("random", value);
 }
 
+// Older versions of Node lack this function.
+const uuid = Reflect.get(crypto, "randomUUIDv7")?.();
+if (uuid) console.log(/^018bcfe5-68..-7/.test(uuid) ? "random" : "not the virtual time:", uuid);
+
+setTimeout(() => console.log("disposed"), 10)[Symbol.dispose]();
 const interval = setInterval(() => console.log("tick"), 2000);
 setTimeout(() => clearInterval(Number(interval)), 5000);
 clearTimeout(setTimeout(() => console.log("cleared"), 10));
