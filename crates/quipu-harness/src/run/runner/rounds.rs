@@ -18,6 +18,10 @@ use crate::workload::acceptable_sums;
 /// The number of times that all nodes are restarted.
 const RESTARTS: u32 = 3;
 
+/// The further quiet times in which a wrong sum may become right after a restart. An add that a slow poller shows late
+/// was not lost, and other runs judge the speed.
+const EXTRA_QUIET_TIMES: u32 = 2;
+
 /// The time between the last acknowledgement and the kill. A node may release a lock after its reply.
 const DELAY_BEFORE_KILL: Duration = Duration::from_millis(50);
 
@@ -110,6 +114,11 @@ impl Runner<'_> {
                 self.restart_all();
             }
             reading = self.read_until_correct();
+            for _ in 0..EXTRA_QUIET_TIMES {
+                if round > 0 && self.is_wrong(&reading) && !self.interrupted {
+                    reading = self.read_until_correct();
+                }
+            }
             if !self.is_correct(&reading) {
                 break;
             }
