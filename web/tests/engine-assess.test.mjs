@@ -184,12 +184,12 @@ test("a text must survive a long uptime, and refuse edits beyond its end", async
 const causeOf = async (name, source) => (await calls.shrink({ language: "javascript", source }, task(name).options)).story.at(-1).text;
 
 test("an RGA without a Lamport clock is told which character is misplaced", async () => {
-  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Possible cause.*'.' is misplaced.*An earlier message/u);
+  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Possible cause.*'.' is misplaced/u);
 });
 
 test("a merge is not blamed for what a timer did, nor with certainty for what a message lacked", async () => {
   assert.match(await causeOf("or-set", mutated("or-set", 'case "timer":', 'case "timer":\n s.adds = {};')), /^Cause.* in a timer/);
-  assert.match(await causeOf("or-set", mutated("or-set", "adds: s.adds, seen: s.seen", "adds: {}, seen: {}")), /^Possible cause.* sends all changes/);
+  assert.match(await causeOf("or-set", mutated("or-set", "adds: s.adds, seen: s.seen", "adds: {}, seen: {}")), /^Possible cause: the marked step leaves n\d's value/);
 });
 
 test("a slow node is told so, and a wrong one is not", async () => {

@@ -1,5 +1,6 @@
 //! Runs experiments: rates over seeds, shortest failing runs, and the same script with another node.
 
+pub(crate) mod background;
 pub(crate) mod culprit;
 pub(crate) mod steps;
 pub(crate) mod trim;

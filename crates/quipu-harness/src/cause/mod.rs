@@ -45,6 +45,7 @@ use apart::explain_missed_change;
 
 use crate::check::{Cause, CauseKind, Checked, ReadCheckName, Support, Suspect, Validity};
 use crate::history::{Operation, Options, Run, Workload};
+use crate::text::escaped;
 pub use check_run::check_run;
 use ids::explain_duplicate_ids;
 pub use overload::account_for_overload;
@@ -116,6 +117,7 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
             "`{}` is missing from LESSONS",
             cause.lesson
         );
+        cause.sentence = escaped(&cause.sentence);
         cause.evidence.sort_unstable();
         cause.evidence.dedup();
         let requests = timeline

@@ -10,6 +10,7 @@ use super::fold::fold;
 use super::words;
 use crate::check::{Cause, Checked, Validity};
 use crate::history::{Operation, Run};
+use crate::text::escaped;
 
 /// One sentence of a story.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +55,7 @@ pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     story.extend(
         verdict(run, checked)
             .into_iter()
-            .map(|text| Sentence::new(None, text)),
+            .map(|text| Sentence::new(None, escaped(&text))),
     );
     story
 }
@@ -156,6 +157,10 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
                 messages: vec![event.id],
             })),
         }
+    }
+
+    for sentence in &mut sentences {
+        sentence.text = escaped(&sentence.text);
     }
     sentences
 }

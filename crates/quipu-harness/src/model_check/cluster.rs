@@ -559,6 +559,7 @@ impl Cluster {
             return Ok(());
         }
 
+        self.checkpoint_delivery(transit);
         let before = self.probe(nodes, node)?;
         self.record(transit, kind);
         let index = self.recording.as_ref().map_or(0, |it| it.trace.len() - 1);

@@ -1,24 +1,22 @@
 //! Confirms a failure on fresh nodes, and explains it.
 //!
-//! The *marked* step is the first after which the result cannot be right: from the state before it, the execution still
-//! ends well if the messages in flight arrive, or else if they are lost. From the state after it, it ends badly either
-//! way. Reruns from those states find it. A cause is named only if the execution proves it.
+//! The execution itself is the explanation. `mark` finds the step that goes wrong, and `explanation` names a cause if
+//! that step proves one.
 
-use std::mem::discriminant;
+mod explanation;
+mod mark;
 
-use quipu_node::{KvRequest, Reply, Service, Time};
+use quipu_node::{Reply, Service, Time};
 use quipu_sim::{Endpoint, LossCause, Observation, Probes, StoreChange, TraceEvent, TraceKind};
 
+use self::mark::{Mark, Mistake};
 use super::cluster::Cluster;
-use super::ending::{OldMessage, SHORT_WAITS, Violation, Waits};
+use super::ending::{SHORT_WAITS, Violation};
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
-use crate::cause;
-use crate::check::{
-    AcceptableSums, Cause, CauseKind, Checked, FindingName, Goal, GoalName, Support, Validity,
-};
-use crate::history::{Action, Options, Run};
-use crate::text::printable;
+use crate::check::{AcceptableSums, Checked, FindingName, Goal, GoalName, Validity};
+use crate::history::{Options, Run};
+use crate::text::{escaped, printable};
 use crate::workload::{check, value_text};
 
 /// The maximum length of a value in a sentence.
@@ -37,6 +35,8 @@ pub struct Counterexample {
     pub probes: Probes,
     /// The time of the first step after which the result cannot be right, if one step decides it.
     pub marked: Option<Time>,
+    /// The id of the message that goes wrong in that step, unless the step is a kill.
+    pub marked_message: Option<u64>,
     /// The faults in the execution, each as a clause such as `n0 is killed`.
     pub faults: Vec<String>,
     /// The changes of `seq-kv`, in order.
@@ -123,7 +123,7 @@ pub(super) fn confirm(
             recording,
             violation,
         };
-        let marked = match failure.marked_step(nodes) {
+        let marked = match failure.mark(nodes) {
             Err(Halt::Limit(_)) => None,
             marked => marked?,
         };
@@ -138,154 +138,7 @@ struct Failure {
     violation: Violation,
 }
 
-/// The marked step, by its time.
-#[derive(Clone, Copy)]
-enum Mark {
-    Step(Time),
-    /// A change of a store that replaces a value, and thereby changes the sum that nodes read.
-    Overwrite(Time),
-}
-
-impl Mark {
-    const fn time(self) -> Time {
-        let (Self::Step(at) | Self::Overwrite(at)) = self;
-        at
-    }
-}
-
 impl Failure {
-    /// The first step after which the result cannot be right. `None` if that is unknown, or if the result
-    /// is wrong whatever happens after the first update.
-    fn marked_step(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
-        match &self.violation {
-            Violation::Crash(_) => {
-                return Ok(self
-                    .recording
-                    .trace
-                    .last()
-                    .map(|event| Mark::Step(event.at)));
-            }
-            Violation::Unanswered(call) => {
-                return Ok(Some(Mark::Step(self.cluster.calls[*call].invoked)));
-            }
-            Violation::Changed(old) => return Ok(Some(Mark::Step(old.arrived))),
-            Violation::Unserved(_) => {
-                let kill = self.cluster.faults.first();
-                return Ok(kill.map(|(at, _)| Mark::Step(*at)));
-            }
-            Violation::MissedAdd { read, .. } => {
-                let stale = self
-                    .observations_during(*read)
-                    .filter(|(_, seen)| is_stale(seen));
-                return Ok(stale.last().map(|(event, _)| Mark::Step(event.at)));
-            }
-            Violation::Wrong => {}
-        }
-        if let Some((_, at)) = self.overtaken_read() {
-            return Ok(Some(Mark::Step(at)));
-        }
-        // The values of replicas show the wrong merge itself, which may come long after the result is decided.
-        if nodes.is_real_time() || self.recording.probes.is_some() {
-            return Ok(None);
-        }
-
-        let checkpoints = &self.recording.checkpoints;
-        let (mut low, mut high) = (0, checkpoints.len());
-        let mut waits = Waits::default();
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.is_doomed(nodes, &mut waits, &checkpoints[middle])? {
-                high = middle;
-            } else {
-                low = middle + 1;
-            }
-        }
-        if low == 0 || low == checkpoints.len() {
-            return Ok(None);
-        }
-
-        // An add that is overwritten before its acknowledgement is lost only by the latter. The overwrite explains more.
-        let decisive = checkpoints[low].stamp();
-        let mut replies = self.cluster.calls.iter().flat_map(|call| &call.reply);
-        let is_reply = replies.any(|(at, _)| *at == decisive);
-        let first = if is_reply { 0 } else { low - 1 };
-
-        let overwrite = self.last_overwrite(nodes, &checkpoints[first..=low])?;
-        Ok(Some(
-            overwrite.map_or(Mark::Step(decisive), Mark::Overwrite),
-        ))
-    }
-
-    /// The time of the last step that changes the sum, unless its node merely adds what its clients have asked for.
-    fn last_overwrite(
-        &self,
-        nodes: &mut Nodes<'_>,
-        checkpoints: &[Cluster],
-    ) -> Result<Option<Time>, Halt> {
-        let mut sum_from = |state: &Cluster| {
-            let mut cluster = cut_off(state);
-            cluster.complete_calls(nodes, false)?;
-            cluster.read_after(nodes, cluster.spec().convergence_timeout)?;
-            Ok(final_sum(&cluster, 0))
-        };
-
-        for [before, after] in checkpoints.array_windows().rev() {
-            let at = after.stamp();
-            let Some((event, _)) = self.change_at(at) else {
-                continue;
-            };
-            let sums = sum_from(before)?.zip(sum_from(after)?);
-            let Some((old, new)) = sums.filter(|(old, new)| old != new) else {
-                continue;
-            };
-
-            let pending = after
-                .calls
-                .iter()
-                .filter_map(|call| match (&call.action, &call.reply) {
-                    (_, Some((replied, _))) if *replied < at => None,
-                    (Action::Add(delta), _) if event.to == Endpoint::Node(call.node) => {
-                        Some(*delta)
-                    }
-                    _ => None,
-                });
-            let pending: Vec<_> = pending.collect();
-            return Ok((!AcceptableSums::new(old, &pending).contains(new)).then_some(at));
-        }
-        Ok(None)
-    }
-
-    /// True if the execution fails in the same way from this state on, whether its messages arrive or not.
-    fn is_doomed(
-        &self,
-        nodes: &mut Nodes<'_>,
-        waits: &mut Waits,
-        state: &Cluster,
-    ) -> Result<bool, Halt> {
-        for cluster in [state, &cut_off(state)] {
-            let violation = waits.judge(nodes, cluster, false)?;
-            if violation.as_ref().map(discriminant) != Some(discriminant(&self.violation)) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// The node and the time of the overtaking read, if it is the only reason why final reads are wrong: another node's
-    /// final read is right.
-    fn overtaken_read(&self) -> Option<(u16, Time)> {
-        let acceptable = self.acceptable_sums()?;
-        let is_right = |node: &u16| {
-            final_sum(&self.cluster, *node).is_some_and(|sum| acceptable.contains(sum))
-        };
-        let mut overtaken = self.recording.overtaken.iter().copied();
-        let first = overtaken.find(|(node, _)| !is_right(node))?;
-        self.cluster
-            .nodes()
-            .any(|node| is_right(&node))
-            .then_some(first)
-    }
-
     fn into_counterexample(mut self, mark: Option<Mark>) -> Counterexample {
         // A lost message explains only why nodes differ in the end. Replicas lose most of their messages.
         if self.recording.probes.is_some() && !self.ends_diverged() {
@@ -303,7 +156,7 @@ impl Failure {
             ..Run::default()
         };
         let mut checked = check(&options, &run.history, &run.faults);
-        let goal = self.missed_goal(&checked);
+        let goal = self.missed_goal(&checked, mark);
         // The checker's own sentence says it already.
         let sentence = Some(goal.measured.clone()).filter(|_| self.violation != Violation::Wrong);
         checked.apply_goals(vec![goal]);
@@ -315,23 +168,24 @@ impl Failure {
                 _ => finding.sentence = None,
             }
         }
-        checked.causes = self.causes(&options, &run, &checked, mark);
+        checked.causes = Vec::from_iter(mark.and_then(|mark| self.cause(mark)));
 
         let store = self.cluster.stores.get(&Service::SeqKv);
         Counterexample {
             options,
             run,
             checked,
-            marked: mark.map(Mark::time),
+            marked: mark.map(|mark| mark.at),
+            marked_message: mark.and_then(|mark| mark.message),
             changes: store.iter().flat_map(|it| it.changes().cloned()).collect(),
             hangs: matches!(self.violation, Violation::Unanswered(_)),
             is_crash: matches!(&self.violation, Violation::Crash(crash) if !crash.is_malformed_reply),
             probes: self.recording.probes.unwrap_or_default(),
-            faults: self.recording.faults,
+            faults: self.recording.faults.iter().map(|it| escaped(it)).collect(),
         }
     }
 
-    fn missed_goal(&self, checked: &Checked) -> Goal {
+    fn missed_goal(&self, checked: &Checked, mark: Option<Mark>) -> Goal {
         let calls = &self.cluster.calls;
         let workload = GoalName::Finding(FindingName::Workload);
         let (name, demand, measured) = match &self.violation {
@@ -376,7 +230,11 @@ impl Failure {
                 ),
             ),
             Violation::Wrong => {
-                let (name, demand) = if self.overtaken_read().is_some() {
+                let is_stale = matches!(
+                    mark.and_then(|mark| mark.mistake),
+                    Some(Mistake::StaleRead(_) | Mistake::UnawaitedFence(_))
+                );
+                let (name, demand) = if is_stale {
                     (
                         GoalName::FreshReads,
                         "no read is stale after the quiet time",
@@ -394,7 +252,7 @@ impl Failure {
                 (name, demand, self.describe_wrong_result(checked))
             }
         };
-        Goal::new(name, demand, measured, Some(Validity::Invalid))
+        Goal::new(name, demand, escaped(&measured), Some(Validity::Invalid))
     }
 
     fn describe_wrong_result(&self, checked: &Checked) -> String {
@@ -409,109 +267,9 @@ impl Failure {
             .unwrap_or_default()
     }
 
-    /// The cause that the execution proves. For a request without an answer, it is what the node did meanwhile.
-    fn causes(
-        &self,
-        options: &Options,
-        run: &Run,
-        checked: &Checked,
-        mark: Option<Mark>,
-    ) -> Vec<Cause> {
-        let marked = mark.map(Mark::time);
-        let proven = |(kind, lesson, sentence)| {
-            let mut at_mark = run.trace.iter().filter(|event| Some(event.at) == marked);
-            let message = at_mark.next().map(|event| event.id).filter(|id| *id != 0);
-            Cause {
-                support: Support::Trace,
-                message,
-                delivered_at: marked,
-                evidence: message.into_iter().collect(),
-                ..Cause::possible(kind, lesson, sentence)
-            }
-        };
-        let own = match &self.violation {
-            Violation::Crash(_) => return Vec::new(),
-            Violation::Changed(old) => Some(old_message_cause(old)),
-            Violation::MissedAdd { read, .. } => self.stale_read_cause(*read),
-            Violation::Wrong => self
-                .overtaken_read()
-                .map(|(node, _)| overtaken_fence_cause(node))
-                .or_else(|| match mark? {
-                    Mark::Overwrite(at) => self.overwrite_cause(at),
-                    Mark::Step(_) => None,
-                }),
-            Violation::Unanswered(_) | Violation::Unserved(_) => None,
-        };
-        if let Some(own) = own {
-            return vec![proven(own)];
-        }
-
-        let hangs = matches!(
-            self.violation,
-            Violation::Unanswered(_) | Violation::Unserved(_)
-        );
-        let mut causes = cause::find(options, run, checked);
-        for cause in &mut causes {
-            // The same operations were right in every execution with fewer faults.
-            if matches!(cause.support, Support::Suspected(_)) && self.recording.faults.len() == 1 {
-                cause.support = Support::Rerun;
-            }
-        }
-        causes.retain(|cause| cause.is_sure() || hangs);
-        causes.truncate(1);
-        causes
-    }
-
-    /// Explains an overwrite, if the final sum lacks exactly one of the adds.
-    fn overwrite_cause(&self, at: Time) -> Option<Explanation> {
-        let (event, seen) = self.change_at(at)?;
-        let (key, to, verb) = match &seen.request {
-            KvRequest::Write { key, value } => (key, value, "write"),
-            KvRequest::CompareAndSwap { key, to, .. } => (key, to, "swap"),
-            KvRequest::Read { .. } | KvRequest::Timestamp => return None,
-        };
-        let (_, sum, acceptable) = self.wrong_sum()?;
-        let (node, from) = (event.to, seen.held.as_ref()?);
-
-        let mut amounts = self.cluster.acknowledged(self.cluster.stamp());
-        let lost = amounts.find(|amount| acceptable.contains(sum + amount))?;
-        let sentence = format!(
-            "Lost update: {node} overwrote {from} with {to} in key {key} by a {verb}, so `add {lost}` is lost"
-        );
-        Some((CauseKind::LostUpdate, "lost-update", sentence))
-    }
-
-    /// Explains a read that missed an add, if its node got a stale answer meanwhile.
-    fn stale_read_cause(&self, read: usize) -> Option<Explanation> {
-        let node = Endpoint::Node(self.cluster.calls[read].node);
-        let during: Vec<_> = self
-            .observations_during(read)
-            .map(|(_, seen)| seen)
-            .collect();
-        let stale = during.iter().rposition(|seen| is_stale(seen))?;
-
-        let is_idle_fence =
-            |seen: &&Observation| !matches!(seen.request, KvRequest::Read { .. }) && !seen.changed;
-        let (lesson, reason) = if during[..=stale].iter().any(is_idle_fence) {
-            (
-                "fences",
-                "Its write changed nothing in that state, so it did not bring the node up to date",
-            )
-        } else {
-            (
-                "stale-reads",
-                "Only a change that a node sends after the read has arrived, and whose answer it awaits, brings it up \
-                 to date. Reading again does not",
-            )
-        };
-        let sentence = format!("Stale read: seq-kv answered {node} from an old state. {reason}");
-        Some((CauseKind::StaleAnswer, lesson, sentence))
-    }
-
-    /// The change of a store at a time, with its event.
-    fn change_at(&self, at: Time) -> Option<(&TraceEvent, &Observation)> {
-        self.observations()
-            .find(|(event, seen)| event.at == at && seen.changed)
+    /// The request that a store served at a time, with its event.
+    fn observation_at(&self, at: Time) -> Option<(&TraceEvent, &Observation)> {
+        self.observations().find(|(event, _)| event.at == at)
     }
 
     fn observations(&self) -> impl Iterator<Item = (&TraceEvent, &Observation)> {
@@ -553,20 +311,17 @@ impl Failure {
         Some((node, sum, acceptable))
     }
 
+    /// True if the first wrong final read of a counter lacks exactly this amount.
+    fn lacks(&self, amount: i128) -> bool {
+        self.wrong_sum()
+            .is_some_and(|(_, sum, acceptable)| acceptable.contains(sum.saturating_add(amount)))
+    }
+
     fn ends_diverged(&self) -> bool {
         let finals = self.cluster.calls.iter().filter(|call| call.is_final);
         let values: Vec<_> = finals.map(|call| call.result().map(value_text)).collect();
         values.windows(2).any(|pair| pair[0] != pair[1])
     }
-}
-
-/// A state whose messages in flight are lost.
-fn cut_off(state: &Cluster) -> Cluster {
-    let mut cluster = state.clone();
-    while !cluster.in_flight.is_empty() {
-        cluster.lose(0);
-    }
-    cluster
 }
 
 fn final_sum(cluster: &Cluster, node: u16) -> Option<i128> {
@@ -578,26 +333,6 @@ fn final_sum(cluster: &Cluster, node: u16) -> Option<i128> {
         Reply::Counter(sum) => Some(*sum),
         _ => None,
     }
-}
-
-/// The kind of a cause, its lesson and its sentence.
-type Explanation = (CauseKind, &'static str, String);
-
-fn overtaken_fence_cause(node: u16) -> Explanation {
-    let sentence = format!(
-        "Stale read: n{node}'s read overtook its own write on the way to seq-kv. A write makes a read current only if \
-         the node waits for the write's answer before it reads"
-    );
-    (CauseKind::StaleAnswer, "stale-reads", sentence)
-}
-
-fn old_message_cause(old: &OldMessage) -> Explanation {
-    let sentence = if old.is_duplicate {
-        "A message that arrives twice changes the result. A message that is already known must change nothing"
-    } else {
-        "A late message changes the result. An old message must neither undo nor repeat an update"
-    };
-    (CauseKind::DoneTwice, "maximum", sentence.into())
 }
 
 fn quoted(value: &str) -> String {

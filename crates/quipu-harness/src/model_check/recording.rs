@@ -7,6 +7,9 @@ use super::cluster::{Cluster, Transit};
 use crate::history::Bodies;
 use crate::world::label;
 
+/// The maximum number of deliveries that are kept. Those of a search come first, and the quiet time may add thousands.
+const MAX_DELIVERIES: usize = 32;
+
 /// The record of an execution.
 #[derive(Clone, Default)]
 pub(super) struct Recording {
@@ -16,6 +19,8 @@ pub(super) struct Recording {
     pub(super) probes: Option<Probes>,
     /// The cluster after each step that can decide the result: a change of a store, an acknowledgement or a fault.
     pub(super) checkpoints: Vec<Cluster>,
+    /// The messages between nodes since the first call, each with the cluster just before its arrival.
+    pub(super) deliveries: Vec<(Cluster, Transit)>,
     /// The faults, each as a clause such as `n0 is killed`.
     pub(super) faults: Vec<String>,
     /// The node and the time of each stale answer to a read that overtook its node's write.
@@ -89,6 +94,20 @@ impl Recording {
         self.trace.truncate(length);
         if let Some(probes) = &mut self.probes {
             probes.split_off(&length);
+        }
+    }
+}
+
+impl Cluster {
+    /// Keeps a copy of this state in the recording, if a message between nodes is about to arrive.
+    pub(super) fn checkpoint_delivery(&mut self, transit: &Transit) {
+        let is_wanted = transit.is_between_nodes() && !self.calls.is_empty();
+        let recording = self
+            .recording
+            .take_if(|it| is_wanted && it.deliveries.len() < MAX_DELIVERIES);
+        if let Some(mut recording) = recording {
+            recording.deliveries.push((self.clone(), transit.clone()));
+            self.recording = Some(recording);
         }
     }
 }

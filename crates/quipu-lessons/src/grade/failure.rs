@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use quipu_harness::cause::story::narrate;
-use quipu_harness::check::{Cause, Checked};
+use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run};
 use quipu_harness::model_check::Counterexample;
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::summary::{self, MISTAKE_LABEL, STDERR_LABEL};
 use quipu_harness::text::{counted, printable};
-use quipu_node::Time;
 use serde::Serialize;
 
 use super::deadline::Lateness;
-use super::story::{Line, lines};
+use super::story::{Line, Mark, lines};
+use crate::lab::background::remove_background;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::steps::Steps;
 use crate::lab::trim::shorten;
@@ -64,37 +64,33 @@ impl Failure {
         let Counterexample {
             options,
             run,
-            marked,
             faults,
             ..
         } = counterexample;
         let steps = Steps::of(run, counterexample.probes.clone());
-        let mut checked = counterexample.checked.clone();
-        let mut marked = *marked;
+        let (checked, marked) = mark(counterexample, &steps);
 
-        if marked.is_none() && !counterexample.hangs {
-            mark_culprit(options, run, &steps, &mut checked);
-            marked = checked.causes.first().and_then(|cause| cause.delivered_at);
-        }
         // The trace has each kill and restart already.
-        let run = Run {
+        let mut run = Run {
             faults: Vec::new(),
             ..run.clone()
         };
-        let mut failure = Self::of_run(label, options, run, &checked, &steps, marked);
-        if checked
-            .causes
-            .first()
-            .is_some_and(|cause| !Cause::is_sure(cause))
-        {
-            failure.label_cause_as_observation();
+        let mut omitted = 0;
+        if !steps.has_values() {
+            omitted = remove_background(&mut run, marked.map(|mark| mark.at));
         }
+        let mut failure = Self::of_run(label, options, run, &checked, &steps, marked);
+        failure.label_cause_as_observation();
+        failure.reword_waits();
 
         if !faults.is_empty() {
-            let at = failure.story.last().map_or(0.0, |line| line.at);
-            let text = format!("Faults in this execution: {}.", faults.join("; "));
-            failure.story.push(Line::outcome(at, text));
+            failure.add_outcome(format!("Faults in this execution: {}.", faults.join("; ")));
         }
+        if omitted > 0 {
+            let count = counted(omitted, "step");
+            failure.add_outcome(format!("Not shown: {count} of background work."));
+        }
+
         let describe = |change: &quipu_sim::StoreChange| StoreChange {
             by: change.by.to_string(),
             key: change.key.to_string(),
@@ -104,17 +100,22 @@ impl Failure {
         failure
     }
 
-    /// Describes a traced run. `marked` is the time of the step that goes wrong, if its cause does not tell.
+    /// Describes a traced run. `marked` is the step that goes wrong, if its cause does not tell.
     pub(super) fn of_run(
         label: &str,
         options: &Options,
         mut run: Run,
         checked: &Checked,
         steps: &Steps,
-        marked: Option<Time>,
+        marked: Option<Mark>,
     ) -> Self {
         let summary = summary::lines(options, &run, checked);
-        shorten(&mut run, checked, steps);
+        let of_cause = checked.causes.first().and_then(|cause| cause.message);
+        shorten(
+            &mut run,
+            marked.and_then(|mark| mark.message).or(of_cause),
+            steps,
+        );
         let sentences = narrate(&run, checked);
 
         let labels = RunLabels {
@@ -157,6 +158,27 @@ impl Failure {
         lines.extend(summary().filter(|line| line.starts_with(MISTAKE_LABEL)));
         lines.extend(summary().skip_while(|line| !line.starts_with(STDERR_LABEL)));
         lines
+    }
+
+    /// A search waits far longer than a task's deadline, so that a slow node does not look wrong. The nodes may work
+    /// meanwhile, in steps that the story leaves out.
+    fn reword_waits(&mut self) {
+        let mut is_after_mark = false;
+        for line in &mut self.story {
+            is_after_mark |= line.guilty;
+            if let Some(length) = line.text.strip_prefix("nothing happens for ") {
+                line.text = if is_after_mark {
+                    format!("even a wait of {length} does not repair it")
+                } else {
+                    format!("the nodes get {length} to catch up")
+                };
+            }
+        }
+    }
+
+    fn add_outcome(&mut self, text: String) {
+        let at = self.story.last().map_or(0.0, |line| line.at);
+        self.story.push(Line::outcome(at, text));
     }
 
     /// An unproven cause still says what the run shows.
@@ -208,6 +230,34 @@ impl Failure {
         lines.push(String::new());
         lines
     }
+}
+
+/// The verdict on a counterexample with its cause, and its marked step. A step after which a node's value is certainly
+/// wrong explains more than one that only the reruns have found.
+fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark>) {
+    let Counterexample { options, run, .. } = counterexample;
+    let mut checked = counterexample.checked.clone();
+    let of_reruns = counterexample.marked.map(|at| Mark {
+        at,
+        message: counterexample.marked_message,
+    });
+    if counterexample.is_crash || !checked.causes.is_empty() {
+        return (checked, of_reruns);
+    }
+
+    mark_culprit(options, run, steps, &mut checked);
+    if of_reruns.is_some() {
+        checked
+            .causes
+            .retain(|cause| cause.is_sure() && cause.delivered_at.is_some());
+    }
+    let of_values = checked.causes.first().and_then(|cause| {
+        Some(Mark {
+            at: cause.delivered_at?,
+            message: cause.message,
+        })
+    });
+    (checked, of_values.or(of_reruns))
 }
 
 /// The steps of a story, with a column for the value of each node. Wider values are printed below the step that leads to

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quipu_harness::cause::story::{Sentence, SentenceKind};
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Answer, Run};
+use quipu_harness::text::escaped;
 use quipu_node::{Service, Time};
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use serde::Serialize;
@@ -82,15 +83,23 @@ pub struct Arrow {
     pub value: Option<String>,
 }
 
+/// The step that goes wrong.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Mark {
+    pub(super) at: Time,
+    /// The id of its message. Without one, the step's first sentence is marked.
+    pub(super) message: Option<u64>,
+}
+
 /// The lines of a story, followed by the cause of the failure if one is known. A long story without values is
-/// reduced to the messages that show its cause. `marked` is the time of the step that goes wrong; without it, the cause
+/// reduced to the messages that show its cause. `marked` is the step that goes wrong; without it, the cause
 /// tells that step.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
     mut sentences: Vec<Sentence>,
     steps: &Steps,
-    mut marked: Option<Time>,
+    mut marked: Option<Mark>,
 ) -> Vec<Line> {
     let cause = checked.causes.first();
     if sentences.len() > MAX_SENTENCES
@@ -129,8 +138,11 @@ pub(super) fn lines(
             .iter()
             .filter_map(|id| arrow(run, steps, *id, at));
         let guilty = if is_marked_by_time {
-            let is_step = !sentence.messages.is_empty();
-            marked.take_if(|marked| is_step && *marked == at).is_some()
+            let is_told = |mark: &mut Mark| {
+                let mut messages = sentence.messages.iter();
+                mark.at == at && messages.any(|id| mark.message.is_none_or(|marked| marked == *id))
+            };
+            marked.take_if(is_told).is_some()
         } else {
             is_guilty(&sentence, at)
         };
@@ -152,7 +164,7 @@ pub(super) fn lines(
         } else {
             "Possible cause"
         };
-        outcomes.push(format!("{label}: {}.", cause.sentence));
+        outcomes.push(format!("{label}: {}.", escaped(&cause.sentence)));
     }
     let at = lines.last().map_or(0.0, |line| line.at);
     lines.extend(outcomes.into_iter().map(|text| Line::outcome(at, text)));
@@ -208,7 +220,7 @@ fn values_at(steps: &Steps, at: Time) -> BTreeMap<String, String> {
             Some(last) => &last.after,
             None => &own().next()?.before,
         };
-        Some((format!("n{node}"), state.text()?))
+        Some((format!("n{node}"), escaped(&state.text()?)))
     };
     steps.last.keys().filter_map(value).collect()
 }

@@ -191,12 +191,8 @@ impl Search<'_> {
         let seen = format!("the marked step {effect}");
 
         // A merge can drop what no read shows, such as one of two adds of an element. A later request then only reveals it.
-        let sender = step.event.from;
-        if sender.is_client() && self.follows_merge(step) {
-            let advice = format!(
-                "An earlier message to n{node} may have damaged its state without changing its value"
-            );
-            return Some((format!("{seen}. Now {sentence}. {advice}"), false));
+        if step.event.from.is_client() && self.follows_merge(step) {
+            return Some((format!("{seen}. Now {sentence}"), false));
         }
 
         Some(match kind {
@@ -207,17 +203,7 @@ impl Search<'_> {
                 format!("{seen}, but {sentence}. One of the two orders is wrong"),
                 false,
             ),
-            MismatchKind::Value => {
-                let is_sure = self.is_inexcusable(step);
-                let advice = if is_sure || sender.is_client() {
-                    String::new()
-                } else {
-                    format!(
-                        ". Check that {sender} sends all changes that it has, and that n{node} merges and shows them"
-                    )
-                };
-                (format!("{seen}. Now {sentence}{advice}"), is_sure)
-            }
+            MismatchKind::Value => (format!("{seen}. Now {sentence}"), self.is_inexcusable(step)),
         })
     }
 
@@ -368,12 +354,12 @@ impl Search<'_> {
                 Some(loss) => (
                     CauseKind::MessageLost,
                     loss.message,
-                    "a message was lost, and no later one arrived",
+                    "a message was lost, and no later data arrived",
                 ),
                 None => (
                     CauseKind::NeverSent,
                     *self.steps.requests.get(index)?,
-                    "no later message reached it",
+                    "no later data reached it",
                 ),
             };
         let change = &history[index];

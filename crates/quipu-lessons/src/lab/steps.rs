@@ -76,12 +76,21 @@ impl Steps {
         let is_change = |index: &usize| run.history[*index].action != Action::Read;
         steps.changes = (0..run.history.len()).filter(is_change).collect();
 
+        // Beside messages with data, those without any are heartbeats or acknowledgements, and carry no operation.
+        let sends_data = run
+            .trace
+            .iter()
+            .any(|event| is_between_nodes(event) && has_data(event));
+        let is_signal = |event| sends_data && is_between_nodes(event) && !has_data(event);
+
         let mut sent = BTreeMap::new();
         for (index, event) in run.trace.iter().enumerate() {
             let Endpoint::Node(node) = event.to else {
                 continue;
             };
-            if event.kind == TraceKind::Sent {
+            if event.kind == TraceKind::Sent && is_signal(event) {
+                sent.insert(event.id, (Past::new(), None));
+            } else if event.kind == TraceKind::Sent {
                 sent.insert(event.id, steps.on_send(run, event));
             }
             let Some((carried, source)) = sent.get(&event.id) else {
@@ -172,4 +181,17 @@ pub(crate) fn uses_store(run: &Run) -> bool {
     run.trace
         .iter()
         .any(|event| matches!(event.to, Endpoint::Service(_)))
+}
+
+/// True for messages between nodes, and for events of a node itself.
+pub(super) const fn is_between_nodes(event: &TraceEvent) -> bool {
+    matches!(
+        (event.from, event.to),
+        (Endpoint::Node(_), Endpoint::Node(_))
+    )
+}
+
+/// True if a message has a field besides its type and its ids.
+pub(super) fn has_data(event: &TraceEvent) -> bool {
+    event.label.contains(' ')
 }

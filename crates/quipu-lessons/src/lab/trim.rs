@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_harness::check::Checked;
 use quipu_harness::history::Run;
-use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+use quipu_sim::{Endpoint, TraceKind};
 
-use super::steps::Steps;
+use super::steps::{Steps, is_between_nodes};
 
 /// The maximum number of messages in a story that still includes repeated ones.
 const MAX_MESSAGES: usize = 40;
@@ -18,12 +17,11 @@ pub fn trim(run: &mut Run, remove_repeats: bool) -> usize {
     remove(run, remove_repeats, None)
 }
 
-/// Trims a run for a story. The message of the first cause stays.
+/// Trims a run for a story. The message with the id `keep` stays.
 ///
 /// If the nodes' values are known, a message between nodes stays only if it changes a value, or is the first that could
 /// tell its receiver of a change. Otherwise the messages before the first request go, and in a long run repeated ones.
-pub(crate) fn shorten(run: &mut Run, checked: &Checked, steps: &Steps) {
-    let keep = checked.causes.first().and_then(|cause| cause.message);
+pub(crate) fn shorten(run: &mut Run, keep: Option<u64>, steps: &Steps) {
     if steps.has_values() {
         let mut kept = informative_messages(steps);
         kept.extend(keep.and_then(|marked| message_before_request(steps, marked)));
@@ -99,12 +97,4 @@ fn remove(run: &mut Run, remove_repeats: bool, keep: Option<u64>) -> usize {
     run.trace
         .retain(|event| !(is_between_nodes(event) && removed.contains(&event.id)));
     removed.len()
-}
-
-/// True for messages between nodes, and for events of a node itself.
-fn is_between_nodes(event: &TraceEvent) -> bool {
-    matches!(
-        (event.from, event.to),
-        (Endpoint::Node(_), Endpoint::Node(_))
-    )
 }

@@ -31,7 +31,7 @@ fn expected_reason(exercise: Exercise) -> Reason {
         "compare-and-swap" | "4" => Phrases(&["Cause: Lost update", "overwrote"]),
         // This task loses no messages, so only overwriting can lose adds.
         "shared-integer" => WrongReads(|reads, sum| reads.iter().all(|read| *read < sum)),
-        "maximum" => Phrases(&["Cause: Maximum of totals"]),
+        "maximum" => Phrases(&["the marked step", "the adds that can have reached it"]),
         "g-counter" => Phrases(&["is duplicated", "changes n1's value from 1 to 2"]),
         "implement" => Phrases(&["`counts` is not commutative"]),
         "laws" => Phrases(&[
@@ -48,7 +48,7 @@ fn expected_reason(exercise: Exercise) -> Reason {
         "text" => Phrases(&["shows 'a' twice"]),
         "cart" => Phrases(&["Result: the final read", "; expected"]),
         "locks" => Phrases(&["- `likes`:", "- `orders`:", "- `invoices`:"]),
-        "local-reads" => Phrases(&["sent no message to another node"]),
+        "local-reads" => Phrases(&["no later data reached it"]),
         "tick-only" => Phrases(&["Correct, but too slow"]),
         // Each node lacks the decrements of the others.
         "half-merged" => WrongReads(|reads, sum| reads.iter().all(|read| *read > sum)),

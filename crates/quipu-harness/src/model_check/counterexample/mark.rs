@@ -1,0 +1,354 @@
+//! Finds the step at which a wrong execution goes wrong.
+//!
+//! The *decisive* step is the first after which the result cannot be right: from the state before it, the execution still
+//! ends well if the messages in flight arrive, or else if they are lost. From the state after it, it ends badly either
+//! way. Reruns from those states find it.
+//!
+//! A learner can change only the program. So if a fault is decisive, but a step of a node does the damage, that step
+//! gets the mark.
+
+use std::mem::discriminant;
+
+use quipu_node::{KvRequest, Reply, Time, Value};
+use quipu_sim::{Endpoint, Observation, TraceEvent, TraceKind, evaluate, key_of};
+
+use super::{Failure, final_sum, is_stale};
+use crate::check::AcceptableSums;
+use crate::history::Action;
+use crate::model_check::cluster::{Call, Cluster};
+use crate::model_check::ending::{Violation, Waits};
+use crate::model_check::nodes::{Halt, Nodes};
+
+/// The step that goes wrong.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    pub(super) at: Time,
+    /// The id of its message. A kill has none.
+    pub(super) message: Option<u64>,
+    pub(super) mistake: Option<Mistake>,
+}
+
+/// A mistake that a marked step proves.
+#[derive(Clone, Copy)]
+pub(super) enum Mistake {
+    /// A write replaces a value, and thereby changes the sum that nodes read.
+    Overwrite,
+    /// The call with this index relies on an old state of the store.
+    StaleRead(usize),
+    /// A read of this node overtakes the node's own write.
+    UnawaitedFence(u16),
+    /// The call with this index fails as soon as the store reports a missing key.
+    MissingKey(usize),
+    /// An old message changes a value.
+    OldMessage { is_duplicate: bool },
+}
+
+impl Mark {
+    const fn proving(mut self, mistake: Mistake) -> Self {
+        self.mistake = Some(mistake);
+        self
+    }
+}
+
+impl Failure {
+    /// The step that goes wrong. `None` if the reruns single out no step.
+    pub(super) fn mark(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
+        Ok(match &self.violation {
+            Violation::Crash(_) => self.recording.trace.last().map(|last| self.step(last.at)),
+            Violation::Unanswered(call) => Some(self.step(self.cluster.calls[*call].invoked)),
+            Violation::Unserved(call) => Some(self.mark_unserved(*call)),
+            Violation::MissedAdd { read, .. } => self.stale_answer(*read),
+            Violation::Changed(old) => Some(self.step(old.arrived).proving(Mistake::OldMessage {
+                is_duplicate: old.is_duplicate,
+            })),
+            Violation::Wrong => self.mark_wrong_result(nodes)?,
+        })
+    }
+
+    fn mark_unserved(&self, index: usize) -> Mark {
+        let call = &self.cluster.calls[index];
+        let last_answer = call
+            .reply
+            .as_ref()
+            .and_then(|(at, _)| self.observation_at(*at));
+        if let Some((event, seen)) = last_answer
+            && seen.held.is_none()
+            && evaluate(None, &seen.request).answer.is_err()
+        {
+            return self.step(event.at).proving(Mistake::MissingKey(index));
+        }
+
+        // The search has tried the same operations without the kill.
+        let kill = self.cluster.faults.first().map(|(at, _)| self.step(*at));
+        self.reply(call)
+            .or(kill)
+            .unwrap_or_else(|| self.step(call.invoked))
+    }
+
+    fn mark_wrong_result(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
+        if let Some(mark) = self.overtaken_read().or_else(|| self.stale_final_read()) {
+            return Ok(Some(mark));
+        }
+
+        let has_values = self.recording.probes.is_some();
+        let may_lack_message = if has_values {
+            self.ends_diverged()
+        } else {
+            self.observations().next().is_none()
+        };
+        if may_lack_message && let Some(mark) = self.harmful_delivery(nodes)? {
+            return Ok(Some(mark));
+        }
+
+        // The values of replicas show the wrong merge itself, which may come long after the result is decided.
+        if has_values {
+            return Ok(None);
+        }
+        self.mark_decisive_step(nodes)
+    }
+
+    fn mark_decisive_step(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
+        let checkpoints = &self.recording.checkpoints;
+        let mut waits = Waits::default();
+        let is_doomed = |state: &Cluster| {
+            Ok(self.fails_from(nodes, &mut waits, state)?
+                && self.fails_from(nodes, &mut waits, &cut_off(state))?)
+        };
+        let Some(index) = bisect(checkpoints, is_doomed)? else {
+            return Ok(None);
+        };
+        let decisive = checkpoints[index].stamp();
+
+        if self.cluster.faults.iter().any(|(at, _)| *at == decisive) {
+            let write = self.write_after_kill(nodes, &checkpoints[index..])?;
+            return Ok(Some(write.unwrap_or_else(|| self.step(decisive))));
+        }
+
+        // An add that is overwritten before its acknowledgement is lost only by the latter. The overwrite explains more.
+        let mut replies = self.cluster.calls.iter().flat_map(|call| &call.reply);
+        let is_reply = replies.any(|(at, _)| *at == decisive);
+        let first = if is_reply { 0 } else { index.saturating_sub(1) };
+        if let Some(overwrite) = self.last_overwrite(nodes, &checkpoints[first..=index])? {
+            return Ok(Some(overwrite));
+        }
+
+        // If a single update goes wrong by itself, its reader is as suspect as its writer.
+        let updates = self
+            .cluster
+            .calls
+            .iter()
+            .filter(|call| call.action != Action::Read);
+        if updates.count() <= 1 && self.recording.faults.is_empty() && (is_reply || index == 0) {
+            return Ok(None);
+        }
+        let step = (index > 0).then(|| self.step(decisive));
+        Ok(self.false_acknowledgement(decisive).or(step))
+    }
+
+    /// The acknowledgement, in the step at this time, of the add that the final sum lacks.
+    fn false_acknowledgement(&self, time: Time) -> Option<Mark> {
+        let is_lost = |call: &&Call| match (&call.action, &call.reply) {
+            (Action::Add(delta), Some((at, Reply::AddOk))) => {
+                *at == time && self.lacks((*delta).into())
+            }
+            _ => false,
+        };
+        self.reply(self.cluster.calls.iter().rfind(is_lost)?)
+    }
+
+    /// The last write that changes the sum, unless its node merely adds what its clients have asked for. A swap does not
+    /// count, because it replaces only a value that its node has named.
+    fn last_overwrite(
+        &self,
+        nodes: &mut Nodes<'_>,
+        checkpoints: &[Cluster],
+    ) -> Result<Option<Mark>, Halt> {
+        for [before, after] in checkpoints.array_windows().rev() {
+            let at = after.stamp();
+            let Some((event, _)) = self.replacement_at(at) else {
+                continue;
+            };
+            let sums = sum_from(nodes, before)?.zip(sum_from(nodes, after)?);
+            let Some((old, new)) = sums.filter(|(old, new)| old != new) else {
+                continue;
+            };
+
+            let pending = after
+                .calls
+                .iter()
+                .filter_map(|call| match (&call.action, &call.reply) {
+                    (_, Some((replied, _))) if *replied < at => None,
+                    (Action::Add(delta), _) if event.to == Endpoint::Node(call.node) => {
+                        Some(*delta)
+                    }
+                    _ => None,
+                });
+            let pending: Vec<_> = pending.collect();
+            let is_add = AcceptableSums::new(old, &pending).contains(new);
+            return Ok((!is_add).then(|| self.step(at).proving(Mistake::Overwrite)));
+        }
+        Ok(None)
+    }
+
+    /// The first write after a kill that replaces a part of the sum which its node has not seen since. The checkpoints
+    /// begin with the kill.
+    fn write_after_kill(
+        &self,
+        nodes: &mut Nodes<'_>,
+        checkpoints: &[Cluster],
+    ) -> Result<Option<Mark>, Halt> {
+        for [before, after] in checkpoints.array_windows() {
+            let since_kill = checkpoints[0].stamp()..after.stamp();
+            let Some((write, replaced)) = self.replacement_at(after.stamp()) else {
+                continue;
+            };
+            let knows_key = self.observations().any(|(event, seen)| {
+                since_kill.contains(&event.at)
+                    && event.to == write.to
+                    && key_of(&seen.request) == key_of(&replaced.request)
+                    && !is_stale(seen)
+            });
+            if knows_key {
+                continue;
+            }
+
+            // Undoing the write shows nothing if the node repeats it, but then the replaced number may.
+            let mut undone = after.clone();
+            undone.stores.clone_from(&before.stores);
+            let number = replaced.held.as_ref().and_then(Value::as_int);
+            if number.is_some_and(|number| self.lacks(number))
+                || sum_from(nodes, &undone)? != sum_from(nodes, after)?
+            {
+                return Ok(Some(self.step(write.at).proving(Mistake::Overwrite)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The write at this time, if it replaces a value that matters. Nobody reads the key of a fence.
+    fn replacement_at(&self, at: Time) -> Option<(&TraceEvent, &Observation)> {
+        let (event, seen) = self.observation_at(at)?;
+        let KvRequest::Write { key, .. } = &seen.request else {
+            return None;
+        };
+        let is_read = self.observations().any(|(_, other)| {
+            key_of(&other.request) == Some(key) && !matches!(other.request, KvRequest::Write { .. })
+        });
+        (seen.changed && seen.held.is_some() && is_read).then_some((event, seen))
+    }
+
+    /// The message between nodes before which they recover from any loss, and after which they do not. An example is an
+    /// old acknowledgement that ends the retransmission of a newer update.
+    fn harmful_delivery(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
+        let deliveries = &self.recording.deliveries;
+        let mut waits = Waits::default();
+        let first = bisect(deliveries, |(before, transit)| {
+            let mut after = before.clone();
+            after.deliver_copy(nodes, transit, TraceKind::Received)?;
+            self.fails_from(nodes, &mut waits, &cut_off(&after))
+        })?;
+        let Some((before, _)) = first.map(|index| &deliveries[index]) else {
+            return Ok(None);
+        };
+
+        let was_sound = !self.fails_from(nodes, &mut waits, &cut_off(before))?;
+        Ok(was_sound.then(|| self.step(before.stamp())))
+    }
+
+    /// True if the execution fails in the same way when it ends from this state.
+    fn fails_from(
+        &self,
+        nodes: &mut Nodes<'_>,
+        waits: &mut Waits,
+        state: &Cluster,
+    ) -> Result<bool, Halt> {
+        let violation = waits.judge(nodes, state, false)?;
+        Ok(violation.as_ref().map(discriminant) == Some(discriminant(&self.violation)))
+    }
+
+    /// The overtaking read, if it is the only reason why final reads are wrong: another node's final read is right.
+    fn overtaken_read(&self) -> Option<Mark> {
+        let acceptable = self.acceptable_sums()?;
+        let is_right =
+            |node: u16| final_sum(&self.cluster, node).is_some_and(|sum| acceptable.contains(sum));
+        let mut overtaken = self.recording.overtaken.iter().copied();
+        let (node, at) = overtaken.find(|(node, _)| !is_right(*node))?;
+
+        let mark = self.step(at).proving(Mistake::UnawaitedFence(node));
+        self.cluster.nodes().any(is_right).then_some(mark)
+    }
+
+    /// The stale answer behind the first wrong final read.
+    fn stale_final_read(&self) -> Option<Mark> {
+        let (node, ..) = self.wrong_sum()?;
+        let mut calls = self.cluster.calls.iter();
+        self.stale_answer(calls.position(|call| call.is_final && call.node == node)?)
+    }
+
+    /// The last stale answer during a call, unless its node got a current one for the same key afterwards.
+    fn stale_answer(&self, call: usize) -> Option<Mark> {
+        let during: Vec<_> = self.observations_during(call).collect();
+        let index = during.iter().rposition(|(_, seen)| is_stale(seen))?;
+        let (event, stale) = during[index];
+
+        let mut later = during[index + 1..].iter();
+        let is_corrected = later.any(|(_, seen)| key_of(&seen.request) == key_of(&stale.request));
+        (!is_corrected).then(|| self.step(event.at).proving(Mistake::StaleRead(call)))
+    }
+
+    /// Marks the event with which the step at this time begins.
+    fn step(&self, at: Time) -> Mark {
+        let first = self.recording.trace.iter().find(|event| event.at == at);
+        Mark {
+            at,
+            message: first.map(|event| event.id).filter(|id| *id != 0),
+            mistake: None,
+        }
+    }
+
+    /// Marks the reply to a call.
+    fn reply(&self, call: &Call) -> Option<Mark> {
+        let mut events = self.recording.trace.iter();
+        let request = events.find(|event| event.at == call.invoked && event.from.is_client())?;
+        let reply = events.find(|event| event.to == request.from)?;
+        Some(Mark {
+            at: reply.at,
+            message: Some(reply.id),
+            mistake: None,
+        })
+    }
+}
+
+/// The index of the first bad item, provided that all later ones are bad too.
+fn bisect<T>(
+    items: &[T],
+    mut is_bad: impl FnMut(&T) -> Result<bool, Halt>,
+) -> Result<Option<usize>, Halt> {
+    let (mut low, mut high) = (0, items.len());
+    while low < high {
+        let middle = low.midpoint(high);
+        if is_bad(&items[middle])? {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    Ok((low < items.len()).then_some(low))
+}
+
+/// The sum that n0 reads in the end, if the messages in flight in this state are lost.
+fn sum_from(nodes: &mut Nodes<'_>, state: &Cluster) -> Result<Option<i128>, Halt> {
+    let mut cluster = cut_off(state);
+    cluster.complete_calls(nodes, false)?;
+    cluster.read_after(nodes, cluster.spec().convergence_timeout)?;
+    Ok(final_sum(&cluster, 0))
+}
+
+/// A state whose messages in flight are lost.
+fn cut_off(state: &Cluster) -> Cluster {
+    let mut cluster = state.clone();
+    while !cluster.in_flight.is_empty() {
+        cluster.lose(0);
+    }
+    cluster
+}
