@@ -64,7 +64,7 @@ impl Counterexample {
 pub(super) struct Played {
     cluster: Cluster,
     needs_answers: bool,
-    /// True if it probably fails. Otherwise the nodes are first read after short waits, because waits may take real time.
+    /// True if it probably fails. Otherwise the nodes are first read after short waits, which cost fewer steps.
     is_suspect: bool,
 }
 
@@ -94,8 +94,7 @@ impl Played {
             let violation = cluster.read_after(nodes, wait)?;
             let is_final = match violation {
                 None | Some(Violation::Changed(_)) => true,
-                Some(Violation::Wrong) => false,
-                Some(_) => nodes.is_real_time(),
+                Some(_) => false,
             };
             if is_final {
                 return Ok(violation);

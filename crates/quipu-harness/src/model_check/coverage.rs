@@ -24,7 +24,6 @@ pub struct Coverage {
     pub faults: u64,
     /// The work of the search.
     pub effort: Effort,
-    is_real_time: bool,
 }
 
 /// The executions of some operations, up to a depth.
@@ -77,13 +76,6 @@ impl Level {
 }
 
 impl Coverage {
-    pub(super) fn new(is_real_time: bool) -> Self {
-        Self {
-            is_real_time,
-            ..Self::default()
-        }
-    }
-
     /// Notes the level that is being searched.
     pub(super) fn begin(&mut self, level: &Level) {
         self.unfinished = Some(level.describe());
@@ -108,10 +100,7 @@ impl Coverage {
     /// Says what a search without a failure has covered, in clauses without a full stop.
     pub fn clauses(&self) -> Vec<String> {
         let mut clauses = Vec::new();
-        if self.is_real_time {
-            let schedules = counted(self.schedules, "fixed schedule");
-            clauses.push(format!("no failure in {schedules}"));
-        } else if let Some(operations) = self.levels.iter().map(|level| level.operations).max() {
+        if let Some(operations) = self.levels.iter().map(|level| level.operations).max() {
             let executions = counted(with_commas(self.executions().into()), "execution");
             let scenarios = counted(self.levels.len(), "scenario");
             let operations = counted(operations, "operation");

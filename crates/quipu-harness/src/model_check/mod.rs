@@ -71,7 +71,7 @@ pub enum SearchError {
 /// Receives the effort so far at each start of a node, and can end the search.
 pub type Watch<'a> = &'a dyn Fn(Effort) -> ControlFlow<()>;
 
-/// Searches the executions of a node, the shortest first. In real time, it runs only a few fixed schedules.
+/// Searches the executions of a node, the shortest first.
 pub fn search(
     launcher: &dyn Launcher,
     spec: &Spec,
@@ -80,12 +80,9 @@ pub fn search(
 ) -> Result<Searched, SearchError> {
     let _pinned = launcher.pin();
     let mut nodes = Nodes::new(launcher, limits, watch);
-    let mut coverage = Coverage::new(launcher.is_real_time());
+    let mut coverage = Coverage::default();
 
-    let mut result = Ok(None);
-    if !launcher.is_real_time() {
-        result = search_exhaustively(&mut nodes, spec, limits, &mut coverage);
-    }
+    let mut result = search_exhaustively(&mut nodes, spec, limits, &mut coverage);
     if let Err(Halt::Limit(limit)) = result {
         coverage.limit = Some(limit);
         result = Ok(None);

@@ -221,10 +221,6 @@ impl<'a> Nodes<'a> {
         self.effort
     }
 
-    pub(super) fn is_real_time(&self) -> bool {
-        self.launcher.is_real_time()
-    }
-
     /// Returns an instance in the state `target`: the running one if it is on the way there, and otherwise a new one.
     fn instance_in(&mut self, target: HistoryId) -> Result<Box<dyn Instance>, Halt> {
         let start = self.histories[target.0].start;

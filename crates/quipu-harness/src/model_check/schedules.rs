@@ -1,4 +1,4 @@
-//! Fixed schedules of counters. Each reacts to the node's requests, so it needs no search, and works in real time too.
+//! Fixed schedules of counters. Each reacts to the node's requests, so it needs no search.
 //!
 //! After its search, a counter on a store runs two schedules: five adds at once, and one in which a rival wins up to
 //! 105 swaps in a row.
@@ -14,7 +14,6 @@ use super::coverage::Coverage;
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
 use super::spec::Spec;
-use crate::check::Validity;
 use crate::history::Action;
 
 /// The number of swaps that the rival wins at most. A loop that gives up usually does so after 100 attempts or fewer.
@@ -31,8 +30,7 @@ const GOSSIP_TIME: Duration = Duration::from_millis(1200);
 
 type Schedule<'a> = &'a dyn Fn(&mut Nodes<'_>, &mut Cluster) -> Result<(), Halt>;
 
-/// Runs the schedules on fresh nodes, and returns the first failure. In virtual time, the search has covered all but
-/// the long ones.
+/// Runs the schedules on fresh nodes, and returns the first failure.
 pub(super) fn run(
     nodes: &mut Nodes<'_>,
     spec: &Spec,
@@ -51,25 +49,17 @@ pub(super) fn run(
     let other = spec.options.node_count.min(2) - 1;
     let lost_swaps = Cell::new(0);
 
-    let short: [Schedule<'_>; 3] = [
-        &|nodes, cluster| race(nodes, cluster, &[0, other]),
-        &|nodes, cluster| race(nodes, cluster, &[0, 0]),
-        &|nodes, cluster| add_behind(nodes, cluster, other),
-    ];
-    let long: [Schedule<'_>; 2] = [
+    let schedules: [Schedule<'_>; 2] = [
         &|nodes, cluster| {
             lost_swaps.set(rival_wins(nodes, cluster, other)?);
             Ok(())
         },
         &|nodes, cluster| race(nodes, cluster, &[0, 0, 0, other, other]),
     ];
-    let is_real_time = nodes.is_real_time();
 
-    for schedule in short.into_iter().filter(|_| is_real_time).chain(long) {
+    for schedule in schedules {
         if let Some(counterexample) = confirm(nodes, &|nodes| play(nodes, spec, schedule))? {
-            // In real time, a missing answer may be the machine's fault. The long runs can tell.
-            let is_wrong = counterexample.checked.workload().validity == Validity::Invalid;
-            return Ok(Some(counterexample).filter(|_| is_wrong || !is_real_time));
+            return Ok(Some(counterexample));
         }
         coverage.schedules += 1;
     }
@@ -97,27 +87,6 @@ fn add_twice(nodes: &mut Nodes<'_>, cluster: &mut Cluster) -> Result<(), Halt> {
 fn race(nodes: &mut Nodes<'_>, cluster: &mut Cluster, receivers: &[u16]) -> Result<(), Halt> {
     for (index, node) in receivers.iter().enumerate() {
         cluster.invoke(nodes, *node, &Action::Add(1 << index))?;
-    }
-    Ok(())
-}
-
-/// A node adds after another one, and the store answers its first request from the oldest state that it may.
-fn add_behind(nodes: &mut Nodes<'_>, cluster: &mut Cluster, other: u16) -> Result<(), Halt> {
-    cluster.call(nodes, 0, &Action::Add(1))?;
-    cluster.invoke(nodes, other, &Action::Add(2))?;
-
-    if let Some(index) = first_request(cluster, other, &|_| true) {
-        let clause = format!(
-            "{} gets a stale answer",
-            cluster.in_flight[index].describe()
-        );
-        cluster
-            .recording
-            .iter_mut()
-            .for_each(|it| it.faults.push(clause.clone()));
-        cluster.lagging.insert(other);
-        cluster.deliver(nodes, index, Answering::Promptly)?;
-        cluster.lagging.clear();
     }
     Ok(())
 }

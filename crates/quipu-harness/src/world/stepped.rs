@@ -12,15 +12,10 @@ use quipu_sim::Endpoint;
 
 pub use simulated::Simulated;
 
-/// Starts nodes: a program in virtual or real time, or a state machine.
+/// Starts nodes: a program in virtual time, or a state machine. A process whose clock runs cannot be stepped.
 pub trait Launcher {
     /// Starts a node without memory and files. Its first message must be `init`.
     fn launch(&self, start: Start) -> Result<Box<dyn Instance>, Stopped>;
-
-    /// True if the same inputs may give other outputs.
-    fn is_real_time(&self) -> bool {
-        false
-    }
 
     /// Keeps the calling thread and its nodes on one core until the result is dropped, if that makes steps faster.
     fn pin(&self) -> Option<Box<dyn std::any::Any>> {

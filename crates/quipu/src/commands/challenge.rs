@@ -39,8 +39,8 @@ const DEFAULT_SEED: u64 = 1;
 /// measured value. A challenge with partitions always gets one under load, and short runs that inject each of its
 /// faults at each message in turn.
 ///
-/// Challenge 4 begins with a search of every short execution, as in `quipu search`; in real time it runs only a few of
-/// them. It has two more runs: one restarts the nodes, and one provokes overlapping requests and stale reads. It ends
+/// Challenge 4 begins with a search of every short execution, as in `quipu search`, if it runs in virtual
+/// time. It has two more runs: one restarts the nodes, and one provokes overlapping requests and stale reads. It ends
 /// by saying what the counter relies on.
 ///
 /// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
@@ -300,7 +300,7 @@ impl ChallengeCommand {
             search::print(&first, found, self.output());
         }
         let new_attempt = |seed| Attempt {
-            is_searched: !subject.is_real_time(),
+            is_searched: true,
             shrinks: found.is_none(),
             ..self.new_attempt(challenge, seed, subject)
         };

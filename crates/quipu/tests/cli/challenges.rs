@@ -18,10 +18,6 @@ fn a_counter_of_real_processes_passes_challenge_4() {
         "{outcome:?}"
     );
     assert!(
-        outcome.stdout.contains("--virtual checks more"),
-        "{outcome:?}"
-    );
-    assert!(
         outcome.stdout.ends_with("Challenge 4 passed.\n"),
         "{outcome:?}"
     );
@@ -250,16 +246,13 @@ fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
 
 #[test]
 #[ignore = "slow: waits in real time"]
-fn a_lost_update_is_found_in_real_time_before_the_official_run() {
+fn a_lost_update_is_found_in_real_time() {
     let node = format!("--bin {} -- node lossy", env!("CARGO_BIN_EXE_quipu"));
     let outcome = TempDir::new().quipu(&format!("challenge 4 {node}"));
 
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    assert!(outcome.stdout.contains("in fixed schedules"), "{outcome:?}");
     assert!(
-        outcome
-            .line("not met")
-            .contains("every add counts exactly once"),
+        outcome.line("not met").contains("final reads"),
         "{outcome:?}"
     );
 }

@@ -11,6 +11,7 @@ mod endings;
 #[cfg(feature = "engines")]
 mod engines;
 mod exploring;
+mod foreign_counters;
 mod growth;
 mod learning;
 mod maelstrom_options;

@@ -12,16 +12,17 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 
 use crate::tools::{
-    CC, GIT, NATS, NATS_CLUSTER, NATS_STRICT, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+    CC, GIT, GO, NATS, NATS_CLUSTER, NATS_STRICT, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
 };
 use crate::tree;
 
 /// The names that may follow `needs`, each with the tools that provide it.
-const NEEDS: [(&str, &[Tool]); 18] = [
+const NEEDS: [(&str, &[Tool]); 19] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
     ("faketime", &[Tool::Debian("faketime", "faketime")]),
     ("git", &[GIT]),
+    ("go", &[GO]),
     ("ioredis", &[NODE, NPM, Tool::NpmPackage("ioredis@5.11.1")]),
     ("nats-server", &[NATS]),
     ("nats-server-2.10", &[NATS, NATS_CLUSTER]),

@@ -27,7 +27,6 @@ pub(crate) mod scheduler;
 mod scratch;
 pub(crate) mod slot;
 mod start;
-pub(super) mod stepped;
 pub(crate) mod tail;
 mod world;
 

@@ -25,8 +25,7 @@
 //! that Maelstrom's verdict is known. A program that never answers a request is the exception. On a terminal, only the
 //! runs that fail are printed in full. `--verbose` and a pipe get all of them.
 //!
-//! In real time, challenge 4 begins with five fixed schedules instead of the search: two adds at once at two nodes and
-//! at one, an add that gets a stale answer, and the search's two long schedules. The targeted faults come last.
+//! In real time, there is no search. The targeted faults come last.
 //!
 //! A counterexample is saved in the subdirectory `search`. With `--json`, it is in `search`, beside the coverage.
 
@@ -151,7 +150,7 @@ impl Attempt<'_> {
         let Some(found) = found else {
             outcome
                 .searched
-                .splice(0..0, search::coverage_lines(self, searched));
+                .splice(0..0, search::coverage_lines(searched));
             return Ok(());
         };
 

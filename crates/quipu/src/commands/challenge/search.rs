@@ -38,22 +38,15 @@ pub(super) fn run(attempt: &Attempt<'_>, output: Output) -> Result<Option<Search
         .as_ref()
         .filter(|it| it.found.is_none() && output == Output::Summary)
     {
-        coverage_lines(attempt, searched)
-            .into_iter()
-            .for_each(print_line);
+        coverage_lines(searched).into_iter().for_each(print_line);
         print_line("");
     }
     Ok(searched)
 }
 
 /// Says what a search without a failure has covered, in lines of a summary.
-pub(super) fn coverage_lines(attempt: &Attempt<'_>, searched: &Searched) -> Vec<String> {
-    let mut clauses = searched.coverage.clauses();
-    if attempt.subject.is_real_time() {
-        clauses.push(
-            "--virtual checks more: every short execution, with stale answers and kills".into(),
-        );
-    }
+pub(super) fn coverage_lines(searched: &Searched) -> Vec<String> {
+    let clauses = searched.coverage.clauses();
     let labels = std::iter::once("searched").chain(std::iter::repeat(""));
     labels
         .zip(clauses)
@@ -109,12 +102,10 @@ pub(super) fn save(
 
 fn heading(attempt: &Attempt<'_>) -> String {
     let challenge = attempt.challenge;
-    let part = if attempt.subject.is_real_time() {
-        "in fixed schedules"
-    } else {
-        "in every short execution"
-    };
-    format!("Challenge {challenge}: {}, {part}", challenge.title())
+    format!(
+        "Challenge {challenge}: {}, in every short execution",
+        challenge.title()
+    )
 }
 
 fn print_heading(attempt: &Attempt<'_>) {

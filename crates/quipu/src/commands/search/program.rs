@@ -200,7 +200,6 @@ pub(crate) fn search_with_progress(
     match result {
         Ok(searched) => Ok(Some(searched)),
         Err(SearchError::Interrupted) => Ok(None),
-        Err(SearchError::Unusable(reason)) if launcher.is_real_time() => Err(Exit::usage(reason)),
         Err(SearchError::Unusable(reason)) => Err(Exit::crash(format!(
             "{reason}\nto run the program in real time, use `quipu test` or `quipu challenge`, and leave out --virtual"
         ))),

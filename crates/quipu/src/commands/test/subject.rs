@@ -203,8 +203,8 @@ impl NodeUnderTest<'_> {
             .unwrap_or_else(|| self.node.to_args(workload))
     }
 
-    /// The subject in the form that the model checker steps. `None` for a program whose nodes have their own names,
-    /// because the model checker calls them n0, n1, and so on.
+    /// The subject in the form that the model checker steps. `None` for a program in real time, and for one whose nodes
+    /// have their own names, because the model checker calls them n0, n1, and so on.
     pub(crate) fn launcher(self, options: &Options) -> Result<Option<Box<dyn Launcher>>, Exit> {
         Ok(match &self.program.bin {
             None => Some(Box::new(Simulated::new(
@@ -212,7 +212,7 @@ impl NodeUnderTest<'_> {
             ))),
             Some(_) if !self.program.ignores_names(options) => None,
             Some(_) if self.program.is_virtual => Some(Box::new(self.program.prepare()?.clone())),
-            Some(bin) => Some(Box::new(self.program.launch(bin)?)),
+            Some(_) => None,
         })
     }
 
