@@ -105,7 +105,7 @@ test("a task's starter fails, and its solution solves it", () => visit("task/los
   await page.getByRole("heading", { name: "The shortest wrong execution" }).waitFor();
   await paste(page, tasks.find(({ name }) => name === "lost-update")?.solution.javascript ?? "");
   assert.equal(await run(page, "Check"), "Correct in every check");
-  assert.match(await page.locator(".coverage").innerText(), /No failure in all [\d,]+ executions[^]*20 runs/);
+  assert.match(await page.locator(".coverage").innerText(), /No failure in [\d,]+ executions[^]*20 runs/);
   await page.locator(".solved-panel").waitFor();
 }));
 

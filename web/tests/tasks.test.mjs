@@ -46,7 +46,7 @@ for (const task of /** @type {any[]} */ (readTasks())) {
 
       const { failure, deferred, problem, coverage } = await calls.search(solution, task);
       assert.deepEqual([failure, deferred, problem], [null, null, null]);
-      assert.match(coverage[0], /^no failure in all/);
+      assert.match(coverage[0], /^no failure in [\d,]+ executions/);
     });
   }
 }

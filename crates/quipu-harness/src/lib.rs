@@ -35,8 +35,8 @@
 //! | [`check`] | the parts of a verdict that several workloads share |
 //! | [`workload`] | for each workload, the mix of operations, their requests, and its own check |
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
-//! | [`run`] | running one test or many seeds, placing faults, shrinking, replay, and exhaustive search |
-//! | [`model_check`] | every short execution of an unchanged program, and the shortest wrong one |
+//! | [`run`] | running one test or many seeds, placing faults, shrinking and replay |
+//! | [`model_check`] | the short executions of an unchanged program, and a wrong one among them |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, HTML report, results, and the directory with all of them |
 //!

@@ -171,7 +171,10 @@ fn decide(
     }
 
     let verdict = run_tests_and_scenes(subject, rules, seeds, watch, on_failure, grade)?;
-    let Some(Searched { coverage, found }) = searched else {
+    let Some(Searched {
+        coverage, found, ..
+    }) = searched
+    else {
         return Ok(verdict);
     };
     Ok(match (verdict, found) {

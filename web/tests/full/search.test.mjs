@@ -12,6 +12,6 @@ for (const task of readTasks()) {
     await startPython();
     const { failure, deferred, problem, coverage } = await calls.search({ language: "python", source: task.solution.python }, task);
     assert.deepEqual([failure, deferred, problem], [null, null, null]);
-    assert.match(coverage[0], /^no failure in all/);
+    assert.match(coverage[0], /^no failure in [\d,]+ executions/);
   });
 }

@@ -12,15 +12,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_maelstrom::{
-    Body, Init, ReplyShape, body_text, check_reply, encode_answer, encode_init, encode_request,
+    Body, Init, ReplyShape, body_text, check_reply, decode_body, encode_answer, encode_init,
+    encode_request,
 };
-use quipu_node::{KvRequest, NodeId, Reply, Request, Service, Time, Value};
+use quipu_node::{KvError, KvRequest, NodeId, Reply, Request, Service, Time, Value};
 use quipu_sim::{Endpoint, Fault, LossCause, Probe, TraceEvent, TraceKind};
 
+use super::fingerprint::Fingerprint;
 use super::nodes::{Halt, HistoryId, Nodes, Packet, Reaction};
 use super::recording::Recording;
 use super::spec::Spec;
-use super::store::Store;
+use super::store::{Served, Store};
 use crate::history::{Action, Answer, CLIENT_TIMEOUT, Operation, first_client};
 use crate::workload::{ClientView, Rules, rules};
 use crate::world::label;
@@ -49,6 +51,12 @@ pub(super) struct Cluster {
     pub(super) stores: BTreeMap<Service, Store>,
     /// The nodes that `seq-kv` answers from their positions, until they change something.
     pub(super) lagging: BTreeSet<u16>,
+    /// True if the nodes that do not ask `seq-kv` during the quiet time lag in the final reads.
+    pub(super) idle_nodes_lag: bool,
+    /// The nodes that have not asked `seq-kv` since the quiet time began, if those lag.
+    pub(super) idle: BTreeSet<u16>,
+    /// True if the current step is background work.
+    is_background: bool,
     pub(super) calls: Vec<Call>,
     /// The kills and restarts.
     pub(super) faults: Vec<(Time, Fault)>,
@@ -89,6 +97,10 @@ pub(super) struct Transit {
     pub(super) id: u64,
     pub(super) from: Endpoint,
     pub(super) packet: Rc<Packet>,
+    /// True if it goes back to a timer or to the start of a node, and not to a client's request.
+    pub(super) is_background: bool,
+    /// True if a later step has overtaken it.
+    pub(super) is_delayed: bool,
 }
 
 /// An operation of a client.
@@ -150,6 +162,11 @@ impl Call {
         self.reply.is_none() && now < self.invoked + CLIENT_TIMEOUT
     }
 
+    /// True if the call was answered before `other` began.
+    pub(super) fn precedes(&self, other: &Self) -> bool {
+        matches!(self.reply, Some((at, _)) if at < other.invoked)
+    }
+
     /// The reply, unless it is missing or an error.
     pub(super) fn result(&self) -> Option<&Reply> {
         let reply = self.reply.as_ref().map(|(_, reply)| reply);
@@ -181,6 +198,9 @@ impl Cluster {
             old_messages: Vec::new(),
             stores: BTreeMap::new(),
             lagging: BTreeSet::new(),
+            idle_nodes_lag: false,
+            idle: BTreeSet::new(),
+            is_background: true,
             calls: Vec::new(),
             faults: Vec::new(),
             crash: None,
@@ -200,8 +220,9 @@ impl Cluster {
         action: &Action,
     ) -> Result<usize, Halt> {
         self.begin_step();
+        self.is_background = false;
         let (request, shape) = self.request(node, action);
-        let earlier = self.calls.iter().filter(|call| call.node == node).count();
+        let earlier = self.calls_at(node);
         let forgotten = self.member(node).forgotten_calls;
         let client = client_number(&self.spec, node, earlier + forgotten);
         self.calls.push(Call {
@@ -228,19 +249,84 @@ impl Cluster {
         index: usize,
         answering: Answering,
     ) -> Result<(), Halt> {
-        self.begin_step();
-        let transit = self.in_flight.remove(index);
-        if transit.rpc().is_some() {
-            self.serve(nodes, &transit, answering)?;
+        if let Some((node, service, _)) = self.in_flight[index].rpc() {
+            self.serve(nodes, index, node, service, answering)?;
         } else {
+            let transit = self.take_message(index);
             self.receive(nodes, &transit, TraceKind::Received)?;
-        }
-
-        if transit.is_between_nodes() {
-            self.old_messages.push((transit, true));
+            if transit.is_between_nodes() {
+                self.old_messages.push((transit, true));
+            }
         }
         self.end_step();
         Ok(())
+    }
+
+    /// Executes the request in flight with this index on a state of its store. The caller delivers the answer.
+    pub(super) fn execute(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        index: usize,
+        state: usize,
+    ) -> Option<Transit> {
+        let transit = self.take_message(index);
+        let (node, service, request) = transit.rpc()?;
+        let store = self.stores.entry(service).or_default();
+        let served = store.serve(node, transit.packet.id, request, state);
+
+        if service == Service::SeqKv {
+            self.idle.remove(&node);
+            if store.position(node) > state {
+                self.lagging.remove(&node);
+            }
+        }
+        self.send_answer(nodes, &transit, served)
+    }
+
+    /// Answers the request in flight with this index, without asking a store.
+    pub(super) fn answer_with(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        index: usize,
+        served: Served,
+    ) -> Result<(), Halt> {
+        let request = self.take_message(index);
+        match self.send_answer(nodes, &request, served) {
+            Some(answer) => self.receive(nodes, &answer, TraceKind::Received),
+            None => Ok(()),
+        }
+    }
+
+    /// Tells a node that one of its requests has timed out. `transit` is the request or its answer.
+    pub(super) fn time_out(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        node: u16,
+        transit: &Transit,
+    ) -> Result<(), Halt> {
+        self.begin_step();
+        let (service, field) = match transit.rpc() {
+            Some(_) => (transit.to(), "msg_id"),
+            None => (transit.from, "in_reply_to"),
+        };
+        let fields = decode_body(&transit.packet.message.body).unwrap_or_default();
+        let msg_id = fields.get(field).unwrap_or(&Value::Null);
+
+        let timeout = Err(KvError::Unknown("timeout".into()));
+        let message = Message {
+            src: service,
+            dest: Endpoint::Node(node),
+            body: body_text(encode_answer(&timeout, msg_id)).into(),
+        };
+        self.step(nodes, node, Some(message))
+    }
+
+    /// Advances the clock of one node to its next timer.
+    pub(super) fn fire_timer(&mut self, nodes: &mut Nodes<'_>, node: u16) -> Result<(), Halt> {
+        self.begin_step();
+        let member = &mut self.members[usize::from(node)];
+        member.lead += member.deadline.unwrap_or(self.now).since(self.now);
+        self.step(nodes, node, None)
     }
 
     /// Delivers a copy of a message between nodes.
@@ -301,6 +387,7 @@ impl Cluster {
         };
 
         self.now = self.now.max(at);
+        self.is_background = true;
         self.steps += 1;
         if self.member(node).history.is_some() {
             self.step(nodes, node, None)?;
@@ -350,6 +437,15 @@ impl Cluster {
         self.nodes().find(|node| !self.member(*node).is_ready)
     }
 
+    pub(super) fn has_timer(&self, node: u16) -> bool {
+        self.member(node).deadline.is_some()
+    }
+
+    /// The number of calls that have begun at a node.
+    pub(super) fn calls_at(&self, node: u16) -> usize {
+        self.calls.iter().filter(|call| call.node == node).count()
+    }
+
     pub(super) fn has_open_calls(&self) -> bool {
         self.calls.iter().any(|call| call.is_open(self.now))
     }
@@ -386,34 +482,45 @@ impl Cluster {
         (0..).zip(&self.calls).map(operation).collect()
     }
 
-    /// Numbers that are equal for two clusters of a search only if they have the same futures and verdicts.
-    pub(super) fn identity(&self) -> (Time, Vec<Option<HistoryId>>, Vec<usize>) {
-        let mut key: Vec<_> = self.in_flight.iter().map(|it| it.packet.id).collect();
-        key.sort_unstable();
-        key.push(usize::MAX);
-        self.stores
-            .values()
-            .for_each(|store| store.identify(&mut key));
-        key.push(self.lagging.iter().map(|node| 1 << node).sum());
-        key.push(self.faults.len());
+    /// A value that two clusters of a search share only if they have the same futures and verdicts.
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        let mut key = self.fingerprint_of_nodes();
+        key.push_u64(self.now.as_nanos());
+        key.extend([self.faults.len(), self.idle_nodes_lag.into()]);
+        key.extend(self.lagging.iter().map(|node| usize::from(*node)));
 
-        // The verdict on a read depends on the calls that had ended before it.
-        let mut calls: Vec<_> = self.calls.iter().collect();
-        calls.sort_by_key(|call| call.client);
-        for call in &calls {
-            key.extend([call.client as usize, usize::from(call.reply.is_some())]);
-            if call.action == Action::Read {
-                let precedes =
-                    |other: &&Call| matches!(other.reply, Some((at, _)) if at < call.invoked);
-                key.extend(calls.iter().map(|other| usize::from(precedes(other))));
-            }
+        let mut packets: Vec<_> = self.in_flight.iter().map(|it| it.packet.id).collect();
+        packets.sort_unstable();
+        key.extend(packets);
+        for store in self.stores.values() {
+            store.identify(&mut key);
         }
 
-        let histories = self.members.iter().map(|member| member.history);
-        (self.now, histories.collect(), key)
+        // The verdict on a call may depend on the calls that had ended before it.
+        let is_ordered = |first: &Call, second: &Call| match self.spec.untimed {
+            Some(property) => property.orders(first, second),
+            None => second.action == Action::Read && first.precedes(second),
+        };
+        let mut calls: Vec<_> = self.calls.iter().collect();
+        calls.sort_unstable_by_key(|call| call.client);
+        for call in &calls {
+            key.push(call.client as usize);
+            key.push(call.reply.is_some().into());
+            key.extend(calls.iter().map(|other| is_ordered(other, call).into()));
+        }
+        key
     }
 
-    fn rules(&self) -> &'static dyn Rules {
+    /// A value that stands for the inputs of all nodes.
+    pub(super) fn fingerprint_of_nodes(&self) -> Fingerprint {
+        let mut key = Fingerprint::default();
+        for member in &self.members {
+            key.push(member.history.map_or(0, |history| history.0 + 1));
+        }
+        key
+    }
+
+    pub(super) fn rules(&self) -> &'static dyn Rules {
         rules(self.spec.options.workload)
     }
 
@@ -433,7 +540,7 @@ impl Cluster {
 
     fn begin_step(&mut self) {
         self.steps += 1;
-        if self.recording.is_some() {
+        if self.recording.is_some() && self.spec.untimed.is_none() {
             self.now = self.now + STEP_TIME;
         }
     }
@@ -455,7 +562,7 @@ impl Cluster {
     /// Starts a node, and sends it `init`.
     fn boot(&mut self, nodes: &mut Nodes<'_>, node: u16) -> Result<(), Halt> {
         let member = &mut self.members[usize::from(node)];
-        if self.recording.is_none() {
+        if self.recording.is_none() && self.spec.untimed.is_none() {
             member.lead = CLOCK_OFFSET * node.into();
         }
         member.history = Some(nodes.root(Start {
@@ -467,18 +574,23 @@ impl Cluster {
         self.step(nodes, node, Some(init(&self.spec, node)))
     }
 
-    /// Executes a request to a store, and answers it.
+    /// Begins the step in which the message in flight with this index arrives.
+    fn take_message(&mut self, index: usize) -> Transit {
+        self.begin_step();
+        let transit = self.in_flight.remove(index);
+        self.is_background = transit.is_background;
+        transit
+    }
+
+    /// Executes the request of a node to a service, and answers it.
     fn serve(
         &mut self,
         nodes: &mut Nodes<'_>,
-        transit: &Transit,
+        index: usize,
+        node: u16,
+        service: Service,
         answering: Answering,
     ) -> Result<(), Halt> {
-        let Some((node, service, request)) = transit.rpc() else {
-            return Ok(());
-        };
-        self.record(transit, TraceKind::Received);
-
         let store = self.stores.entry(service).or_default();
         let is_lagging = service == Service::SeqKv && self.lagging.contains(&node);
         let state = match answering {
@@ -486,10 +598,27 @@ impl Cluster {
             _ if is_lagging => store.position(node),
             _ => store.newest(),
         };
-        let served = store.serve(node, transit.packet.id, request, state);
-        if service == Service::SeqKv && store.position(node) > state {
-            self.lagging.remove(&node);
+
+        match self.execute(nodes, index, state) {
+            Some(answer) if answering == Answering::Late => self.in_flight.push(Transit {
+                is_delayed: true,
+                ..answer
+            }),
+            Some(answer) => self.receive(nodes, &answer, TraceKind::Received)?,
+            None => {}
         }
+        Ok(())
+    }
+
+    /// Records the arrival of a request at its service, and returns the answer.
+    fn send_answer(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        transit: &Transit,
+        served: Served,
+    ) -> Option<Transit> {
+        let (node, ..) = transit.rpc()?;
+        self.record(transit, TraceKind::Received);
 
         let at = self.stamp();
         if let Some((recording, observation)) = self.recording.as_mut().zip(served.observation) {
@@ -503,32 +632,18 @@ impl Cluster {
             });
         }
 
-        let msg_id = transit.packet.fields.get("msg_id").unwrap_or(&Value::Null);
-        let mut answer = self.post(transit.to(), node, encode_answer(&served.answer, msg_id));
-        if answering == Answering::Late {
-            // The request's packet has left the network, so its id is free to identify the answer.
-            let id = usize::MAX / 2 + transit.packet.id * 64 + state % 64;
-            answer.packet = Packet::new(id, answer.packet.message.clone());
-            self.in_flight.push(answer);
-            return Ok(());
-        }
-        self.receive(nodes, &answer, TraceKind::Received)
+        let packet = nodes.answer(node, &transit.packet, &served.answer);
+        Some(self.send(transit.to(), packet))
     }
 
-    /// Creates a message from a client or a service to a node.
+    /// Creates a message from a client to a node.
     fn post(&mut self, from: Endpoint, node: u16, body: Body) -> Transit {
         let message = Message {
             src: from,
             dest: Endpoint::Node(node),
             body: body_text(body).into(),
         };
-        let packet = Rc::new(Packet {
-            id: 0,
-            message,
-            fields: Body::new(),
-            request: None,
-        });
-        self.send(from, packet)
+        self.send(from, Packet::unparsed(0, message))
     }
 
     fn send(&mut self, from: Endpoint, packet: Rc<Packet>) -> Transit {
@@ -536,6 +651,8 @@ impl Cluster {
             id: 0,
             from,
             packet,
+            is_background: self.is_background,
+            is_delayed: false,
         };
         let at = self.stamp();
         if let Some(recording) = &mut self.recording {
@@ -597,7 +714,7 @@ impl Cluster {
         message: Option<Message>,
     ) -> Result<(), Halt> {
         let member = &mut self.members[usize::from(node)];
-        if self.recording.is_none() && message.is_some() {
+        if self.recording.is_none() && self.spec.untimed.is_none() && message.is_some() {
             member.lead += STEP_TIME;
         }
         if let Some(history) = member.history {

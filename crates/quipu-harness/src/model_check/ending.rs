@@ -1,8 +1,12 @@
 //! The end of an execution: a quiet time without faults, the final reads, and the verdict.
 //!
 //! The ending makes no choices. Messages arrive in order, and `seq-kv` answers from its newest state, so a counter that
-//! catches up by polling is right. The one exception is a final read that a node sends while its own write is still in
-//! flight. It overtakes that write, because a fence that is not awaited must not count.
+//! catches up by polling is right. There are two exceptions:
+//!
+//! - A final read that a node sends while its own write is still in flight overtakes that write, because a fence that is
+//!   not awaited must not count.
+//! - If idle nodes lag, a node that has not asked the store during the quiet time gets the oldest state that it may,
+//!   until it changes the store. Only a wrong value counts then, because a node that waits to catch up is right.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +19,7 @@ use super::nodes::{Halt, Nodes};
 use super::spec::Spec;
 use crate::check::Validity;
 use crate::history::{Action, CLIENT_TIMEOUT, Operation};
-use crate::workload::{check, is_unavailability, value_text};
+use crate::workload::{ClientView, check, is_unavailability, value_text};
 
 /// The time that a node has to answer `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +33,9 @@ const LATENCY: Duration = Duration::from_millis(5);
 const QUIET_TIME: Duration = Duration::from_secs(10);
 const MAX_QUIET_STEPS: u64 = 1000;
 
+/// The number of steps in five quiet seconds above which nodes count as busy.
+const BUSY_STEPS: u64 = 150;
+
 /// The waits after which most nodes have converged.
 pub(super) const SHORT_WAITS: [Duration; 3] = [
     Duration::ZERO,
@@ -36,11 +43,14 @@ pub(super) const SHORT_WAITS: [Duration; 3] = [
     Duration::from_millis(1200),
 ];
 
-/// The add that shows whether a node works. No scenario has its amount.
+/// The add that shows whether a node works. No short scenario has its amount.
 const LAST_ADD: Action = Action::Add(8);
 
 /// The maximum number of old messages that arrive after the final reads. The oldest ones are chosen.
 const MAX_OLD_MESSAGES: usize = 100;
+
+/// The maximum number of polls in the final read of a log.
+const MAX_FINAL_POLLS: usize = 40;
 
 /// The way in which an execution is wrong.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,8 +83,10 @@ pub(super) struct OldMessage {
 /// steps, and a wait that is too short costs starts.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    /// The index of the wait that sufficed, without and with a kill.
-    sufficient: [usize; 2],
+    /// The index of the wait that sufficed, without a fault, after a kill, and with lagging nodes.
+    sufficient: [usize; 3],
+    /// True once a node has needed the longest wait. Until then, busy nodes do not get it, because it is so costly.
+    pub(super) is_patient: bool,
 }
 
 impl Waits {
@@ -92,12 +104,21 @@ impl Waits {
 
         let long = [Duration::from_secs(5), cluster.spec().convergence_timeout];
         let waits = SHORT_WAITS.into_iter().chain(long);
-        let sufficient = &mut self.sufficient[usize::from(!cluster.faults.is_empty())];
+        let kind = if cluster.idle_nodes_lag {
+            2
+        } else {
+            usize::from(!cluster.faults.is_empty())
+        };
+        let sufficient = &mut self.sufficient[kind];
         let mut violation = None;
         for (index, wait) in waits.enumerate().skip(*sufficient) {
-            violation = cluster.clone().read_after(nodes, wait)?;
+            let mut ended = cluster.clone();
+            violation = ended.read_after(nodes, wait)?;
             if violation.is_none() {
                 *sufficient = index;
+                break;
+            }
+            if !self.is_patient && wait == long[0] && ended.steps > cluster.steps + BUSY_STEPS {
                 break;
             }
         }
@@ -132,6 +153,10 @@ impl Cluster {
         nodes: &mut Nodes<'_>,
         wait: Duration,
     ) -> Result<Option<Violation>, Halt> {
+        if self.idle_nodes_lag {
+            return self.read_lagging_after(nodes, wait);
+        }
+
         self.stay_quiet(nodes, wait)?;
         let violation = self.read_all(nodes)?;
         let Some(node) = self.doubtful_node().filter(|_| violation.is_none()) else {
@@ -147,6 +172,41 @@ impl Cluster {
         self.read_all(nodes)
     }
 
+    /// Waits, and reads every node. Those that have not asked `seq-kv` meanwhile get its oldest possible answers.
+    fn read_lagging_after(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        wait: Duration,
+    ) -> Result<Option<Violation>, Halt> {
+        self.idle = self.nodes().collect();
+        self.stay_quiet(nodes, wait)?;
+
+        self.lagging = std::mem::take(&mut self.idle);
+        let violation = self.read_all(nodes)?;
+        self.lagging.clear();
+        Ok(violation.filter(|violation| *violation == Violation::Wrong))
+    }
+
+    /// Does the final read of one node. That of a log may take several polls.
+    fn read_to_end(&mut self, nodes: &mut Nodes<'_>, node: u16) -> Result<(), Halt> {
+        let rules = self.rules();
+        let mut view = ClientView::default();
+        let mut next = Some(rules.final_read(&self.history()));
+
+        for _ in 0..MAX_FINAL_POLLS {
+            let Some(action) = next else { break };
+            let read = self.invoke(nodes, node, &action)?;
+            self.calls[read].is_final = true;
+            self.await_calls(nodes, Some(node))?;
+
+            next = self.calls[read].result().and_then(|reply| {
+                view.record(&action, &rules.outcome(&action, reply));
+                rules.next_final_read(&view)
+            });
+        }
+        Ok(())
+    }
+
     /// Does the final reads, and judges the execution. Earlier final reads become ordinary ones.
     fn read_all(&mut self, nodes: &mut Nodes<'_>) -> Result<Option<Violation>, Halt> {
         self.calls.iter_mut().for_each(|call| call.is_final = false);
@@ -156,13 +216,12 @@ impl Cluster {
         let mut readers: Vec<_> = self.nodes().collect();
         readers.sort_by_key(|node| self.spec().has_stores() && self.has_updates(*node));
         for node in readers {
-            let read = self.invoke(nodes, node, &Action::Read)?;
-            self.calls[read].is_final = true;
-            self.await_calls(nodes, Some(node))?;
+            self.read_to_end(nodes, node)?;
 
             // A story ends at the first wrong read, unless the other nodes' values help to explain it.
             let is_told = matches!(&self.recording, Some(it) if it.probes.is_none() && it.overtaken.is_empty());
-            if is_told && self.wrong_history().is_some() {
+            // A message of a log is lost only if no node returns it.
+            if is_told && !self.spec().is_log() && self.wrong_history().is_some() {
                 break;
             }
         }
@@ -292,8 +351,8 @@ impl Cluster {
 
     /// Delivers old messages between nodes, and reads each receiver again. A harmless one leaves no trace.
     fn deliver_old_messages(&mut self, nodes: &mut Nodes<'_>) -> Result<Option<Violation>, Halt> {
-        // An old message may still carry out a call whose outcome is unknown.
-        if self.calls.iter().any(|call| call.result().is_none()) {
+        // An old message may still carry out a call whose outcome is unknown. A log has no single value.
+        if self.spec().is_log() || self.calls.iter().any(|call| call.result().is_none()) {
             return Ok(None);
         }
 

@@ -9,35 +9,36 @@ use std::collections::BTreeMap;
 use std::ops::Add;
 use std::rc::Rc;
 
-use quipu_maelstrom::{Body, decode_body, decode_kv_request};
-use quipu_node::{KvRequest, Time};
+use quipu_maelstrom::{Body, body_text, decode_body, decode_kv_request, encode_answer};
+use quipu_node::{Answer, KvError, KvRequest, Time, Value};
 use quipu_sim::Endpoint;
 
 use super::Watch;
 use super::coverage::Limit;
+use super::footprint::Footprint;
 use super::spec::Limits;
 use crate::world::stepped::{Instance, Launcher, Message, Start, Stopped};
 
-/// The steps that a search may take for each start that it may make. It ends a storm of messages.
-const STEPS_PER_START: u64 = 150;
+/// The number of steps that count as much work as a start.
+const STEPS_PER_START: u64 = 100;
 
-/// The number of false alarms that ends a search. Each costs a long quiet time.
-const MAX_FALSE_ALARMS: u64 = 6;
+/// The most steps in one turn of a scenario. It ends a storm of messages, and leaves steps for the other scenarios.
+const MAX_TURN_STEPS: u64 = 30_000;
 
 /// The limits of an execution on fresh nodes, with the reruns that explain it.
 const REPLAY: Limits = Limits {
-    starts: 200,
+    starts: 300,
     ..Limits::QUICK
 };
 
 /// A state of a node, identified by the inputs that lead to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct HistoryId(usize);
+pub(super) struct HistoryId(pub(super) usize);
 
 /// A message that a node has sent, with its body parsed.
 #[derive(Debug)]
 pub(super) struct Packet {
-    /// A number that no other packet of the search has. It is 0 for a message that no node has sent.
+    /// A number that no other packet of the search has. It is 0 for the request of a client.
     pub(super) id: usize,
     pub(super) message: Message,
     pub(super) fields: Body,
@@ -65,6 +66,20 @@ pub struct Effort {
     pub steps: u64,
 }
 
+impl Effort {
+    /// The starts, or their equivalent in steps if that is more.
+    pub(super) fn work(self) -> u64 {
+        self.starts.max(self.steps / STEPS_PER_START)
+    }
+
+    pub(super) const fn since(self, earlier: Self) -> Self {
+        Self {
+            starts: self.starts - earlier.starts,
+            steps: self.steps - earlier.steps,
+        }
+    }
+}
+
 impl Add for Effort {
     type Output = Self;
 
@@ -80,6 +95,8 @@ impl Add for Effort {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Halt {
     Limit(Limit),
+    /// The turn of a scenario is over.
+    Paused,
     Unusable(String),
     Interrupted,
 }
@@ -87,11 +104,14 @@ pub(super) enum Halt {
 /// A time and a message. Without a message, the node's timers fire.
 type Input = (Time, Option<Message>);
 
+type KvResult = Result<Answer, KvError>;
+
 struct History {
     start: Start,
     /// The previous state, and the input that leads from it to this one. `None` before the first input.
     origin: Option<(HistoryId, Input)>,
-    reactions: BTreeMap<Input, Rc<Reaction>>,
+    /// Most states get one or two inputs, so a list is smaller and faster than a map.
+    reactions: Vec<(Input, Rc<Reaction>)>,
 }
 
 /// The nodes of a search.
@@ -104,7 +124,11 @@ pub(super) struct Nodes<'a> {
     /// The running instance of each node, with its state.
     running: BTreeMap<u16, (HistoryId, Box<dyn Instance>)>,
     packets: usize,
-    false_alarms: u64,
+    /// The answers so far, by the packet of their request.
+    answers: BTreeMap<usize, Vec<(KvResult, Rc<Packet>)>>,
+    footprint: Footprint,
+    /// The number of steps at which the current turn is given up.
+    last_step: u64,
     effort: Effort,
 }
 
@@ -118,7 +142,9 @@ impl<'a> Nodes<'a> {
             roots: BTreeMap::new(),
             running: BTreeMap::new(),
             packets: 0,
-            false_alarms: 0,
+            answers: BTreeMap::new(),
+            footprint: Footprint::default(),
+            last_step: u64::MAX,
             effort: Effort::default(),
         }
     }
@@ -129,7 +155,7 @@ impl<'a> Nodes<'a> {
             self.histories.push(History {
                 start,
                 origin: None,
-                reactions: BTreeMap::new(),
+                reactions: Vec::new(),
             });
             HistoryId(self.histories.len() - 1)
         })
@@ -143,7 +169,8 @@ impl<'a> Nodes<'a> {
         message: Option<Message>,
     ) -> Result<Rc<Reaction>, Halt> {
         let input = (now, message);
-        if let Some(known) = self.histories[history.0].reactions.get(&input) {
+        let mut reactions = self.histories[history.0].reactions.iter();
+        if let Some((_, known)) = reactions.find(|(known, _)| *known == input) {
             return Ok(Rc::clone(known));
         }
 
@@ -174,10 +201,10 @@ impl<'a> Nodes<'a> {
         self.histories.push(History {
             start,
             origin: Some((history, input.clone())),
-            reactions: BTreeMap::new(),
+            reactions: Vec::new(),
         });
         let reactions = &mut self.histories[history.0].reactions;
-        reactions.insert(input, Rc::clone(&reaction));
+        reactions.push((input, Rc::clone(&reaction)));
         Ok(reaction)
     }
 
@@ -201,14 +228,18 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// Counts a failure that fresh nodes have not repeated. Too many end the search.
-    pub(super) const fn count_false_alarm(&mut self) -> Result<(), Halt> {
-        self.false_alarms += 1;
-        if self.false_alarms < MAX_FALSE_ALARMS {
-            Ok(())
-        } else {
-            Err(Halt::Limit(Limit::FalseAlarms(MAX_FALSE_ALARMS)))
-        }
+    /// Begins the turn of a scenario, which may take [`MAX_TURN_STEPS`].
+    pub(super) const fn begin_turn(&mut self) {
+        self.last_step = self.effort.steps + MAX_TURN_STEPS;
+    }
+
+    /// Sets the maximum number of starts, including the earlier ones.
+    pub(super) const fn limit_starts(&mut self, starts: u64) {
+        self.limits.starts = starts;
+    }
+
+    pub(super) const fn footprint(&self) -> &Footprint {
+        &self.footprint
     }
 
     /// True if a node is running in this state, so that a new input needs no start.
@@ -268,6 +299,7 @@ impl<'a> Nodes<'a> {
 
     fn count_step(&mut self) -> Result<(), Halt> {
         let limit = self.limits.starts.saturating_mul(STEPS_PER_START);
+        let limit = limit.min(self.last_step);
         if self.effort.steps >= limit {
             return Err(Halt::Limit(Limit::Steps(limit)));
         }
@@ -283,14 +315,47 @@ impl<'a> Nodes<'a> {
         flow.continue_value().ok_or(Halt::Interrupted)
     }
 
+    /// The packet with a service's answer to a request. Equal answers share one, which saves encoding them again.
+    pub(super) fn answer(&mut self, node: u16, request: &Packet, answer: &KvResult) -> Rc<Packet> {
+        let known = self.answers.entry(request.id).or_default();
+        if let Some((_, packet)) = known.iter().find(|(known, _)| known == answer) {
+            return Rc::clone(packet);
+        }
+
+        let msg_id = request.fields.get("msg_id").unwrap_or(&Value::Null);
+        let message = Message {
+            src: request.message.dest,
+            dest: Endpoint::Node(node),
+            body: body_text(encode_answer(answer, msg_id)).into(),
+        };
+        self.packets += 1;
+        let packet = Packet::unparsed(self.packets, message);
+        known.push((answer.clone(), Rc::clone(&packet)));
+        packet
+    }
+
     fn packet(&mut self, message: Message) -> Rc<Packet> {
         self.packets += 1;
-        Packet::new(self.packets, message)
+        let packet = Packet::new(self.packets, message);
+        if let Some(request) = &packet.request {
+            self.footprint.record(request);
+        }
+        packet
     }
 }
 
 impl Packet {
-    pub(super) fn new(id: usize, message: Message) -> Rc<Self> {
+    /// A message of a client or a service, whose fields the search does not need.
+    pub(super) fn unparsed(id: usize, message: Message) -> Rc<Self> {
+        Rc::new(Self {
+            id,
+            message,
+            fields: Body::new(),
+            request: None,
+        })
+    }
+
+    fn new(id: usize, message: Message) -> Rc<Self> {
         let fields = decode_body(&message.body).unwrap_or_default();
         let request = match message.dest {
             Endpoint::Service(service) => decode_kv_request(service, &fields),

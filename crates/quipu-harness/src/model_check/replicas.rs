@@ -9,6 +9,9 @@
 //! 1. The node that has just moved shows a value that the workload's checker accepts.
 //! 2. If the nodes gossip from there on, they end with the right value.
 //! 3. No earlier message changes that value.
+//!
+//! A node may have too many states for this, or hide some, such as the deltas that wait for an acknowledgement. The
+//! remaining scenarios are then left to `interleavings`, which merges no states.
 
 mod graph;
 mod replay;
@@ -26,8 +29,7 @@ use super::scenario::{self, Scenario};
 use super::spec::{Limits, Spec};
 use crate::history::{Action, Answer, Operation};
 use crate::workload::rules;
-pub(super) use graph::Graph;
-use graph::{Input, ReplicaId, UpdateId};
+use graph::{Graph, Input, ReplicaId, UpdateId};
 
 /// The number of times that all nodes exchange their messages before they are read.
 const MAX_SWEEPS: usize = 5;
@@ -35,12 +37,19 @@ const MAX_SWEEPS: usize = 5;
 /// The length of a chain of answers that follows a message at once, as in a push and a pull.
 const MAX_ANSWERS: usize = 3;
 
+/// The starts and the states that this search may use, as a share of all.
+const SHARE: (u64, u64) = (3, 8);
+
+/// The number of failures that fresh nodes do not repeat, after which the merged states count as misleading.
+const MAX_UNREPEATED: u64 = 3;
+
 /// Starts the nodes of this search. Returns `None` if it does not suit them: they must tolerate any network, and answer
 /// at once and without a store.
-pub(super) fn start<'a>(nodes: &mut Nodes<'_>, spec: &'a Spec) -> Result<Option<Graph<'a>>, Halt> {
+fn start<'a>(nodes: &mut Nodes<'_>, spec: &'a Spec) -> Result<Option<Graph<'a>>, Halt> {
     let faults = spec.faults;
     let has_any_network = faults.loss && faults.duplicates && faults.reordering;
-    if !has_any_network || faults.kills || spec.current_reads || spec.options.node_count < 2 {
+    let needs_more = faults.kills || spec.current_reads || spec.is_log();
+    if !has_any_network || needs_more || spec.options.node_count < 2 {
         return Ok(None);
     }
 
@@ -48,7 +57,7 @@ pub(super) fn start<'a>(nodes: &mut Nodes<'_>, spec: &'a Spec) -> Result<Option<
     if !cluster.is_ready() {
         return Ok(None);
     }
-    let update = &scenario::of_replicas(spec, Limits::QUICK)[0].0[0].1;
+    let update = &scenario::of_replicas(spec, Limits::QUICK)[0].operations[0].1;
     for node in cluster.nodes() {
         cluster.invoke(nodes, node, update)?;
     }
@@ -62,34 +71,57 @@ pub(super) fn start<'a>(nodes: &mut Nodes<'_>, spec: &'a Spec) -> Result<Option<
     }
 }
 
-/// Searches the scenarios in order, and returns the first counterexample.
+/// Searches the scenarios of replicas in order, and returns the first counterexample. If the search suits the nodes,
+/// it replaces `remaining` with the scenarios that it could not finish.
 pub(super) fn search(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+    limits: Limits,
+    remaining: &mut Vec<Scenario>,
+    coverage: &mut Coverage,
+) -> Result<Option<Counterexample>, Halt> {
+    let share = |limit: u64| limit.saturating_mul(SHARE.0) / SHARE.1;
+    nodes.limit_starts(share(limits.starts));
+    let result = start(nodes, spec).and_then(|graph| {
+        let Some(graph) = graph else { return Ok(None) };
+        *remaining = scenario::of_replicas(spec, limits);
+        search_graph(
+            nodes,
+            graph,
+            spec,
+            share(limits.states),
+            remaining,
+            coverage,
+        )
+    });
+    nodes.limit_starts(limits.starts);
+
+    match result {
+        Err(Halt::Limit(_)) => Ok(None),
+        result => result,
+    }
+}
+
+/// Searches the scenarios in `remaining`, and removes each one that passes.
+fn search_graph(
     nodes: &mut Nodes<'_>,
     mut graph: Graph<'_>,
     spec: &Spec,
-    limits: Limits,
+    mut states_left: u64,
+    remaining: &mut Vec<Scenario>,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
     let mut verdicts = BTreeMap::new();
-    let mut states_left = limits.states;
-
-    for scenario in scenario::of_replicas(spec, limits) {
-        let mut level = Level {
-            scenario: scenario.describe(),
-            operations: scenario.0.len(),
-            faults: None,
-            executions: 0,
-        };
-        coverage.begin(&level);
-
+    while let Some(scenario) = remaining.first() {
         let mut search = Search {
             spec,
-            scenario: &scenario,
+            scenario,
             states: vec![State::initial(&graph)],
             known: BTreeMap::new(),
             graph: &mut graph,
             verdicts: &mut verdicts,
             max_states: states_left,
+            unrepeated: 0,
         };
         let explored = search.explore(nodes);
         if matches!(
@@ -102,14 +134,17 @@ pub(super) fn search(
         if let Some(counterexample) = search.settle_all(nodes)? {
             return Ok(Some(counterexample));
         }
-        explored.map_err(|halt| match halt {
-            Halt::Limit(Limit::States(_)) => Halt::Limit(Limit::States(limits.states)),
-            halt => halt,
-        })?;
+        explored?;
 
-        states_left -= search.states.len() as u64;
-        level.executions = search.count_executions();
-        coverage.complete(level);
+        states_left = states_left.saturating_sub(search.states.len() as u64);
+        coverage.complete(Level {
+            scenario: scenario.describe(),
+            operations: scenario.operations.len(),
+            faults: None,
+            delays: None,
+            executions: search.count_executions(),
+        });
+        remaining.remove(0);
     }
     Ok(None)
 }
@@ -154,12 +189,13 @@ struct Search<'a, 'g> {
     /// True for each history that the checker has refused.
     verdicts: &'a mut BTreeMap<Question, bool>,
     max_states: u64,
+    unrepeated: u64,
 }
 
 impl Search<'_, '_> {
     /// The number of moves in an execution: each update, and one merge for each and one more.
     const fn depth(&self) -> usize {
-        2 * self.scenario.0.len() + 1
+        2 * self.scenario.operations.len() + 1
     }
 
     /// Finds all states, and checks the reads in each.
@@ -350,7 +386,7 @@ impl Search<'_, '_> {
 
     /// Repeats the way to a state on fresh nodes, then `further` moves and a read of `reader`.
     fn confirm(
-        &self,
+        &mut self,
         nodes: &mut Nodes<'_>,
         index: usize,
         further: &[Move],
@@ -366,8 +402,9 @@ impl Search<'_, '_> {
         let confirmed = confirm(nodes, &|nodes| {
             replay::play(nodes, self.spec, self.graph, &moves, reader)
         })?;
-        if confirmed.is_none() {
-            nodes.count_false_alarm()?;
+        self.unrepeated += u64::from(confirmed.is_none());
+        if confirmed.is_none() && self.unrepeated >= MAX_UNREPEATED {
+            return Err(Halt::Limit(Limit::Unrepeatable));
         }
         Ok(confirmed)
     }

@@ -1,7 +1,4 @@
 //! Fixed schedules of counters. Each reacts to the node's requests, so it needs no search.
-//!
-//! After its search, a counter on a store runs two schedules: five adds at once, and one in which a rival wins up to
-//! 105 swaps in a row.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -11,6 +8,8 @@ use quipu_node::KvRequest;
 use super::cluster::{Answering, Cluster, Transit};
 use super::counterexample::{Counterexample, Played, confirm};
 use super::coverage::Coverage;
+use super::ending::{Violation, Waits};
+use super::footprint::Footprint;
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
 use super::spec::Spec;
@@ -25,85 +24,160 @@ const MAX_RIVAL_STEPS: usize = 12;
 /// The number of steps that the victim may take between two swaps.
 const MAX_VICTIM_STEPS: usize = 200;
 
-/// The time within which most nodes gossip.
-const GOSSIP_TIME: Duration = Duration::from_millis(1200);
+/// The number of an add's requests whose answers are slow, one in each execution.
+const SLOW_REQUESTS: usize = 4;
+
+/// The time that a slow answer takes. A client still waits by then.
+const SLOW_ANSWER: Duration = Duration::from_secs(4);
 
 type Schedule<'a> = &'a dyn Fn(&mut Nodes<'_>, &mut Cluster) -> Result<(), Halt>;
 
-/// Runs the schedules on fresh nodes, and returns the first failure.
-pub(super) fn run(
+/// Lets a rival win up to 105 swaps in a row.
+pub(super) fn lose_swaps(
     nodes: &mut Nodes<'_>,
     spec: &Spec,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
-    if !spec.is_counter() {
+    let wins = Cell::new(0);
+    let found = run(nodes, spec, coverage, &|nodes, cluster| {
+        wins.set(rival_wins(nodes, cluster, second_node(spec))?);
+        Ok(())
+    })?;
+    if found.is_none() {
+        coverage.lost_swaps = wins.get();
+    }
+    Ok(found)
+}
+
+/// Begins five adds at once on an empty store. The ending serves their requests in turn.
+pub(super) fn add_at_once(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+    coverage: &mut Coverage,
+) -> Result<Option<Counterexample>, Halt> {
+    let other = second_node(spec);
+    run(nodes, spec, coverage, &|nodes, cluster| {
+        for (index, node) in [0, 0, 0, other, other].into_iter().enumerate() {
+            cluster.invoke(nodes, node, &Action::Add(1 << index))?;
+        }
+        Ok(())
+    })
+}
+
+/// Holds the answer to each request of a first and a second add for seconds. Returns an execution with a wrong sum.
+pub(super) fn slow_store(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+) -> Result<Option<Counterexample>, Halt> {
+    let footprint = nodes.footprint().clone();
+    nodes.on_fresh_nodes(|nodes| {
+        let mut waits = Waits::default();
+        for is_second in [false, true] {
+            for skipped in 0..SLOW_REQUESTS {
+                let schedule: Schedule<'_> = &|nodes, cluster| {
+                    if is_second {
+                        cluster.call(nodes, 0, &Action::Add(2))?;
+                    }
+                    add_slowly(nodes, cluster, &footprint, skipped)
+                };
+                let cluster = play(nodes, spec, None, schedule)?;
+                let replay = |nodes: &mut Nodes<'_>| {
+                    let cluster = play(nodes, spec, Some(Recording::default()), schedule)?;
+                    Ok(Played::suspect(cluster, false))
+                };
+                if waits.judge(nodes, &cluster, false)? == Some(Violation::Wrong)
+                    && let Some(found) = confirm(nodes, &replay)?
+                {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
+    })
+}
+
+/// Runs a schedule on fresh nodes, if they are counters on a store.
+fn run(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+    coverage: &mut Coverage,
+    schedule: Schedule<'_>,
+) -> Result<Option<Counterexample>, Halt> {
+    if !spec.is_counter() || !spec.has_stores() {
         return Ok(None);
     }
-    if !spec.has_stores() {
-        // Gossip can use up a search's limits before any node has added twice.
-        return match coverage.limit {
-            Some(_) => confirm(nodes, &|nodes| play(nodes, spec, &add_twice)),
-            None => Ok(None),
-        };
-    }
-    let other = spec.options.node_count.min(2) - 1;
-    let lost_swaps = Cell::new(0);
-
-    let schedules: [Schedule<'_>; 2] = [
-        &|nodes, cluster| {
-            lost_swaps.set(rival_wins(nodes, cluster, other)?);
-            Ok(())
-        },
-        &|nodes, cluster| race(nodes, cluster, &[0, 0, 0, other, other]),
-    ];
-
-    for schedule in schedules {
-        if let Some(counterexample) = confirm(nodes, &|nodes| play(nodes, spec, schedule))? {
-            return Ok(Some(counterexample));
-        }
-        coverage.schedules += 1;
-    }
-    coverage.lost_swaps = lost_swaps.get();
-    Ok(None)
+    let found = confirm(nodes, &|nodes| {
+        play(nodes, spec, Some(Recording::default()), schedule).map(Played::unsuspected)
+    })?;
+    coverage.schedules += usize::from(found.is_none());
+    Ok(found)
 }
 
 /// Runs a schedule on a new cluster, up to its ending.
-fn play(nodes: &mut Nodes<'_>, spec: &Spec, schedule: Schedule<'_>) -> Result<Played, Halt> {
-    let mut cluster = Cluster::start(nodes, spec, Some(Recording::default()))?;
+fn play(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+    recording: Option<Recording>,
+    schedule: Schedule<'_>,
+) -> Result<Cluster, Halt> {
+    let mut cluster = Cluster::start(nodes, spec, recording)?;
     cluster.await_inits(nodes)?;
+    cluster.stay_quiet(nodes, Duration::ZERO)?;
     schedule(nodes, &mut cluster)?;
-    Ok(Played::unsuspected(cluster))
+    Ok(cluster)
 }
 
-/// A node adds, gossips, and adds again. The ending then delivers the outdated gossip once more.
-fn add_twice(nodes: &mut Nodes<'_>, cluster: &mut Cluster) -> Result<(), Halt> {
-    cluster.call(nodes, 0, &Action::Add(1))?;
-    cluster.stay_quiet(nodes, GOSSIP_TIME)?;
-    cluster.call(nodes, 0, &Action::Add(2))?;
-    Ok(())
+/// The node n1, unless there is only n0.
+fn second_node(spec: &Spec) -> u16 {
+    spec.options.node_count.min(2) - 1
 }
 
-/// Adds begin at once on an empty store, one for each of `receivers`. The ending serves their requests in turn.
-fn race(nodes: &mut Nodes<'_>, cluster: &mut Cluster, receivers: &[u16]) -> Result<(), Halt> {
-    for (index, node) in receivers.iter().enumerate() {
-        cluster.invoke(nodes, *node, &Action::Add(1 << index))?;
+/// Adds at n0. The store answers `skipped` of its requests promptly, and the next one after [`SLOW_ANSWER`].
+fn add_slowly(
+    nodes: &mut Nodes<'_>,
+    cluster: &mut Cluster,
+    footprint: &Footprint,
+    skipped: usize,
+) -> Result<(), Halt> {
+    let add = cluster.invoke(nodes, 0, &Action::Add(1))?;
+    let matters = |request: &KvRequest| !footprint.commutes(request);
+    for _ in 0..skipped {
+        if let Some(request) = await_request(nodes, cluster, add, &matters)? {
+            cluster.deliver(nodes, request, Answering::Promptly)?;
+        }
     }
+    let Some(request) = await_request(nodes, cluster, add, &matters)? else {
+        return Ok(());
+    };
+
+    if let Some(recording) = &mut cluster.recording {
+        let message = cluster.in_flight[request].describe();
+        let seconds = SLOW_ANSWER.as_secs();
+        let clause = format!("the answer to {message} takes {seconds} seconds");
+        recording.faults.push(clause);
+    }
+    cluster.deliver(nodes, request, Answering::Late)?;
+    let answer = cluster.in_flight.pop();
+    cluster.stay_quiet(nodes, SLOW_ANSWER)?;
+    cluster.in_flight.extend(answer);
     Ok(())
 }
 
 /// Holds each swap of an add at n0 until `rival` has completed an add of its own. Returns the number of such swaps.
 fn rival_wins(nodes: &mut Nodes<'_>, cluster: &mut Cluster, rival: u16) -> Result<usize, Halt> {
     let victim = cluster.invoke(nodes, 0, &Action::Add(1))?;
+    let is_swap = |request: &KvRequest| matches!(request, KvRequest::CompareAndSwap { .. });
     let mut wins = 0;
 
     while wins < RIVAL_WINS
-        && let Some(swap) = await_swap(nodes, cluster, victim)?
+        && let Some(swap) = await_request(nodes, cluster, victim, &is_swap)?
     {
         let held = cluster.in_flight.remove(swap);
         let add = cluster.invoke(nodes, rival, &Action::Add(2))?;
         for _ in 0..MAX_RIVAL_STEPS {
             if cluster.calls[add].reply.is_none() && !cluster.in_flight.is_empty() {
-                cluster.deliver(nodes, 0, Answering::Promptly)?;
+                let next = cluster.in_flight.iter().position(|it| !it.is_background);
+                cluster.deliver(nodes, next.unwrap_or(0), Answering::Promptly)?;
             }
         }
 
@@ -122,19 +196,20 @@ fn rival_wins(nodes: &mut Nodes<'_>, cluster: &mut Cluster, rival: u16) -> Resul
     Ok(wins)
 }
 
-/// Runs until n0 has a swap in flight for an open call, and returns its index.
-fn await_swap(
+/// Runs until n0 has a `wanted` request in flight for an open call, and returns its index.
+fn await_request(
     nodes: &mut Nodes<'_>,
     cluster: &mut Cluster,
     call: usize,
+    wanted: &dyn Fn(&KvRequest) -> bool,
 ) -> Result<Option<usize>, Halt> {
-    let is_swap = |request: &KvRequest| matches!(request, KvRequest::CompareAndSwap { .. });
+    let is_wanted = |it: &Transit| matches!(it.rpc(), Some((0, _, request)) if wanted(request));
     for _ in 0..MAX_VICTIM_STEPS {
         if !cluster.calls[call].is_open(cluster.now) {
             break;
         }
-        if let Some(swap) = first_request(cluster, 0, &is_swap) {
-            return Ok(Some(swap));
+        if let Some(index) = cluster.in_flight.iter().position(is_wanted) {
+            return Ok(Some(index));
         }
 
         if !cluster.in_flight.is_empty() {
@@ -147,14 +222,4 @@ fn await_swap(
         }
     }
     Ok(None)
-}
-
-/// The index of a node's first request in flight that is `wanted`.
-fn first_request(
-    cluster: &Cluster,
-    node: u16,
-    wanted: &dyn Fn(&KvRequest) -> bool,
-) -> Option<usize> {
-    let is_wanted = |transit: &Transit| matches!(transit.rpc(), Some((from, _, request)) if from == node && wanted(request));
-    cluster.in_flight.iter().position(is_wanted)
 }

@@ -5,15 +5,18 @@
 //! chosen state runs on the newest one instead. A store that always gets the newest state is linearizable.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::rc::Rc;
 
 use quipu_node::{Answer, KvError, KvRequest, Value};
 use quipu_sim::{Endpoint, Observation, StoreChange, evaluate, key_of};
 
+use super::fingerprint::Fingerprint;
+
 /// One service.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Store {
+    /// The value of every key before its first change.
+    initial: Option<Value>,
     /// The changes in order, each with the packet that made it. State n is the state after the first n.
     changes: Vec<(usize, Rc<StoreChange>)>,
     positions: BTreeMap<u16, usize>,
@@ -26,6 +29,13 @@ pub(super) struct Served {
 }
 
 impl Store {
+    pub(super) fn holding(initial: Option<Value>) -> Self {
+        Self {
+            initial,
+            ..Self::default()
+        }
+    }
+
     /// Executes the request in the packet with the id `packet` on `state`.
     pub(super) fn serve(
         &mut self,
@@ -77,12 +87,30 @@ impl Store {
         self.positions.get(&node).copied().unwrap_or(0)
     }
 
-    /// The older states that can answer a request of a node.
+    /// The older states that can answer a request of a node. Of those with the same answer, only the oldest is listed,
+    /// because the node can still reach the others from there.
     pub(super) fn stale_states(&self, node: u16, request: &KvRequest) -> Vec<usize> {
-        let older: Range<usize> = self.position(node)..self.newest();
-        older
-            .filter(|state| !self.would_change(request, *state))
-            .collect()
+        let mut states = self.distinct_states(node, request);
+        states.retain(|state| *state < self.newest());
+        states
+    }
+
+    /// The oldest state for each outcome that a request of a node can have.
+    pub(super) fn distinct_states(&self, node: u16, request: &KvRequest) -> Vec<usize> {
+        let mut outcomes = Vec::new();
+        let mut states = Vec::new();
+        for state in self.position(node)..=self.newest() {
+            let held = key_of(request).and_then(|key| self.value(key, state));
+            let evaluation = evaluate(held, request);
+            let changes = evaluation.changed_value(held).is_some();
+
+            let outcome = (evaluation.answer, changes);
+            if (!changes || state == self.newest()) && !outcomes.contains(&outcome) {
+                outcomes.push(outcome);
+                states.push(state);
+            }
+        }
+        states
     }
 
     pub(super) fn changes(&self) -> impl Iterator<Item = &StoreChange> {
@@ -90,8 +118,7 @@ impl Store {
     }
 
     /// Appends numbers that tell this store from every other one of the same search.
-    pub(super) fn identify(&self, key: &mut Vec<usize>) {
-        key.push(self.changes.len());
+    pub(super) fn identify(&self, key: &mut Fingerprint) {
         key.extend(self.changes.iter().map(|(packet, _)| *packet));
         key.push(self.positions.len());
         for (node, position) in &self.positions {
@@ -130,6 +157,7 @@ impl Store {
         changes
             .rfind(|change| change.key == *key)
             .map(|change| &change.to)
+            .or(self.initial.as_ref())
     }
 }
 
@@ -152,7 +180,7 @@ mod tests {
         let mut store = Store::default();
         store.serve(0, 1, &write("fence", 1), 0);
         store.serve(0, 2, &write("sum", 5), 1);
-        assert_eq!(store.stale_states(1, &read), [0, 1]);
+        assert_eq!(store.stale_states(1, &read), [0]);
 
         store.serve(1, 3, &write("fence", 1), 1);
         assert_eq!(store.stale_states(1, &read), [1]);

@@ -10,7 +10,6 @@ pub mod program;
 pub mod reliance;
 mod runner;
 pub mod saved;
-pub mod search;
 pub mod shrink;
 mod simulate;
 

@@ -556,6 +556,21 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// The time for which a client waits for a reply.
+    ///
+    /// A final poll may fetch each message of the run from a store. The simulated cost of those hops is arbitrary, and
+    /// must not decide the verdict, so the client also waits two round trips for each message.
+    fn timeout(&self, action: &Action, is_final: bool) -> Duration {
+        let is_poll = matches!(action, Action::Poll | Action::PollAll(_));
+        if !(is_final && is_poll && self.world.is_virtual()) {
+            return CLIENT_TIMEOUT;
+        }
+
+        let is_send = |op: &&Operation| matches!(op.action, Action::Send { .. });
+        let hops = 4 * self.history.iter().filter(is_send).count();
+        CLIENT_TIMEOUT + Duration::from_secs_f64(hops as f64 * self.options.hop / 1000.0)
+    }
+
     /// Sends a worker's request, and appends the open operation to the history.
     fn invoke(&mut self, worker: u32, action: Action, is_final: bool) {
         if action.needs_new_client() {
@@ -563,13 +578,14 @@ impl<'a> Runner<'a> {
         }
 
         let now = self.world.now();
+        let timeout = self.timeout(&action, is_final);
         let state = &mut self.workers[worker as usize];
         let node = state.node;
         let request = rules(self.options.workload).request(&action, &state.view);
         let (request, shape) = request.expect("a plan contains only operations of its workload");
 
         state.msg_id += 1;
-        let deadline = now + CLIENT_TIMEOUT;
+        let deadline = now + timeout;
         state.open = Some((self.history.len(), deadline));
         self.deadlines.insert((deadline, worker));
         self.idle_workers.retain(|idle| *idle != worker);

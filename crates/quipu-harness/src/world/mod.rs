@@ -29,6 +29,11 @@ pub trait World {
     /// The current time.
     fn now(&self) -> Time;
 
+    /// True if the time that a message takes is simulated, so that it says nothing about a real machine.
+    fn is_virtual(&self) -> bool {
+        false
+    }
+
     /// Sends a client's request. [`World::run_until`] returns the reply. `shape` is the format of a successful reply.
     fn request(
         &mut self,

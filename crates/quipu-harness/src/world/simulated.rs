@@ -77,6 +77,10 @@ pub const fn seq_kv_model(seq_kv: SeqKv) -> SeqKvModel {
 }
 
 impl World for VirtualWorld {
+    fn is_virtual(&self) -> bool {
+        true
+    }
+
     fn now(&self) -> Time {
         self.sim.now()
     }

@@ -8,7 +8,6 @@
 
 use std::fmt::Debug;
 use std::fs;
-use std::ops::ControlFlow;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -16,10 +15,10 @@ use std::time::Duration;
 
 use quipu_harness::cause::story;
 use quipu_harness::history::{Action, Options, Plan, Script, ScriptedOperation, TimedFault};
-use quipu_harness::run::search::{Bounds, Property, Rule, Searched, Verdict, search};
+use quipu_harness::model_check::{Bounds, Rule};
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{Fence, NodeKind, Settings};
+use quipu_node::nodes::{NodeKind, Settings};
 use quipu_sim::{Fault, Partition};
 
 /// The line between the script and the story.
@@ -167,36 +166,19 @@ impl Situation {
 
 /// The shortest wrong execution on a sequentially consistent store.
 fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: usize) -> String {
-    let make = || {
-        kind.build(&Settings {
-            attempts: 3,
-            ..settings.clone()
-        })
-    };
-
-    // Swapping a sum for itself requires an existing sum.
-    let held = (settings.fence == Fence::Identity).then_some(0);
-    let rule = Rule::Definition;
-    let property = Property::CompleteReads;
-    let searched = Searched {
-        make: &make,
-        rule,
-        property,
-        held,
-        seeds: &[1],
+    let settings = Settings {
+        attempts: 3,
+        ..settings.clone()
     };
     let bounds = Bounds {
-        nodes: nodes.into(),
+        nodes,
         operations,
         lose: 0,
         timers: 2,
         states: 5_000_000,
     };
 
-    match search(&searched, &bounds, &mut |_| ControlFlow::Continue(())) {
-        Ok((Verdict::Wrong(found), _)) => found.to_string(),
-        other => panic!("{kind} is not wrong: {other:?}"),
-    }
+    crate::searching::counterexample(kind, &settings, Rule::Definition, bounds).to_string()
 }
 
 #[test]

@@ -2,11 +2,14 @@
 //! Maelstrom's store.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
-use quipu_harness::run::search::{
-    Bounds, Counterexample, Property, Rule, SearchStats, Searched, Unsearchable, Verdict, search,
+use quipu_harness::model_check::{
+    Bounds, Demands, Property, Refutation, Rule, SearchError, SearchStats, Verdict, exhaust,
     unlucky_seed,
 };
+use quipu_harness::world::MakeNode;
+use quipu_harness::world::stepped::{Launcher, Simulated};
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
 
 const BOUNDS: Bounds = Bounds {
@@ -46,14 +49,13 @@ fn try_search(
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
-) -> Result<(Verdict, SearchStats), Unsearchable> {
+) -> Result<(Verdict, SearchStats), SearchError> {
     let property = if kind == NodeKind::Chain {
         Property::Linearizable
     } else {
         Property::CompleteReads
     };
 
-    let make = || kind.build(settings);
     let seeds = [1, unlucky_seed()];
     let seeds = if settings.fence == Fence::Random {
         &seeds[..]
@@ -63,17 +65,34 @@ fn try_search(
     // Swapping a sum for itself requires an existing sum.
     let held = (settings.fence == Fence::Identity).then_some(0);
 
+    let demands = Demands {
+        property,
+        rule,
+        held,
+    };
     search(
-        &Searched {
-            make: &make,
-            rule,
-            property,
-            held,
-            seeds,
-        },
-        &bounds,
-        &mut |_| ControlFlow::Continue(()),
+        BuiltIn::Kind(kind),
+        settings.clone(),
+        seeds,
+        demands,
+        bounds,
     )
+}
+
+fn search(
+    kind: BuiltIn,
+    settings: Settings,
+    seeds: &[u64],
+    demands: Demands,
+    bounds: Bounds,
+) -> Result<(Verdict, SearchStats), SearchError> {
+    let make: MakeNode = Arc::new(move || kind.build(&settings));
+    let launcher =
+        |seed: &u64| Box::new(Simulated::untimed(make.clone(), *seed)) as Box<dyn Launcher>;
+    let launchers: Vec<_> = seeds.iter().map(launcher).collect();
+    exhaust(&launchers, demands, bounds, &mut |_| {
+        ControlFlow::Continue(())
+    })
 }
 
 fn run_search(
@@ -91,22 +110,28 @@ fn run_search(
 fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
     let (verdict, stats) = run_search(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
-    assert!(stats.executions > 100 && stats.reads > 10, "{stats:?}");
     assert!(
-        stats.cut < stats.executions,
+        stats.count.executions > 100 && stats.reads > 10,
+        "{stats:?}"
+    );
+    assert!(
+        stats.count.cut < stats.count.executions,
         "not all of them were cut: {stats:?}"
     );
-    assert_eq!(stats.unanswered, 0, "every request is answered: {stats:?}");
+    assert_eq!(
+        stats.count.unanswered, 0,
+        "every request is answered: {stats:?}"
+    );
     stats
 }
 
 #[track_caller]
-fn counterexample(
+pub(crate) fn counterexample(
     kind: NodeKind,
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
-) -> Counterexample {
+) -> Refutation {
     match run_search(kind, settings, rule, bounds) {
         (Verdict::Wrong(found), _) => found,
         (verdict, stats) => panic!("{kind} by {rule} is {verdict:?}: {stats:?}"),
@@ -209,11 +234,9 @@ fn chain_is_wrong_without_settling() {
 
 #[test]
 fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
-    let make = || {
-        BuiltIn::Versioned.build(&Settings {
-            attempts: 2,
-            ..settings()
-        })
+    let settings = Settings {
+        attempts: 2,
+        ..settings()
     };
 
     for rule in [Rule::Definition, Rule::Maelstrom] {
@@ -225,18 +248,16 @@ fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
                 ..BOUNDS
             },
         ] {
-            let searched = Searched {
-                make: &make,
+            let demands = Demands {
                 rule,
                 property: Property::Linearizable,
                 held: None,
-                seeds: &[1],
             };
 
             let (verdict, stats) =
-                search(&searched, &bounds, &mut |_| ControlFlow::Continue(())).unwrap();
+                search(BuiltIn::Versioned, settings.clone(), &[1], demands, bounds).unwrap();
             assert_eq!(verdict, Verdict::Right, "by {rule} with {bounds}");
-            assert!(stats.reads > 10 && stats.unanswered == 0, "{stats:?}");
+            assert!(stats.reads > 10 && stats.count.unanswered == 0, "{stats:?}");
         }
     }
 }
@@ -363,7 +384,7 @@ fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
 fn an_identity_swap_may_succeed_on_an_old_state() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         let found = counterexample(NodeKind::Cas, &fenced(Fence::Identity), rule, BOUNDS);
-        let swap = "cas counter 0 -> 0; seq-kv answers: cas_ok, from an old state";
+        let swap = "key counter from 0 to 0, and seq-kv accepts, although n0 has already set it";
         assert!(
             found.story.iter().any(|sentence| sentence.contains(swap)),
             "{found:#?}"
@@ -372,27 +393,17 @@ fn an_identity_swap_may_succeed_on_an_old_state() {
 }
 
 #[test]
-fn unsupported_nodes_and_bounds_are_refused() {
-    let refused =
-        |kind, bounds| try_search(kind, &settings(), Rule::Maelstrom, bounds).expect_err("refused");
-    assert_eq!(
-        refused(NodeKind::Gossip, BOUNDS),
-        Unsearchable::NotOverAStore
-    );
-    assert_eq!(
-        refused(NodeKind::Cas, Bounds { nodes: 4, ..BOUNDS }),
-        Unsearchable::Bounds
-    );
-    assert_eq!(
-        refused(
-            NodeKind::Cas,
-            Bounds {
-                operations: 9,
-                ..BOUNDS
-            }
-        ),
-        Unsearchable::Bounds
-    );
+fn unsupported_bounds_are_refused() {
+    for bounds in [
+        Bounds { nodes: 4, ..BOUNDS },
+        Bounds {
+            operations: 9,
+            ..BOUNDS
+        },
+    ] {
+        let error = try_search(NodeKind::Cas, &settings(), Rule::Maelstrom, bounds).unwrap_err();
+        assert!(error.to_string().contains("1 to 3 nodes and 2 to 8"));
+    }
 
     let (verdict, stats) = run_search(
         NodeKind::Chain,
@@ -408,18 +419,21 @@ fn unsupported_nodes_and_bounds_are_refused() {
 
 #[test]
 fn a_search_that_gives_up_keeps_the_counterexample_that_it_has_found() {
-    let make = || NodeKind::Cas.build(&settings());
     let search_seeds = |seeds: &[u64], states| {
-        let searched = Searched {
-            make: &make,
+        let demands = Demands {
             rule: Rule::Definition,
             property: Property::CompleteReads,
             held: None,
-            seeds,
         };
         let bounds = Bounds { states, ..BOUNDS };
-        search(&searched, &bounds, &mut |_| ControlFlow::Continue(()))
-            .expect("the node can be searched")
+        search(
+            BuiltIn::Kind(NodeKind::Cas),
+            settings(),
+            seeds,
+            demands,
+            bounds,
+        )
+        .expect("the node can be searched")
     };
 
     let (Verdict::Wrong(found), stats) = search_seeds(&[1], BOUNDS.states) else {
@@ -429,7 +443,7 @@ fn a_search_that_gives_up_keeps_the_counterexample_that_it_has_found() {
 
     // The search reaches its limit of states at the start of the second seed.
     let (verdict, _) = search_seeds(&[1, 2], stats.states + 1);
-    let expected = Counterexample {
+    let expected = Refutation {
         is_shortest: false,
         ..found
     };

@@ -20,6 +20,8 @@ pub struct Searched {
     pub coverage: Coverage,
     /// The shortest wrong execution.
     pub found: Option<Found>,
+    /// A wrong execution in which the store's answer outlasts the node's timeout. The node still passes.
+    pub slow_store: Option<Found>,
 }
 
 /// A wrong execution.
@@ -32,6 +34,17 @@ pub struct Found {
     /// True if a grader reports it only once the test runs have passed. That holds for a crash, which a test run
     /// describes with advice on the node's output, and for a fault that comes later in the task than its test runs.
     pub is_deferred: bool,
+}
+
+impl Found {
+    /// Explains [`Searched::slow_store`] in a sentence.
+    pub fn slow_store_sentence(&self) -> String {
+        format!(
+            "The counter relies on timely answers: if an answer of seq-kv outlasts its timeout, {}. \
+             The official test has no such delay.",
+            self.counterexample.symptom()
+        )
+    }
 }
 
 impl Searched {
@@ -50,14 +63,15 @@ pub fn search(
     watch: Watch<'_>,
 ) -> Result<Searched, SearchError> {
     let searched = model_check::search(launcher, spec, limits, watch)?;
-    let found = searched.counterexample.map(|counterexample| Found {
+    let tell = |counterexample: Counterexample| Found {
         failure: Failure::of_counterexample(label, &counterexample),
         is_deferred: counterexample.is_crash,
         counterexample,
-    });
+    };
     Ok(Searched {
         coverage: searched.coverage,
-        found,
+        found: searched.counterexample.map(tell),
+        slow_store: searched.slow_store.map(tell),
     })
 }
 

@@ -1,18 +1,21 @@
-//! `quipu search`: checks every short execution. This file has the search of built-in counters, with every answer that
+//! `quipu search`: checks short executions. This file has the exhaustive search of counters, with every answer that
 //! `seq-kv` may give.
 
 pub(super) mod program;
 
 use std::fmt::Write;
+use std::sync::Arc;
 
 use clap::Args;
 use clap::builder::ArgPredicate;
 use quipu_harness::history::Workload;
-use quipu_harness::run::search::{
-    Bounds, MAX_OPERATIONS, Property, Rule, SearchStats, Searched, Verdict, search, unlucky_seed,
+use quipu_harness::model_check::{
+    Bounds, Demands, Property, Rule, SearchStats, Verdict, exhaust, unlucky_seed,
 };
 use quipu_harness::text::{counted, with_commas};
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_harness::world::MakeNode;
+use quipu_harness::world::stepped::{Launcher, Simulated};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings, Storage};
 use serde_json::{Value as Json, json};
 
 use super::search_rows::{ROWS, Row};
@@ -23,7 +26,7 @@ use crate::server::build_node;
 use crate::terminal::{Paint, ProgressLine, now, print_line};
 use program::{CommonFlags, ProgramSearchFlags};
 
-/// Model-check your program or a built-in counter: try every short execution.
+/// Model-check your program or a built-in counter: try its short executions.
 ///
 /// Prints either the number of correct executions or the shortest counterexample. That is the one with the fewest
 /// client operations and, among those, the fewest steps.
@@ -36,13 +39,14 @@ pub struct SearchCommand {
     /// Answers that seq-kv may give: `definition` or `maelstrom` [default: both, one after the other]
     ///
     /// `definition` allows every answer that is sequentially consistent, `maelstrom` only those of Maelstrom's store.
+    /// With --bin, it gives your counter the exhaustive search of the built-in ones, in which no timer fires.
     #[arg(long, value_name = "RULE")]
     store: Option<Rule>,
     /// Number of nodes, each with one client; 3 with --bin
     #[arg(long, default_value_t = 2, default_value_if("bin", ArgPredicate::IsPresent, "3"), value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     nodes: u8,
-    /// Maximum number of client operations; every combination of adds and reads is tried
-    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=MAX_OPERATIONS as i64))]
+    /// Maximum number of client operations in one execution
+    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=8))]
     operations: u8,
     /// Maximum number of requests to the store that time out in one execution; each may or may not take effect
     #[arg(long, default_value_t = 0, value_name = "N")]
@@ -69,12 +73,13 @@ pub struct SearchCommand {
 }
 
 const EXAMPLES: &str = "\
-The search tries every order in which messages may arrive, and every answer that the store may give. \
-A program must end with the right value on all nodes. Its final reads get the store's newest state; --current-reads also finds stale reads. \
+A built-in counter gets every combination of adds and reads, every order of messages, and every answer that the store may give. \
+Your program gets the executions with the fewest faults and delays first, and must end with the right value on all nodes. \
 The built-in nodes `chain` and `versioned` must be linearizable. For the other ones, a read must include every add that was acknowledged before it began.
 
 Examples:
   quipu search --bin ./my-counter --faults kill,loss
+  quipu search --bin ./my-counter --store definition --operations 3
   quipu search -w or-set --bin python3 -- set.py
   quipu search
   quipu search --node cas --fence identity --from-zero --store maelstrom
@@ -88,8 +93,9 @@ Exit codes: 0 correct within the bounds, 1 wrong, 2 a limit cut the search short
 /// One search: a node, the rule for the answers of the store, and the bounds.
 struct Case {
     label: String,
-    kind: BuiltIn,
-    settings: Settings,
+    /// The variants of the node.
+    launchers: Vec<Box<dyn Launcher>>,
+    property: Property,
     rule: Rule,
     /// True if every key starts with the value 0.
     from_zero: bool,
@@ -113,6 +119,20 @@ impl SearchCommand {
                     "--bin cannot be used with the settings of built-in nodes",
                 ));
             }
+            if let Some(rule) = self.store {
+                return self.run_cases([Case {
+                    label: bin.display().to_string(),
+                    launchers: vec![Box::new(self.program.prepare(bin)?)],
+                    property: Property::CompleteReads,
+                    rule,
+                    from_zero: false,
+                    // A program's timers include its timeouts, and this search loses no answer.
+                    bounds: Bounds {
+                        timers: 0,
+                        ..self.bounds()
+                    },
+                }]);
+            }
             let common = CommonFlags {
                 nodes: self.nodes.into(),
                 operations: self.operations.into(),
@@ -131,7 +151,7 @@ impl SearchCommand {
         }
     }
 
-    /// Searches one node under each rule, and prints the results in full.
+    /// Searches one node under each rule.
     fn run_one(&self, kind: BuiltIn) -> Result<Status, Exit> {
         if !kind.serves().contains(&"g-counter") {
             return Err(Exit::usage(format!("--node: {kind} is not a counter")));
@@ -149,21 +169,28 @@ impl SearchCommand {
         self.settings.check(kind)?;
 
         let label = self.settings.label(kind);
+        let settings = self.settings.settings();
+        if kind.storage(&settings) != Storage::Service {
+            return Err(Exit::usage(format!(
+                "{label}: the node gossips or writes to disk; only nodes over a store can be searched"
+            )));
+        }
+
+        self.run_cases(self.rules().into_iter().map(|rule| Case {
+            label: label.clone(),
+            launchers: self.launchers(kind, &settings),
+            property: property(kind),
+            rule,
+            from_zero: self.from_zero,
+            bounds: self.bounds(),
+        }))
+    }
+
+    /// Searches each case, and prints the results in full.
+    fn run_cases(&self, cases: impl IntoIterator<Item = Case>) -> Result<Status, Exit> {
         let mut outcomes = Vec::new();
-        for rule in self.rules() {
-            if interrupt::is_requested() {
-                break;
-            }
-            let settings = self.settings.settings();
-            let case = Case {
-                label: label.clone(),
-                kind,
-                settings,
-                rule,
-                from_zero: self.from_zero,
-                bounds: self.bounds(),
-            };
-            let outcome = self.search(case)?;
+        for case in cases.into_iter().take_while(|_| !interrupt::is_requested()) {
+            let outcome = Self::search(case)?;
             if !self.json {
                 self.print(&outcome);
             }
@@ -209,18 +236,17 @@ impl SearchCommand {
                 // A swap of the sum with itself needs an existing key, so the store starts with 0.
                 let from_zero = settings.fence == Fence::Identity;
                 let label = node.label(Workload::GCounter);
-                let settings = settings.clone();
                 let bounds = row.limit_bounds(self.bounds());
                 let case = Case {
                     label,
-                    kind,
-                    settings,
+                    launchers: self.launchers(kind, &settings),
+                    property: property(kind),
                     rule,
                     from_zero,
                     bounds,
                 };
 
-                let outcome = self.search(case)?;
+                let outcome = Self::search(case)?;
                 let is_expected = self.is_as_expected(row, &outcome);
                 let _ = write!(
                     line,
@@ -262,29 +288,33 @@ impl SearchCommand {
         }
     }
 
-    /// Searches one case, and shows the progress. With `--fence random`, it also tries a seed under which a node's
-    /// random numbers repeat.
-    fn search(&self, case: Case) -> Result<Outcome, Exit> {
-        let settings = Settings {
-            attempts: self.attempts,
-            ..case.settings.clone()
-        };
+    /// The variants of a built-in node. With `--fence random`, one has a seed under which its random numbers repeat.
+    fn launchers(&self, kind: BuiltIn, settings: &Settings) -> Vec<Box<dyn Launcher>> {
         let mut seeds = vec![1];
         if settings.fence == Fence::Random {
             seeds.push(unlucky_seed());
         }
-        let make = || build_node(case.kind, &settings);
-        let searched = Searched {
-            make: &make,
+        let settings = Settings {
+            attempts: self.attempts,
+            ..settings.clone()
+        };
+
+        let make: MakeNode = Arc::new(move || build_node(kind, &settings));
+        let launcher = |seed| Box::new(Simulated::untimed(make.clone(), seed)) as Box<dyn Launcher>;
+        seeds.into_iter().map(launcher).collect()
+    }
+
+    /// Searches one case, and shows the progress.
+    fn search(case: Case) -> Result<Outcome, Exit> {
+        let demands = Demands {
             rule: case.rule,
-            property: property(case.kind),
+            property: case.property,
             held: case.from_zero.then_some(0),
-            seeds: &seeds,
         };
 
         let mut line = ProgressLine::new();
         let started = now();
-        let result = search(&searched, &case.bounds, &mut |so_far| {
+        let result = exhaust(&case.launchers, demands, case.bounds, &mut |so_far| {
             line.update(|| {
                 let operations = counted(so_far.operations, "operation");
                 let states = counted(so_far.states, "state");
@@ -333,16 +363,20 @@ impl SearchCommand {
             describe_rule(case.rule)
         )));
         let attempts = counted(self.attempts, "attempt");
+        let retries = self
+            .node
+            .map(|_| format!("; up to {attempts} per retry loop"));
         print_line(format!(
-            "bounds       {}; up to {attempts} per retry loop",
-            self.bounds()
+            "bounds       {}{}",
+            case.bounds,
+            retries.unwrap_or_default()
         ));
-        print_line(format!("required     {}", requirement(case.kind)));
+        print_line(format!("required     {}", requirement(case.property)));
 
         match verdict {
             Verdict::Right => print_line(format!(
                 "right        all {} executions",
-                with_commas(stats.executions)
+                with_commas(stats.count.executions)
             )),
             Verdict::Wrong(found) => print_line(format!(
                 "wrong        after {}, in {}; {}\n\n{found}",
@@ -362,21 +396,21 @@ impl SearchCommand {
             }
         }
 
-        if stats.unanswered > 0 {
+        if stats.count.unanswered > 0 {
             print_line(format!(
                 "UNANSWERED   {} executions end with an unanswered request",
-                with_commas(stats.unanswered)
+                with_commas(stats.count.unanswered)
             ));
         }
-        if stats.cut > 0 {
+        if stats.count.cut > 0 {
             print_line(format!(
-                "truncated    {} executions ended because no more timers may fire",
-                with_commas(stats.cut)
+                "truncated    {} executions ended at the limit of timers or steps",
+                with_commas(stats.count.cut)
             ));
         }
         print_line(format!(
             "searched     {} programs, {} states, {} sums read; {seconds:.1} s\n",
-            with_commas(stats.programs.into()),
+            with_commas(stats.scenarios.into()),
             with_commas(stats.states.into()),
             with_commas(stats.reads.into())
         ));
@@ -391,7 +425,7 @@ impl SearchCommand {
             "nodes": self.nodes,
             "operations": self.operations,
             "lose": self.lose,
-            "timers": self.timers,
+            "timers": outcomes.first().map_or(self.timers, |it| it.case.bounds.timers),
             "attempts": self.attempts,
             "results": outcomes.iter().map(Outcome::to_json).collect::<Vec<_>>(),
         });
@@ -409,8 +443,8 @@ const fn property(kind: BuiltIn) -> Property {
 }
 
 /// Describes the property that a node must satisfy.
-fn requirement(kind: BuiltIn) -> &'static str {
-    match property(kind) {
+const fn requirement(property: Property) -> &'static str {
+    match property {
         Property::Linearizable => {
             "every operation takes effect at one moment between its beginning and its end"
         }
@@ -440,7 +474,7 @@ impl Outcome {
         match &self.verdict {
             Verdict::Right => format!(
                 "right: all {} executions",
-                with_commas(self.stats.executions)
+                with_commas(self.stats.count.executions)
             ),
             Verdict::Wrong(found) => {
                 format!(
@@ -476,18 +510,18 @@ impl Outcome {
             "node": case.label,
             "store": case.rule.to_string(),
             "from-zero": case.from_zero,
-            "demanded": requirement(case.kind),
+            "demanded": requirement(case.property),
             "verdict": match verdict {
                 Verdict::Right => "right",
                 Verdict::Wrong(_) => "wrong",
                 Verdict::GivenUp => "unknown",
             },
-            "programs": stats.programs,
+            "programs": stats.scenarios,
             "states": stats.states,
             // These numbers may exceed the exact range of a JSON number.
-            "executions": stats.executions.to_string(),
-            "cut": stats.cut.to_string(),
-            "unanswered": stats.unanswered.to_string(),
+            "executions": stats.count.executions.to_string(),
+            "cut": stats.count.cut.to_string(),
+            "unanswered": stats.count.unanswered.to_string(),
             "sums-read": stats.reads,
             "counterexample": found,
         })

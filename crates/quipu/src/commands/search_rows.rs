@@ -1,6 +1,6 @@
 //! The counters over seq-kv in the table of `quipu search`, with the expected verdicts.
 
-use quipu_harness::run::search::{Bounds, Rule};
+use quipu_harness::model_check::{Bounds, Rule};
 
 /// A node with its settings, and the behaviours of seq-kv under which it should be correct.
 pub(super) struct Row {

@@ -52,8 +52,8 @@ fn a_counterexample_is_shown_with_the_order_that_makes_it_legal() {
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     for sentence in [
         "wrong        after 2 client operations, in 5 steps; nothing shorter is wrong",
-        "  7. n0 answers c0: read_ok 0",
-        "Result: the read, begun after every add was acknowledged, is wrong: n0 read 0; acceptable: 1.",
+        "  7. n1 tells c5 that the value is 0",
+        "Result: the read, begun after every add was acknowledged, is wrong: n1 read 0; acceptable: 1.",
         "One order of the store's operations explains every answer:",
     ] {
         assert!(outcome.stdout.contains(sentence), "{outcome:?}");
@@ -117,7 +117,7 @@ fn a_program_gets_its_counterexample_or_its_coverage() {
     let right = dir.quipu(command);
     assert_eq!(right.code, Some(0), "{right:?}");
     assert!(
-        right.line("Right:").starts_with("no failure in all "),
+        right.line("Right:").starts_with("no failure in "),
         "{right:?}"
     );
 
@@ -125,7 +125,7 @@ fn a_program_gets_its_counterexample_or_its_coverage() {
     assert_eq!(cut.code, Some(2), "{cut:?}");
     assert!(
         cut.line("Unknown:")
-            .contains("15 node starts cut the search short"),
+            .contains("not every execution was tried for: "),
         "{cut:?}"
     );
 }
@@ -142,7 +142,7 @@ fn a_crash_in_one_execution_is_shown_with_the_way_to_it() {
     let outcome = dir.quipu("search --bin counter/runtime/main.py");
     assert_eq!(outcome.code, Some(255), "{outcome:?}");
     assert!(
-        outcome.line(">").contains("n1 tries to change"),
+        outcome.line(">").contains(" tries to change"),
         "{outcome:?}"
     );
     assert!(outcome.stdout.contains("ZeroDivisionError"), "{outcome:?}");
@@ -152,7 +152,7 @@ fn a_crash_in_one_execution_is_shown_with_the_way_to_it() {
 fn a_search_that_is_not_offered_names_the_alternative() {
     let dir = TempDir::new();
     for (flags, hint) in [
-        ("-w kafka", "choose one of g-counter"),
+        ("-w broadcast", "choose one of g-counter"),
         ("-w cart --faults kill", "--nemesis kill"),
         ("-w text --current-reads", "g-counter"),
         ("--node cas", "cannot be used with"),

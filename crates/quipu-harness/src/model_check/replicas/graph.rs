@@ -95,7 +95,7 @@ type ReplicaKey = (u16, usize, String, Vec<MessageId>, Vec<MessageId>);
 type MessageKey = (Endpoint, Endpoint, Value);
 
 /// The known replicas and steps.
-pub(in crate::model_check) struct Graph<'a> {
+pub(super) struct Graph<'a> {
     spec: &'a Spec,
     initial: Vec<ReplicaId>,
     replicas: Vec<Replica>,
@@ -124,7 +124,7 @@ impl<'a> Graph<'a> {
             message_ids: BTreeMap::new(),
             actions: scenarios
                 .into_iter()
-                .flat_map(|it| it.0)
+                .flat_map(|it| it.operations)
                 .map(|(_, action)| action)
                 .collect(),
             updates: Vec::new(),

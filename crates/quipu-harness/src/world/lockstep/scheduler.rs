@@ -53,6 +53,10 @@ struct LockStep {
 }
 
 impl Scheduler for LockStep {
+    fn is_virtual(&self) -> bool {
+        true
+    }
+
     fn now(&self) -> Time {
         self.now
     }

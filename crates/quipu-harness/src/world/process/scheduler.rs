@@ -29,6 +29,11 @@ pub(crate) trait Scheduler: Debug {
     /// The current time.
     fn now(&self) -> Time;
 
+    /// True if that time is simulated.
+    fn is_virtual(&self) -> bool {
+        false
+    }
+
     /// Starts a node's process and puts it into `slot`, which holds the node's state across its restarts.
     fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError>;
 

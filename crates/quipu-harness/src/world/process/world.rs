@@ -418,6 +418,10 @@ impl ProcessWorld {
 }
 
 impl World for ProcessWorld {
+    fn is_virtual(&self) -> bool {
+        self.scheduler.is_virtual()
+    }
+
     fn now(&self) -> Time {
         self.scheduler.now()
     }

@@ -24,6 +24,8 @@ pub struct Simulated {
     take_error: Rc<dyn Fn() -> Option<String>>,
     /// The messages that nodes have sent each other, by their JSON.
     peer_messages: Rc<RefCell<BTreeMap<Arc<str>, PeerMessage>>>,
+    /// The seed of all nodes, if they are [untimed](Self::untimed).
+    untimed_seed: Option<u64>,
 }
 
 impl std::fmt::Debug for Simulated {
@@ -38,12 +40,22 @@ impl Simulated {
         Self::interpreted(make, || None)
     }
 
+    /// Nodes in which nothing happens just because time has passed. A step without a message fires one timer, and a
+    /// request times out when it gets that error. A node's clock then jumps to the deadline. All nodes use `seed`.
+    pub fn untimed(make: MakeNode, seed: u64) -> Self {
+        Self {
+            untimed_seed: Some(seed),
+            ..Self::new(make)
+        }
+    }
+
     /// Nodes that run in an interpreter. `take_error` returns and clears the interpreter's error after each step.
     pub fn interpreted(make: MakeNode, take_error: impl Fn() -> Option<String> + 'static) -> Self {
         Self {
             make,
             take_error: Rc::new(take_error),
             peer_messages: Rc::default(),
+            untimed_seed: None,
         }
     }
 }
@@ -56,6 +68,8 @@ impl Launcher for Simulated {
             host: None,
             rpcs: PendingRpcs::default(),
             timers: Vec::new(),
+            clock: start.at,
+            untimed_rpcs: BTreeMap::new(),
             records: 0,
             sent: Vec::new(),
         }))
@@ -71,6 +85,10 @@ struct Machine {
     rpcs: PendingRpcs,
     /// The timers in the order in which they fire.
     timers: Vec<(Time, Timer)>,
+    /// The time of an untimed node.
+    clock: Time,
+    /// The open requests of an untimed node, with their deadlines.
+    untimed_rpcs: BTreeMap<RpcId, Time>,
     /// The number of persisted records. They are durable at once.
     records: u64,
     /// The messages of the current step.
@@ -79,9 +97,13 @@ struct Machine {
 
 impl Instance for Machine {
     fn step(&mut self, now: Time, input: Option<&Message>) -> Result<Output, Stopped> {
-        self.fire_timers(now);
-        if let Some(event) = input.and_then(|message| self.event(now, message)) {
-            self.handle(now, event);
+        if self.launcher.untimed_seed.is_some() {
+            self.step_untimed(input);
+        } else {
+            self.fire_timers(now);
+            if let Some(event) = input.and_then(|message| self.event(now, message)) {
+                self.handle(now, event);
+            }
         }
         if let Some(error) = (self.launcher.take_error)() {
             return Err(Stopped::Crashed(format!("fails: {error}")));
@@ -96,6 +118,21 @@ impl Instance for Machine {
 }
 
 impl Machine {
+    fn step_untimed(&mut self, input: Option<&Message>) {
+        let event = match input {
+            Some(message) => self.event(self.clock, message),
+            None if self.timers.is_empty() => None,
+            None => {
+                let (at, timer) = self.timers.remove(0);
+                self.clock = self.clock.max(at);
+                Some(Event::Timer(timer))
+            }
+        };
+        if let Some(event) = event {
+            self.handle(self.clock, event);
+        }
+    }
+
     /// Fires the timers that are due. A timer that these set fires in a later step, even if it has no delay.
     fn fire_timers(&mut self, now: Time) {
         let due = self.timers.partition_point(|(at, _)| *at <= now);
@@ -125,7 +162,11 @@ impl Machine {
             Endpoint::Service(_) => {
                 let (number, result) = decode_answer(&message.body)?;
                 let question = RpcId(u64::try_from(number).ok()?);
-                let is_awaited = self.rpcs.remove(question);
+                let deadline = self.untimed_rpcs.remove(&question);
+                if let (Some(deadline), Err(KvError::Unknown(_))) = (deadline, &result) {
+                    self.clock = self.clock.max(deadline);
+                }
+                let is_awaited = self.rpcs.remove(question) || deadline.is_some();
                 is_awaited.then_some(Event::Answer { question, result })
             }
             Endpoint::Node(_) => {
@@ -141,12 +182,14 @@ impl Machine {
     /// Creates the node, and answers `init`.
     fn initialize(&mut self, message: &Message) -> Option<Event> {
         let (msg_id, init) = decode_init(&message.body).ok()?;
-        let mut rng = Rng::new(self.start.seed());
+        let seed = self.launcher.untimed_seed;
+        let mut rng = Rng::new(seed.unwrap_or_else(|| self.start.seed()));
+        let offset = seed.map_or_else(|| rng.below(1000), |_| self.start.node.into());
         let identity = Identity {
             me: init.node,
             nodes: init.nodes,
             // Later starts have larger boot numbers, as they do in the simulator.
-            boot: self.start.at.as_nanos() + 1 + rng.below(1000),
+            boot: self.start.at.as_nanos() + 1 + offset,
         };
         self.host = Some(NodeHost::new((self.launcher.make)(), identity, rng));
 
@@ -196,7 +239,11 @@ impl Machine {
                 request,
                 timeout,
             } => {
-                self.rpcs.insert(question, now + timeout);
+                if self.launcher.untimed_seed.is_some() {
+                    self.untimed_rpcs.insert(question, now + timeout);
+                } else {
+                    self.rpcs.insert(question, now + timeout);
+                }
                 let number = i64::try_from(question.0).unwrap_or(i64::MAX);
                 let body = json(|out| encode_kv_request(&request, number, out));
                 self.send(service.name(), body);

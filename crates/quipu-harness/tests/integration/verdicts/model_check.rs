@@ -1,5 +1,6 @@
 //! The model checker: the wrong nodes that it must refuse, the correct ones that it must pass, and its explanations.
 
+mod breadth;
 mod merge_rules;
 
 use std::collections::BTreeMap;
@@ -33,7 +34,13 @@ const ANY_NETWORK: Faults = Faults {
 /// Limits that keep a test short.
 const SHALLOW: Limits = Limits {
     depth: 3,
+    spare_starts: 0,
     ..Limits::QUICK
+};
+
+const ONE_OPERATION: Limits = Limits {
+    operations: 1,
+    ..SHALLOW
 };
 
 fn searched(make: &MakeNode, spec: &Spec, limits: Limits) -> Searched {
@@ -150,17 +157,9 @@ fn a_node_that_never_answers_fails_with_one_add() {
 
 #[test]
 fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
-    let refusing = |make: &MakeNode| {
-        searched(
-            make,
-            &challenge_4(),
-            Limits {
-                depth: 1,
-                ..SHALLOW
-            },
-        )
-        .counterexample
-    };
+    let mut spec = challenge_4();
+    spec.stale_final_reads = false;
+    let refusing = |make: &MakeNode| searched(make, &spec, ONE_OPERATION).counterexample;
     let at_first = map_replies(NodeKind::Cas, |(), cx, reply| match reply {
         Reply::AddOk if cx.now() < Time::from_millis(1000) => {
             Some(Reply::error(ErrorKind::Crash, "starting"))
@@ -178,22 +177,25 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
 }
 
 #[test]
-fn the_search_needs_far_fewer_starts_than_executions_and_says_so() {
+fn executions_share_the_starts_of_nodes_and_the_search_says_what_it_covered() {
     let make = swap_counter(Ack::WhenStored, Reads::Fenced);
     let Searched {
         coverage,
         counterexample,
-    } = searched(&make, &challenge_4(), SHALLOW);
+        ..
+    } = searched(&make, &challenge_4(), Limits::QUICK);
 
     assert!(counterexample.is_none() && coverage.limit.is_none());
     assert!(
-        coverage.executions() > 4 * coverage.effort.starts,
+        coverage.executions() > coverage.effort.starts,
         "{coverage:?}"
     );
-    assert!(coverage.clauses()[0].starts_with("no failure in all "));
+    assert!(
+        coverage.clauses()[0].ends_with("requests, in different orders and with up to 2 faults")
+    );
     assert_eq!(
         coverage.clauses()[1],
-        "no failure when a rival wins 105 swaps in a row"
+        "the sum stays right after 105 failed compare-and-swaps in a row"
     );
 }
 
@@ -222,7 +224,7 @@ fn a_limit_or_the_caller_ends_the_search() {
             coverage
                 .clauses()
                 .concat()
-                .contains("cut the search short at: add 1 at n0")
+                .contains("not every execution was tried for: ")
         );
     }
 
@@ -237,12 +239,11 @@ fn a_limit_or_the_caller_ends_the_search() {
 fn correct_counters_and_those_that_poll_pass() {
     let reading = |reads| swap_counter(Ack::WhenStored, reads);
     let counters = [
-        reading(Reads::Repeated(15)),
         reading(Reads::Polled),
         reading(Reads::Fenced),
         reading(Reads::PolledWithFence),
         built_in(NodeKind::Keys, |it| it.fence = Fence::Fresh),
-        named("cas"),
+        built_in(NodeKind::Cas, |it| it.fence = Fence::Fresh),
         named("slots"),
         named("locked"),
         named("chain"),
@@ -294,14 +295,22 @@ fn current_reads_need_a_fence_that_changes_the_store() {
 }
 
 #[test]
-fn a_blind_retry_is_wrong_only_if_answers_are_lost() {
-    let make = built_in(NodeKind::Cas, |it| it.blind_retry = true);
+fn a_blind_retry_is_wrong_only_if_answers_are_lost_or_slow() {
+    let make = built_in(NodeKind::Cas, |it| {
+        it.blind_retry = true;
+        it.fence = Fence::Fresh;
+    });
     let mut spec = challenge_4();
-    let limits = Limits {
-        depth: 2,
-        ..SHALLOW
-    };
-    assert!(searched(&make, &spec, limits).counterexample.is_none());
+    let limits = ONE_OPERATION;
+    let passed = searched(&make, &spec, limits);
+    assert!(passed.counterexample.is_none());
+    let slow = passed.slow_store.expect("it relies on timely answers");
+    assert_eq!(slow.symptom(), "n1 reads 2 instead of 1");
+    assert!(
+        searched(&named("versioned"), &spec, limits)
+            .slow_store
+            .is_none()
+    );
 
     spec.faults.store_loss = true;
     let found = searched(&make, &spec, limits)
@@ -324,11 +333,14 @@ fn a_shortcut_of_the_search_never_refuses_a_node() {
     let result = searched(
         &make,
         &task(Workload::GCounter, 3, Faults::default()),
-        SHALLOW,
+        Limits {
+            depth: 4,
+            ..SHALLOW
+        },
     );
 
     assert!(result.counterexample.is_none());
-    assert!(matches!(result.coverage.limit, Some(Limit::FalseAlarms(_))));
+    assert_eq!(result.coverage.limit, Some(Limit::Unrepeatable));
 }
 
 #[test]
@@ -385,7 +397,7 @@ fn an_overwritten_total_is_read_before_the_next_gossip_repairs_it() {
         ..Faults::default()
     };
     let limits = Limits {
-        depth: 2,
+        faults: 1,
         ..SHALLOW
     };
     assert!(

@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use quipu_harness::check::Validity;
 use quipu_harness::history::{Options, Workload};
-use quipu_harness::model_check::{Effort, Faults, Limits, SearchError, Spec};
-use quipu_harness::text::{counted, with_commas};
+use quipu_harness::model_check::{Effort, Faults, Limit, Limits, SearchError, Spec};
+use quipu_harness::text::with_commas;
 use quipu_harness::world::lockstep::{Program, Runtime};
 use quipu_harness::world::stepped::Launcher;
 use quipu_lessons::grade::{self, Found, Searched};
@@ -21,21 +21,22 @@ use crate::test_flags::name_parser;
 
 /// The flags of a search of a program.
 #[derive(Args, Debug)]
+#[command(group = ArgGroup::new("bounded").multiple(true).conflicts_with("store").args(["workload", "faults", "max_faults", "starts"]))]
 #[command(next_help_heading = "Your own program")]
 pub(super) struct ProgramSearchFlags {
     /// Program to check; anything that `quipu test --virtual --bin` accepts
-    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["node", "store", "lose", "timers", "from_zero", "attempts"])]
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["node", "lose", "timers", "from_zero", "attempts"])]
     pub bin: Option<PathBuf>,
-    /// Its workload: g-counter, pn-counter, or-set, mv-register, text or cart [default: g-counter]
+    /// Its workload: g-counter, pn-counter, or-set, mv-register, text, cart or kafka [default: g-counter]
     #[arg(long, short, requires = "bin", value_parser = name_parser::<Workload>(), hide_possible_values = true)]
     workload: Option<Workload>,
-    /// Faults to inject besides stale answers, separated by commas [default: loss,duplicate,reorder]
+    /// Faults to inject besides stale answers, separated by commas [default: loss,duplicate,reorder; none for kafka]
     #[arg(long, requires = "bin", value_delimiter = ',')]
     faults: Vec<FaultKind>,
     /// Maximum number of faults in one execution [default: 2, or 1 in the largest scenarios]
     #[arg(long, requires = "bin", value_name = "N", value_parser = clap::value_parser!(u8).range(0..=8))]
     max_faults: Option<u8>,
-    /// Maximum number of node starts; the verdict is unknown if more are needed [default: 5000]
+    /// Maximum number of starts of the program; the verdict is unknown if the shallow executions need more [default: 5000]
     #[arg(long, requires = "bin", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     starts: Option<u64>,
     /// g-counter: require every read to include all acknowledged adds, not only the final reads
@@ -71,11 +72,6 @@ enum FaultKind {
 /// The default of `--starts`.
 const STARTS: u64 = 5000;
 
-/// The depth without `--max-faults`. At this one, the usual counters need fewer than [`STARTS`] starts.
-const DEPTH: usize = 6;
-
-const STALE_READS_HINT: &str = "The final reads got the store's newest state. To search for stale reads too, add --current-reads.";
-
 /// The flags that a search of a program shares with one of a built-in node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CommonFlags {
@@ -88,20 +84,19 @@ pub(super) struct CommonFlags {
 impl ProgramSearchFlags {
     pub(super) fn run(&self, bin: &Path, common: CommonFlags) -> Result<Status, Exit> {
         let spec = self.spec(common.nodes)?;
+        let faults = self.max_faults.unwrap_or(Limits::QUICK.faults);
+        let starts = self.starts.unwrap_or(STARTS);
         let limits = Limits {
             operations: common.operations,
-            faults: self.max_faults.unwrap_or(Limits::QUICK.faults),
-            depth: self.max_faults.map_or(DEPTH, |_| usize::MAX),
-            starts: self.starts.unwrap_or(STARTS),
+            faults,
+            // Two operations must get that many faults.
+            depth: Limits::QUICK.depth.max(2 + usize::from(faults)),
+            starts,
+            spare_starts: starts / 2,
             states: common.states,
         };
 
-        let runtime = Runtime::prepare(bin, &self.args, &mut |note| eprint_line(note))
-            .map_err(Exit::usage)?;
-        let step_timeout = self
-            .step_timeout
-            .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
-        let program = Program::new(runtime, step_timeout);
+        let program = self.prepare(bin)?;
         let label = bin.display().to_string();
         let Some(searched) = search_with_progress(&program, &label, &spec, limits)? else {
             return Ok(interrupt::status_or(Status::Interrupted));
@@ -118,21 +113,28 @@ impl ProgramSearchFlags {
             report["node"] = json!(label);
             report["verdict"] = json!(verdict);
             report["counterexample"] = searched.found.as_ref().map_or(Json::Null, describe);
+            report["slow-store"] = searched.slow_store.as_ref().map_or(Json::Null, describe);
             print_line(format!("{report:#}"));
         } else {
             print(&searched);
-            let is_g_counter = self.workload.is_none_or(|it| it == Workload::GCounter);
-            if is_g_counter && searched.found.is_none() && !self.current_reads {
-                print_line(STALE_READS_HINT);
-            }
         }
         Ok(status)
+    }
+
+    /// Prepares the program for virtual time.
+    pub(super) fn prepare(&self, bin: &Path) -> Result<Program, Exit> {
+        let runtime = Runtime::prepare(bin, &self.args, &mut |note| eprint_line(note))
+            .map_err(Exit::usage)?;
+        let step_timeout = self
+            .step_timeout
+            .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
+        Ok(Program::new(runtime, step_timeout))
     }
 
     fn spec(&self, node_count: u16) -> Result<Spec, Exit> {
         let workload = self.workload.unwrap_or(Workload::GCounter);
         let usual = [FaultKind::Loss, FaultKind::Duplicate, FaultKind::Reorder];
-        let kinds = if self.faults.is_empty() {
+        let kinds = if self.faults.is_empty() && workload != Workload::Kafka {
             &usual[..]
         } else {
             &self.faults
@@ -150,7 +152,7 @@ impl ProgramSearchFlags {
             workload,
             node_count,
             // Maelstrom checks only the final reads of a counter.
-            strict: !is_counter,
+            strict: !is_counter && workload != Workload::Kafka,
             ..Options::default()
         };
         let Some(mut spec) = Spec::new(&options, faults) else {
@@ -172,6 +174,8 @@ impl ProgramSearchFlags {
             ));
         }
         spec.current_reads = self.current_reads;
+        spec.stale_final_reads = is_counter && !self.current_reads;
+        spec.tries_slow_store = is_counter;
         Ok(spec)
     }
 }
@@ -184,11 +188,11 @@ pub(crate) fn search_with_progress(
     limits: Limits,
 ) -> Result<Option<Searched>, Exit> {
     let line = RefCell::new(ProgressLine::new());
-    let watch = |Effort { starts, .. }| {
+    let watch = |Effort { steps, .. }| {
         let message = || {
             format!(
-                "short executions: {starts} of at most {} node starts",
-                limits.starts
+                "trying short executions: {} steps",
+                with_commas(steps.into())
             )
         };
         line.borrow_mut().update(message);
@@ -224,21 +228,33 @@ pub(crate) fn describe(found: &Found) -> Json {
 }
 
 fn print(searched: &Searched) {
-    let Searched { coverage, found } = searched;
+    let Searched {
+        coverage,
+        found,
+        slow_store,
+    } = searched;
     for level in &coverage.levels {
         let executions = with_commas(level.executions.into());
         print_line(format!("{executions:>13}  {}", level.describe()));
     }
     if !coverage.levels.is_empty() {
-        let starts = counted(with_commas(coverage.effort.starts.into()), "node start");
         let executions = with_commas(coverage.executions().into());
-        print_line(format!(
-            "{executions:>13}  executions are right; they took {starts}\n"
-        ));
+        print_line(format!("{executions:>13}  executions are right\n"));
     }
 
     let paint = Paint::of_stdout();
     let Some(found) = found else {
+        if let Some(slow) = slow_store {
+            slow.failure.lines().into_iter().for_each(print_line);
+            print_line(format!("\n{}\n", slow.slow_store_sentence()));
+        }
+        match coverage.limit {
+            Some(Limit::Starts(_) | Limit::Steps(_)) => {
+                print_line("To search further, raise --starts.")
+            }
+            Some(Limit::States(_)) => print_line("To search further, raise --states."),
+            Some(Limit::Unrepeatable) | None => {}
+        }
         let (validity, verdict) = match coverage.limit {
             Some(_) => (Validity::Unknown, "Unknown"),
             None => (Validity::Valid, "Right"),
