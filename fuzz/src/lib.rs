@@ -64,6 +64,11 @@ pub fn history(input: &[u8]) {
     }
 }
 
+/// Fuzzes the decoders of a replica's log, packets and messages.
+pub fn replica(input: &[u8]) {
+    quipu_replica::fuzz::check::<quipu_crdt::PnCounterMap<String>>(input);
+}
+
 struct NoHost;
 
 impl Host for NoHost {

@@ -21,6 +21,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("quipu-laws", &[]),
     ("quipu-histories", &[]),
     ("quipu-crdt", &["quipu-laws"]),
+    ("quipu-replica", &["quipu-crdt"]),
     ("quipu-lua", &[]),
     ("quipu-rdb", &[]),
     ("quipu-store", &["quipu-crdt", "quipu-lua", "quipu-rdb"]),
@@ -99,14 +100,21 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "quipu-fuzz",
-        &["quipu-crdt", "quipu-harness", "quipu-lua", "quipu-server"],
+        &[
+            "quipu-crdt",
+            "quipu-harness",
+            "quipu-lua",
+            "quipu-replica",
+            "quipu-server",
+        ],
     ),
     ("quipu-fuzz-pack", &[]),
     ("xtask", &[]),
 ];
 
 /// Third-party crates for I/O, randomness and JSON, which the crates listed here may use only in their tests.
-const FORBIDDEN: [(&str, &[&str]); 6] = [
+const FORBIDDEN: [(&str, &[&str]); 7] = [
+    ("quipu-replica", &["axum", "tokio", "ureq"]),
     (
         "quipu-crdt",
         &[
@@ -183,8 +191,9 @@ const TEST_ONLY: [&str; 1] = ["quipu-laws"];
 const RUNTIMES: [&str; 4] = ["tokio", "async-std", "smol", "futures-executor"];
 
 /// The crates that may use an async runtime, each with that runtime. The engines' clients need one, a server has
-/// thousands of connections, and axum serves the page of `quipu demo --sites`.
-const ASYNC_CRATES: [(&str, &str); 3] = [
+/// thousands of connections, and axum serves the page of `quipu demo --sites` and the example of `quipu-replica`.
+const ASYNC_CRATES: [(&str, &str); 4] = [
+    ("quipu-replica", "tokio"),
     ("quipu-engines", "tokio"),
     ("quipu-server", "tokio"),
     ("quipu-admin", "tokio"),

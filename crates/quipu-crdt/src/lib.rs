@@ -88,8 +88,8 @@
 //! changes [`since`](Versioned::since) that version. The module [`wire`] encodes states and deltas as bytes.
 //! All types also implement serde's traits.
 //!
-//! The directory `examples` has three programs: a cart on three phones that exchange files, a service with
-//! counts and carts that survives `kill -9` and a wiped disk, and two editors on one text.
+//! The directory `examples` has two programs: a cart on three phones that exchange files, and two editors on one text.
+//! For a service, the crate `quipu-replica` stores a state and synchronizes it with peers.
 //!
 //! # The one rule
 //! Each replica has its own [`ReplicaId`], and **a replica that may have lost its newest changes must return

@@ -390,6 +390,7 @@ fn docs(root: &Path) -> Result<()> {
 
 fn benchmarks(root: &Path) -> Result<()> {
     run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
+    run(cargo(&root.join("bench/replica")).args(["check", "--locked"]))?;
     run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
 }
 

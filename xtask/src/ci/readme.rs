@@ -16,10 +16,11 @@ use crate::dirs;
 const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 
 /// The programs: the page, the position among its programs, and a text that the output must contain.
-const PROGRAMS: [(&str, usize, &str); 3] = [
-    ("README.md", 0, "alice sees 3, bob sees 3"),
+const PROGRAMS: [(&str, usize, &str); 4] = [
+    ("README.md", 0, "3 likes"),
     ("docs/library/rust.md", 0, "1 milk"),
     ("docs/library/rust.md", 1, "2 tea, 5 views"),
+    ("docs/library/rust.md", 2, "4 votes for tea"),
 ];
 
 /// Arguments of `quipu` that a build without the server must refuse.
@@ -40,6 +41,7 @@ edition = \"2024\"
 
 [dependencies]
 quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
+quipu-replica = { path = \"../../crates/quipu-replica\" }
 
 [workspace]
 ";
@@ -47,6 +49,7 @@ quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
 /// Step `readme`: runs the Rust programs and the README's first command, using the output of the step `build`.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let library = rust_tests::library(root, "quipu_crdt")?;
+    let replica = rust_tests::library(root, "quipu_replica")?;
     check_programs(root, |directory| {
         let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
         rustc.current_dir(directory).args([
@@ -58,7 +61,9 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         ]);
         rustc
             .arg("--extern")
-            .arg(format!("quipu_crdt={}", library.display()));
+            .arg(format!("quipu_crdt={}", library.display()))
+            .arg("--extern")
+            .arg(format!("quipu_replica={}", replica.display()));
         run_quietly(rustc.arg("-L").arg(library.parent().unwrap_or(root)), &[0])?;
         Ok(Command::new(directory.join("shop")))
     })?;
@@ -89,7 +94,12 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Re
             .and_then(|()| fs::write(directory.join("src/main.rs"), program));
         written.with_context(|| format!("{}", directory.display()))?;
 
-        let printed = run_quietly(&mut prepare(&directory)?, &[0])?.printed;
+        // The programs store their data in the current directory.
+        let data = directory.join("data");
+        dirs::remove(&data)?;
+        dirs::create(&data)?;
+
+        let printed = run_quietly(prepare(&directory)?.current_dir(data), &[0])?.printed;
         if !printed.contains(expected) {
             bail!("{printed}the program in {page} does not print `{expected}`");
         }

@@ -9,8 +9,8 @@ use crate::command::{cargo, run};
 use crate::tools::{self, Tool};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
-const TARGETS: [&str; 8] = [
-    "binary", "json", "resp", "log", "link", "rdb", "lua", "history",
+const TARGETS: [&str; 9] = [
+    "binary", "json", "resp", "log", "link", "rdb", "lua", "history", "replica",
 ];
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.

@@ -55,6 +55,9 @@ const RELEASED: &str = "xtask/tests/compatibility/released";
 /// Differences that break no program.
 const ACCEPTED: &str = "xtask/tests/compatibility/accepted.txt";
 
+/// New interfaces, each with the version whose release will first record it.
+const FIRST_RELEASES: [(&str, &str); 1] = [("quipu-replica.txt", "0.1.7")];
+
 const ADVICE: &str = "\
 Programs that worked with the release can break. Keep the old form beside the new one, and mark it as deprecated.
 If no program can notice a difference (a type got a parameter with a default, a help text says a default in other words),
@@ -133,7 +136,8 @@ fn check_or_record(current: &BTreeMap<String, Api>) {
     let mut report = String::new();
     for (name, api) in current {
         let releases = releases::read(&directory, name);
-        assert!(!releases.is_empty(), "{RELEASED} lacks {name}");
+        let is_new = FIRST_RELEASES.contains(&(name, env!("CARGO_PKG_VERSION")));
+        assert!(is_new || !releases.is_empty(), "{RELEASED} lacks {name}");
 
         for (release, released) in releases {
             let broken = breaking_changes(&released, api)

@@ -21,12 +21,13 @@ use crate::compare::{Api, requirement};
 const UNSTABLE: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
 
 /// The crates with a public API.
-const CRATES: [&str; 5] = [
+const CRATES: [&str; 6] = [
     "quipu-crdt",
     "quipu-histories",
     "quipu-laws",
     "quipu-maelstrom",
     "quipu-node",
+    "quipu-replica",
 ];
 
 /// Lists the public items and features of the [`CRATES`], keyed by file name, such as `quipu-crdt.txt`.

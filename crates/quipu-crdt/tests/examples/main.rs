@@ -3,8 +3,6 @@
 
 mod hints;
 mod replica_ids;
-#[cfg(unix)]
-mod service;
 
 use std::env;
 use std::fs;
@@ -13,20 +11,13 @@ use std::process::Command;
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// The source files of an example. The first one has its `main`.
-fn sources(example: &str) -> Vec<PathBuf> {
-    let path = Path::new(PACKAGE).join("examples").join(example);
-    let Ok(entries) = fs::read_dir(&path) else {
-        return vec![path.with_extension("rs")];
-    };
-    let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    files.sort_by_key(|file| !file.ends_with("main.rs"));
-    files
+fn source(example: &str) -> PathBuf {
+    Path::new(PACKAGE).join(format!("examples/{example}.rs"))
 }
 
 /// The code blocks in the module comment of an example: the command, and its output.
 fn blocks(example: &str) -> Vec<String> {
-    let source = fs::read_to_string(&sources(example)[0]).expect("is there");
+    let source = fs::read_to_string(source(example)).expect("is there");
     let head = source.lines().map_while(|line| line.strip_prefix("//!"));
     let text: Vec<&str> = head
         .map(|line| line.strip_prefix(' ').unwrap_or(line))
@@ -49,7 +40,7 @@ fn command(line: &str, directory: &Path) -> Command {
     let built = profile.join("examples").join(example);
 
     let modified_at = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
-    let mut inputs = sources(example).into_iter().chain([hints::library()]);
+    let mut inputs = [source(example), hints::library()].into_iter();
 
     let mut command = if inputs.all(|input| modified_at(&built) > modified_at(&input)) {
         Command::new(built)

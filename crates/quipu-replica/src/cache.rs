@@ -1,0 +1,82 @@
+//! A bounded table, for knowledge whose loss costs only time.
+
+use std::collections::BTreeMap;
+
+/// A map with limits in entries and bytes. It drops the entries that were inserted longest ago.
+pub(crate) struct Cache<K, V> {
+    entries: BTreeMap<K, Entry<V>>,
+    insertions: u64,
+    bytes: usize,
+    max_entries: usize,
+    max_bytes: usize,
+}
+
+struct Entry<V> {
+    value: V,
+    bytes: usize,
+    insertion: u64,
+}
+
+impl<K: Copy + Ord, V> Cache<K, V> {
+    pub(crate) fn new(max_entries: usize, max_bytes: usize) -> Self {
+        Self {
+            entries: BTreeMap::new(),
+            insertions: 0,
+            bytes: 0,
+            max_entries,
+            max_bytes,
+        }
+    }
+
+    /// Inserts or replaces a value that owns this many bytes on the heap.
+    pub(crate) fn insert(&mut self, key: K, value: V, bytes: usize) {
+        self.remove(key);
+        self.insertions += 1;
+        self.bytes += bytes;
+        let entry = Entry {
+            value,
+            bytes,
+            insertion: self.insertions,
+        };
+        self.entries.insert(key, entry);
+
+        while self.entries.len() > self.max_entries || self.bytes > self.max_bytes {
+            self.remove_oldest();
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: K) -> Option<V> {
+        let entry = self.entries.remove(&key)?;
+        self.bytes -= entry.bytes;
+        Some(entry.value)
+    }
+
+    pub(crate) fn remove_oldest(&mut self) {
+        let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.insertion);
+        if let Some((&key, _)) = oldest {
+            self.remove(key);
+        }
+    }
+
+    pub(crate) fn get(&self, key: K) -> Option<&V> {
+        self.entries.get(&key).map(|entry| &entry.value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Cache;
+
+    #[test]
+    fn either_limit_drops_the_oldest_entries() {
+        let keys = |cache: &Cache<char, ()>| cache.entries.keys().collect::<String>();
+        let mut cache = Cache::new(3, 10);
+        for key in "abcad".chars() {
+            cache.insert(key, (), 2);
+        }
+        assert_eq!(keys(&cache), "acd");
+
+        cache.insert('e', (), 8);
+        assert_eq!(keys(&cache), "de");
+    }
+}

@@ -1,0 +1,82 @@
+//! The recent deltas of a replica, numbered, so that each peer can be sent the ones that it lacks.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+/// A random number that identifies a replica from its opening to its end. Its state only grows during that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Session(#[serde(with = "postcard::fixint::le")] pub(crate) u64);
+
+/// A number of deltas. It stands for the state with which a session began, joined with that many of its deltas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Position(#[serde(with = "postcard::fixint::le")] u64);
+
+/// A bounded buffer of encoded deltas.
+pub(crate) struct DeltaLog {
+    entries: VecDeque<Entry>,
+    /// The number of entries that were dropped from the front.
+    dropped: u64,
+    bytes: usize,
+    max_bytes: usize,
+}
+
+struct Entry {
+    /// The session that has made or sent the delta.
+    source: Session,
+    delta: Box<[u8]>,
+}
+
+impl DeltaLog {
+    pub(crate) fn new(max_bytes: usize) -> Self {
+        Self {
+            entries: VecDeque::new(),
+            dropped: 0,
+            bytes: 0,
+            max_bytes,
+        }
+    }
+
+    /// Adds a delta, and drops the oldest ones if the log is full.
+    pub(crate) fn append(&mut self, source: Session, delta: &[u8]) {
+        let entry = Entry {
+            source,
+            delta: delta.into(),
+        };
+        self.bytes += entry.bytes();
+        self.entries.push_back(entry);
+
+        while self.bytes > self.max_bytes
+            && let Some(oldest) = self.entries.pop_front()
+        {
+            self.bytes -= oldest.bytes();
+            self.dropped += 1;
+        }
+    }
+
+    /// The position after the newest delta.
+    pub(crate) fn head(&self) -> Position {
+        Position(self.dropped + self.entries.len() as u64)
+    }
+
+    /// Returns the deltas after a position, except those that came from `peer`. Returns `None` if some were dropped.
+    pub(crate) fn after(
+        &self,
+        position: Position,
+        peer: Session,
+    ) -> Option<impl Iterator<Item = &[u8]>> {
+        let start = usize::try_from(position.0.checked_sub(self.dropped)?).ok()?;
+        let entries = self.entries.range(start..);
+        Some(
+            entries
+                .filter(move |entry| entry.source != peer)
+                .map(|entry| &*entry.delta),
+        )
+    }
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.delta.len()
+    }
+}

@@ -1,0 +1,95 @@
+//! The errors of a replica.
+
+use std::io;
+use std::path::PathBuf;
+
+use quipu_crdt::wire::DecodeError;
+
+/// The reason why a replica cannot be opened, or a call has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// Another open replica, in this process or another one, uses this directory or ID file.
+    #[error("another replica uses {0}; stop it, or choose another path")]
+    Locked(PathBuf),
+
+    /// A file cannot be read or written. An update that fails in this way may be stored nevertheless.
+    #[error("cannot use {path}: {cause}")]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The operating system's error.
+        cause: io::Error,
+    },
+
+    /// The log has damage that no crash explains. The file is left as it is.
+    #[error(
+        "the replica's log is damaged at byte {offset}; restore a backup, or move the directory away to recover from the peers"
+    )]
+    Damaged {
+        /// The position of the first damaged record.
+        offset: usize,
+    },
+
+    /// The directory was deleted or overwritten while the replica was open.
+    #[error("the replica's directory was deleted or overwritten while it was open")]
+    Replaced,
+
+    /// A write has failed for the given reason. All calls fail until the replica is opened again. An update that was
+    /// waiting for that write may be stored nevertheless.
+    #[error("the replica has stopped, and must be opened again: {0}")]
+    Stopped(String),
+
+    /// A later release has written the log or the packet, in the format with this number.
+    #[error("format {0} is unknown to this release of quipu-replica; upgrade it")]
+    UnknownFormat(u8),
+
+    /// The log or the packet is intact, but holds a state that this program cannot read.
+    #[error("the data has another type than this replica's state: {0}")]
+    WrongType(DecodeError),
+
+    /// The update was undone, because it has written a value that cannot be read back.
+    #[error(
+        "a value cannot be read back ({0}); check that its `Serialize` and `Deserialize` agree"
+    )]
+    Unreadable(DecodeError),
+
+    /// The update was undone, because its closure or an earlier one has made a change that its delta lacks.
+    #[error(
+        "an update has made a change that its delta lacks; return the deltas of all changes, as in `first.joined(&second)`"
+    )]
+    IncompleteDelta,
+
+    /// The bytes are not an intact request, or not the reply to the request that was sent.
+    #[error(
+        "the bytes are not the expected request or reply; check that the transport passes them on unchanged"
+    )]
+    Malformed,
+
+    /// A packet is larger than [`MAX_PACKET_BYTES`](crate::MAX_PACKET_BYTES), or a peer lacks more than 1 GiB.
+    #[error("{bytes} bytes are more than the {limit} that a replica sends or receives")]
+    TooLarge {
+        /// The size.
+        bytes: usize,
+        /// The largest size allowed.
+        limit: usize,
+    },
+
+    /// The exchange had to start over too often.
+    #[error(
+        "the peer keeps forgetting this exchange; check that all requests reach the same replica"
+    )]
+    UnstablePeer,
+}
+
+/// The error of a call that takes a closure: that of the closure, or that of the replica.
+#[derive(Debug, thiserror::Error)]
+pub enum CallError<E> {
+    /// The closure has returned this error.
+    #[error("{0}")]
+    Closure(E),
+
+    /// The replica has failed.
+    #[error(transparent)]
+    Replica(#[from] Error),
+}

@@ -1,0 +1,149 @@
+//! Updates of every type, from many threads, and with faulty closures.
+
+use std::fmt::Debug;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread;
+
+use quipu_crdt::text::Offset;
+use quipu_crdt::{
+    BoundedCounter, CartState, DocumentState, GSet, MvRegisterState, Overflow, ReplicaId, Text,
+    path,
+};
+use quipu_replica::{CallError, Error, State};
+use serde::{Deserialize, Serialize};
+use tempfile::tempdir;
+
+use crate::{Likes, like, likes, open, sync};
+
+/// Makes changes at two replicas. They must agree with a plain join of the deltas, also after a restart.
+fn check_replication<T: State + Debug, E: Debug>(
+    change: impl Fn(&mut T, ReplicaId, usize) -> Result<T, E>,
+) {
+    let root = tempdir().unwrap();
+    let replicas = ["paris", "tokyo"].map(|name| open::<T>(&root, name));
+    let mut expected = T::default();
+    for step in 0..12 {
+        let change =
+            |state: &mut T, me| change(state, me, step).inspect(|delta| expected.join(delta));
+        replicas[step % 2].update(change).unwrap();
+        if step % 4 == 3 {
+            sync(&replicas[0], &replicas[1]);
+        }
+    }
+
+    drop(replicas);
+    for name in ["paris", "tokyo"] {
+        assert_eq!(open(&root, name).read(T::clone).unwrap(), expected);
+    }
+}
+
+#[test]
+fn states_of_each_family_replicate() {
+    type Mixed = (Text, DocumentState, CartState<String>, BoundedCounter);
+
+    check_replication(|(text, document, cart, stock): &mut Mixed, me, step| {
+        let delta = if step % 3 == 2 {
+            (
+                text.delete(me, Offset::Chars(0)..Offset::Chars(1))?,
+                document.remove_item(me, &path!["title"])?,
+                cart.remove(me, "tea"),
+                stock.decrement(me, 1)?,
+            )
+        } else {
+            (
+                text.insert(me, Offset::Chars(0), "tea")?,
+                document.set(me, &path!["title"], "tea")?,
+                cart.add(me, "tea".into(), 2)?,
+                stock.increment(me, 5)?,
+            )
+        };
+        Ok::<_, Box<dyn std::error::Error>>(delta)
+    });
+}
+
+#[test]
+fn threads_update_while_both_sides_call() {
+    let root = tempdir().unwrap();
+    let (paris, tokyo) = (open(&root, "paris"), open(&root, "tokyo"));
+    thread::scope(|scope| {
+        for (here, there) in [(&paris, &tokyo), (&tokyo, &paris)].repeat(4) {
+            scope.spawn(move || {
+                for _ in 0..10 {
+                    like(here, 1);
+                    sync(here, there);
+                }
+            });
+        }
+    });
+    assert_eq!((likes(&paris), likes(&tokyo)), (80, 80));
+}
+
+#[test]
+fn an_error_a_panic_or_a_forgotten_delta_undoes_the_update() {
+    let root = tempdir().unwrap();
+    let paris = open::<Likes>(&root, "paris");
+    let change_and = |end: fn() -> Result<Likes, Overflow>| {
+        paris.update(|likes, me| {
+            likes.add(me, "post".into(), 100)?;
+            end()
+        })
+    };
+
+    assert!(matches!(
+        change_and(|| Err(Overflow)),
+        Err(CallError::Closure(Overflow))
+    ));
+    like(&paris, 1);
+    assert!(catch_unwind(AssertUnwindSafe(|| change_and(|| panic!("a bug")))).is_err());
+    like(&paris, 1);
+    assert!(matches!(
+        change_and(|| Ok(Likes::default())),
+        Err(CallError::Replica(Error::IncompleteDelta))
+    ));
+    like(&paris, 1);
+
+    assert_eq!(likes(&paris), 3);
+    drop(paris);
+    assert_eq!(likes(&open(&root, "paris")), 3);
+}
+
+#[test]
+fn only_values_that_cannot_be_read_back_are_refused() -> Result<(), Box<dyn std::error::Error>> {
+    #[derive(Clone, PartialEq, Serialize, Deserialize)]
+    enum Reading {
+        Number(f64),
+        #[serde(skip_deserializing)]
+        Unreadable,
+    }
+
+    let root = tempdir()?;
+    let paris = open::<MvRegisterState<Reading>>(&root, "paris");
+    let set = |value| paris.update(|register, me| register.set(me, value));
+    set(Reading::Number(f64::NAN))?;
+    assert!(matches!(
+        set(Reading::Unreadable),
+        Err(CallError::Replica(Error::Unreadable(_)))
+    ));
+
+    // A boxed error of the closure converts with `?` too.
+    paris.update(|register, me| Ok::<_, Box<dyn std::error::Error>>(register.clear(me)))?;
+    Ok(())
+}
+
+#[test]
+fn a_read_shows_values_as_they_are_stored() {
+    #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Tag {
+        name: char,
+        #[serde(skip)]
+        cached: u8,
+    }
+
+    let root = tempdir().unwrap();
+    let paris = open::<GSet<Tag>>(&root, "paris");
+    for cached in 1..=3 {
+        let tags = GSet::from_iter([Tag { name: 'a', cached }]);
+        paris.update(|_, _| Ok::<_, Overflow>(tags)).unwrap();
+    }
+    assert_eq!(paris.read(GSet::len).unwrap(), 1);
+}
