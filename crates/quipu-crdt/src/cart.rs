@@ -11,6 +11,7 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::hash::Hash;
 
+use annotation::Status;
 use goods::Goods;
 use line::{Line, OpenOrders};
 pub use shipment::Shipment;
@@ -64,7 +65,7 @@ use crate::{
 /// # Checkout
 /// [`Causal::checkout`] moves the lines that it has seen from the cart into an order. Two replicas may order
 /// the same lines at the same time. No cart can prevent that without coordination, so both orders stand.
-/// One back end reads the [`shipments`](Cart::shipments), ships what is due, and calls [`fulfil`](Cart::fulfil). The
+/// One back end reads the [`shipments`](Cart::shipments), records each with [`fulfil`](Cart::fulfil), and then ships it. The
 /// cart keeps a receipt for each product of the order, so a duplicate is recognized however late it arrives.
 ///
 /// # Cost
@@ -73,7 +74,7 @@ use crate::{
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
 /// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
 /// O(c log c) for its c changes. A product keeps up to 18 receipts of fulfilled orders, and as many of other closed ones.
-/// The oldest stands for all before it, with one entry for each replica.
+/// The oldest stands for all before it, with one entry for each replica. It also keeps those of the last 4 cancelled orders.
 ///
 /// # Limits
 /// Releases before 0.1.5 cannot decode a cart with a decrement, a replaced quantity or a receipt. Release 0.1.5 erases
@@ -224,12 +225,7 @@ impl<K: Clone + Ord> Cart<K> {
 
     /// Removes all products and returns the delta. The orders stay, and so do additions that are not known here.
     pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
-        let mut content = CausalContext::default();
-        for line in self.lines.values() {
-            content.join(&line.content_dots());
-        }
-
-        self.remove_dots(writer, &self.lines.dots(), &content);
+        self.remove_dots(writer, &self.lines.dots(), &self.content_dots());
         Self::default()
     }
 
@@ -243,8 +239,13 @@ impl<K: Clone + Ord> Cart<K> {
         let goods = self.goods();
 
         let Self { orders, .. } = self.checkout_without_receipts(writer)?;
-        let Self { lines, .. } =
-            self.add_receipts(writer, id, false, goods, &CausalContext::default())?;
+        let Self { lines, .. } = self.add_receipts(
+            writer,
+            id,
+            Status::Ordered,
+            goods,
+            &CausalContext::default(),
+        )?;
         Ok(Self { lines, orders })
     }
 
@@ -328,6 +329,15 @@ impl<K: Clone + Ord> Cart<K> {
         self.lines.values().any(Line::has_decrements)
     }
 
+    /// The dots of the products in the cart, without orders and receipts.
+    fn content_dots(&self) -> CausalContext {
+        let mut content = CausalContext::default();
+        for line in self.lines.values() {
+            content.join(&line.content_dots());
+        }
+        content
+    }
+
     /// The products in the cart, each with the sources of its units.
     fn goods(&self) -> Vec<(K, Goods)> {
         let open = self.open_orders();
@@ -353,7 +363,7 @@ impl<K: Clone + Ord> Cart<K> {
         &mut self,
         writer: &mut Writer<'_>,
         order: Dot,
-        is_shipped: bool,
+        status: Status,
         goods: Vec<(K, Goods)>,
         known: &CausalContext,
     ) -> Result<Self, CartError> {
@@ -362,7 +372,7 @@ impl<K: Clone + Ord> Cart<K> {
 
         for (product, goods) in goods {
             let changed = self.update_line(writer, product, |line, writer| {
-                line.add_receipt(writer, order, is_shipped, goods, known.clone(), &open)
+                line.add_receipt(writer, order, status, goods, known.clone(), &open)
             })?;
             for (product, line) in changed.lines.iter() {
                 delta.lines.insert_new(product.clone(), line.clone());
@@ -516,11 +526,16 @@ impl<K: Clone + Ord> DotStore for Cart<K> {
         !self.orders.is_empty() || self.lines.values().any(Line::has_content)
     }
 
+    /// Orders and receipts outlive a deletion. Otherwise goods would ship never, or twice.
+    fn deletable_dots(&self) -> Option<CausalContext> {
+        Some(self.content_dots())
+    }
+
     /// The receipts of ordered goods. Those of shipped goods stay, because a duplicate would be due without them.
     fn metadata_dots(&self) -> CausalContext {
         let mut dots = CausalContext::default();
         for (dot, receipt) in self.lines.values().flat_map(Line::receipts) {
-            if !receipt.is_shipped {
+            if receipt.status != Status::Shipped {
                 dots.insert(dot);
             }
         }

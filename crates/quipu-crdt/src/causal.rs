@@ -6,6 +6,7 @@
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018; Bieniusa et al., *An
 //! optimized conflict-free replicated set*, 2012.
 
+pub(crate) mod summary;
 mod transaction;
 
 use core::convert::Infallible;
@@ -86,6 +87,12 @@ pub trait DotStore: Clone + Default + PartialEq {
     #[doc(hidden)]
     fn shows_value(&self) -> bool {
         !self.is_empty()
+    }
+
+    /// The dots that [`Causal::delete`] removes from this value of a map. `None` stands for all.
+    #[doc(hidden)]
+    fn deletable_dots(&self) -> Option<CausalContext> {
+        None
     }
 
     /// The live dots that hold no value, and that [`Causal::retire`] may drop.
@@ -340,8 +347,9 @@ impl<'a> Writer<'a> {
 pub struct Causal<S> {
     pub(crate) store: S,
     pub(crate) context: CausalContext,
-    /// Every change of `store` must reach the backup too.
+    /// Every change of `store` must reach the backup and the summary too.
     backup: Backup<S>,
+    summary: summary::Cache,
 }
 
 impl<S> Causal<S> {
@@ -361,6 +369,7 @@ impl<S> Causal<S> {
             store,
             context,
             backup: Backup::default(),
+            summary: summary::Cache::default(),
         }
     }
 }
@@ -472,7 +481,7 @@ impl<S: DotStore> Causal<S> {
         let result = change(store, &mut writer).map(|delta| Self::end(&mut writer, delta));
 
         if let Ok(delta) = &result {
-            self.update_backup(delta);
+            self.update_caches(delta);
         } else {
             let created = largest
                 .checked_add(1)
@@ -494,7 +503,7 @@ impl<S: DotStore> Causal<S> {
         let (store, mut writer) = self.begin(replica);
         let delta = mutator(store, &mut writer)?;
         let delta = Self::end(&mut writer, delta);
-        self.update_backup(&delta);
+        self.update_caches(&delta);
         Ok(delta)
     }
 
@@ -514,7 +523,7 @@ impl<S: DotStore> Causal<S> {
     /// The slow path of mutators that use [`Causal::begin`].
     #[cold]
     #[inline(never)]
-    pub(crate) fn change_with_backup<E>(
+    pub(crate) fn change_with_caches<E>(
         &mut self,
         replica: ReplicaId,
         mutator: impl FnOnce(&mut S, &mut Writer<'_>) -> Result<S, E>,
@@ -522,22 +531,23 @@ impl<S: DotStore> Causal<S> {
         self.change_unchecked(replica, mutator)
     }
 
-    /// True if a transaction has left a backup, which later changes must update.
+    /// True if there is a backup or a summary, which later changes must update.
     #[inline]
-    pub(crate) const fn has_backup(&self) -> bool {
-        self.backup.exists()
+    pub(crate) fn has_caches(&mut self) -> bool {
+        self.backup.exists() || self.summary.exists()
     }
 
-    /// Repeats a local change in the backup, if there is one.
+    /// Repeats a local change in the backup and the summary.
     #[inline]
-    fn update_backup(&mut self, delta: &Self) {
-        if self.has_backup() {
+    fn update_caches(&mut self, delta: &Self) {
+        self.summary.invalidate(&delta.context);
+        if self.backup.exists() {
             self.backup
                 .follow(&mut self.context, &delta.store, &delta.context);
         }
     }
 
-    /// Begins a change: returns the store and a writer. [`Causal::end`] ends it. Neither updates the backup.
+    /// Begins a change: returns the store and a writer. [`Causal::end`] ends it. Neither updates the caches.
     /// Mutators that must be inlined use `begin` and `end`, because closures are not always inlined.
     #[inline]
     pub(crate) fn begin(&mut self, replica: ReplicaId) -> (&mut S, Writer<'_>) {
@@ -599,6 +609,7 @@ impl<S> Deref for Causal<S> {
 
 impl<S: DotStore> Lattice for Causal<S> {
     fn join(&mut self, other: &Self) {
+        self.summary.invalidate(&other.context);
         self.backup
             .join(&self.context, &other.store, &other.context);
         self.store.join(&self.context, &other.store, &other.context);

@@ -274,13 +274,16 @@ impl CausalContext {
 
     /// Removes the dots of `other`. Unlike [`Lattice::difference`], it does not copy the rest.
     pub(crate) fn remove_all(&mut self, other: &Self) {
+        let mut has_empty_row = false;
         for (replica, first, last) in other.ranges() {
             if let Ok(at) = self.find(replica) {
                 self.rows[at].seen.remove(first, last);
-                if self.rows[at].seen.is_empty() {
-                    self.rows.remove(at);
-                }
+                has_empty_row |= self.rows[at].seen.is_empty();
             }
+        }
+
+        if has_empty_row {
+            self.rows.retain(|row| !row.seen.is_empty());
         }
     }
 

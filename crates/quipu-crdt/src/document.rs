@@ -33,7 +33,9 @@ use node::{Change, Node, edit_child};
 use position::Position;
 use view::Location;
 
-use crate::{Causal, CausalContext, Dot, DotStore, Lattice, OrMap, Overflow, ReplicaId, Writer};
+use crate::{
+    Causal, CausalContext, Dot, DotStore, Lattice, OrMap, Overflow, ReplicaId, Version, Writer,
+};
 
 /// The result of a change whose delta is derived later.
 type Outcome = Result<(), DocumentError>;
@@ -182,8 +184,9 @@ impl Document {
     /// Sets a location and returns the delta. The last key may be new; the rest of the path must exist.
     ///
     /// A changed copy of an object or a list is written as its differences, so concurrent edits of the rest survive.
-    /// List items keep their ids. They are recognized by their content, or by a field `id`, `_id` or `uuid`. Omitted
-    /// fields and items are removed as by [`Document::remove_item`]. A value that keeps nothing of the old one replaces it.
+    /// Unchanged fields keep their conflicts. Records in a list are recognized by a field `id`, `_id` or `uuid`, or by
+    /// being unique and unchanged. Other items never move. Omitted fields and items are removed as by
+    /// [`Document::remove_item`]. A value with another id, or that keeps nothing of the old one, replaces it.
     ///
     /// Unchanged values still belong to their writers, who cannot be [retired](Causal::retire). To write all of them
     /// again, call `remove_item` first.
@@ -221,7 +224,8 @@ impl Document {
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is an index. The item is
-    /// inserted before the item at this index, or at the end if the list has this length.
+    /// inserted before the item at this index, or at the end if the list has this length. A list that has a
+    /// [default](Causal::ensure) and was removed counts as empty.
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
@@ -234,6 +238,13 @@ impl Document {
     ) -> Result<Self, DocumentError> {
         check_writable(path.len(), value)?;
         let (list, index) = split_index(path)?;
+        if index == 0
+            && defaults::was_ensured(writer.context_mut(), list)
+            && self.find(list).is_none()
+        {
+            return self.set(writer, list, &Json::List([value.clone()].into()));
+        }
+
         self.update_at(writer, list, false, &mut |node, writer| {
             node.insert(writer, index, value)
         })
@@ -377,6 +388,12 @@ impl Document {
     #[inline]
     pub fn writes_defaults(replica: ReplicaId) -> bool {
         defaults::is_virtual(replica)
+    }
+
+    /// The delta that keeps this document's defaults visible after a join with the changes in `later`.
+    #[inline]
+    pub(crate) fn overrule_defaults(&self, later: &Self) -> Causal<Self> {
+        Causal::of(Self::default(), defaults::overruled(self, later))
     }
 
     /// True if the document holds a move, a stamp, a default or a removal rule.
@@ -551,8 +568,9 @@ impl Causal<Document> {
     /// ```
     ///
     /// Different default objects at one path merge by field. Of other different defaults, all replicas show the same
-    /// one, and prefer one that was edited. Each field and item of a default stays in the causal context for good, so
-    /// use fixed paths. The documents in a map share one context, and therefore have no such method.
+    /// one: the [first at a server](Causal::keep_defaults), or else one that was edited. Each field and item of a default
+    /// stays in the causal context for good, so use fixed paths.
+    /// The documents in a map share one context, and therefore have no such method.
     ///
     /// # Errors
     /// A [`DocumentError`] if the value is not writable, or an index of the path does not exist; then nothing is changed.
@@ -569,6 +587,27 @@ impl Causal<Document> {
         let delta = Self::of(store, context).difference(self);
         self.join(&delta);
         Ok(delta)
+    }
+
+    /// Lets the defaults that a replica with the version `first` has win over all others here, and returns the delta.
+    ///
+    /// Defaults differ between devices if they have random ids or times. `quipu serve` and its client keep the one that
+    /// reached the server first. A server of your own calls this after a join, with its version from before the join.
+    #[inline]
+    pub fn keep_defaults(&mut self, first: &Version) -> Self {
+        let later = self.context.difference(first.context());
+        if !later
+            .rows()
+            .any(|(replica, _)| defaults::is_virtual(replica))
+        {
+            return Self::default();
+        }
+
+        let delta = self
+            .unknown_to(&later)
+            .overrule_defaults(&self.part_within(&later));
+        self.join(&delta);
+        delta
     }
 
     /// Sets a location in the name of `replica`, which must be the caller's own id, and returns the delta.

@@ -60,6 +60,7 @@ impl GCounter {
     /// # Errors
     /// [`Overflow`] if the replica's sum would exceed 2^64 - 1. Nothing is changed then.
     #[inline]
+    #[doc(alias = "add")]
     pub fn increment(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
         let add = |Count(sum): Count| sum.checked_add(amount).map(Count).ok_or(Overflow);
 

@@ -107,6 +107,7 @@
 //! - `serde`: `Serialize` and `Deserialize` for all types.
 //! - `wire`: [`wire`], states as compact bytes. It includes `serde`.
 //! - `dynamic`: `dynamic::AnyState`, a state whose type is known only at run time. It includes `wire`.
+//! - `serde_json`: a `serde_json::Value` converts into a [`Json`], so that a document accepts it.
 //!
 //! *Source* of the deltas: Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018.
 //!
@@ -119,7 +120,8 @@
 //!   sets of dots with gaps. `dot_fun/`, `dot_runs.rs`, `runs.rs`, `product.rs`: the stores of live values.
 //!   `version.rs`, `retire.rs`: synchronising by version, and replicas that never write again.
 //!   `composed.rs`: several states in one message, as tuples and as the structs of `lattice!`.
-//!   `causal/transaction.rs`: the delta and the rollback of a closure. `g_map.rs`: `BTreeMap` as a state.
+//!   `causal/transaction.rs`: the delta and the rollback of a closure. `causal/summary.rs`: the hashes of a version.
+//!   `g_map.rs`: `BTreeMap` as a state.
 //! - `or_set.rs`, `rw_set.rs`, `mv_register.rs`, `ew_flag.rs`, `dw_flag.rs`, `resettable_counter.rs`: causal types.
 //!   `or_map.rs`, `nested.rs`, `pn_counter_map.rs`, `cart.rs`, `document.rs`: types made of other types.
 //! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.

@@ -200,9 +200,9 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
     pub fn set(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
-        if self.has_backup() {
+        if self.has_caches() {
             return self
-                .change_with_backup(replica, |register, writer| register.set(writer, value));
+                .change_with_caches(replica, |register, writer| register.set(writer, value));
         }
 
         let (register, mut writer) = self.begin(replica);

@@ -275,7 +275,7 @@ fn hash_of(incarnation: u64, counter: u64) -> u64 {
 
 impl<K: Clone + Ord, T: Lattice> Causal<OrMap<K, Nested<T>>> {
     /// Changes the state under a key in the name of `replica`, which must be the caller's own id, and returns the delta.
-    /// A new key begins with the empty state.
+    /// A new or deleted key begins with the empty state. To change only an existing record, check `contains_key` first.
     ///
     /// # Errors
     /// As for [`Nested::edit`].
@@ -322,4 +322,5 @@ impl<E: fmt::Display> fmt::Display for NestedError<E> {
     }
 }
 
-impl<E: core::error::Error> core::error::Error for NestedError<E> {}
+// `E` need not be an `Error` itself, which `Box<dyn Error>` is not.
+impl<E: fmt::Debug + fmt::Display> core::error::Error for NestedError<E> {}

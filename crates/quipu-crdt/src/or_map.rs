@@ -493,7 +493,8 @@ pub(crate) mod wire {
         /// Serializes as a map from keys to values. JSON has no keys such as structs, so a map with such a key is a
         /// list of pairs in human-readable formats.
         fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
-            if serializer.is_human_readable() && !self.entries.iter().all(|(key, _)| is_scalar(key))
+            if encoding::is_readable(&serializer)
+                && !self.entries.iter().all(|(key, _)| is_scalar(key))
             {
                 serializer.collect_seq(self.entries.iter())
             } else {

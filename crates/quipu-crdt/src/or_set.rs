@@ -248,8 +248,8 @@ impl<T: Clone + Ord + Hash> Causal<OrSet<T>> {
     #[expect(clippy::inline_always, reason = "see `Causal::end`")]
     #[inline(always)]
     pub fn add(&mut self, replica: ReplicaId, element: T) -> Result<Self, Overflow> {
-        if self.has_backup() {
-            return self.change_with_backup(replica, |set, writer| set.add(writer, element));
+        if self.has_caches() {
+            return self.change_with_caches(replica, |set, writer| set.add(writer, element));
         }
 
         let (set, mut writer) = self.begin(replica);

@@ -15,7 +15,7 @@
 //!
 //! *Why this is no dot store.* An enclosing `OrMap` would remove the dots without leaving tombstones.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::borrow::Borrow;
 use core::num::NonZeroU64;
 
@@ -122,20 +122,7 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         }
 
         let dot = dot_after(replica, self.state.context.largest(replica))?;
-        let entries = self.state.get(&key).into_iter().flat_map(DotFun::iter);
-        let own = entries.filter(|(dot, _)| dot.replica == replica);
-
-        let mut total = (dot.counter.get(), Sums::default());
-        for (previous, entry) in own {
-            if let Entry::Total { first, sums } = *entry {
-                total = (first, sums);
-                delta.state.context.insert(previous);
-            }
-        }
-
-        let (first, sums) = total;
-        let sums = sums.plus(change)?;
-        delta.insert_new(key, DotFun::of(dot, Entry::Total { first, sums }));
+        self.write_total(&mut delta, dot, key, change.into())?;
         self.join(&delta);
         Ok(delta)
     }
@@ -144,6 +131,7 @@ impl<K: Clone + Ord> PnCounterMap<K> {
     ///
     /// # Errors
     /// [`Overflow`] if the replica would exceed 2^64 - 1 changes. Nothing is changed then.
+    #[doc(alias = "delete")]
     pub fn remove<Q: Ord + ?Sized>(&mut self, replica: ReplicaId, key: &Q) -> Result<Self, Overflow>
     where
         K: Borrow<Q>,
@@ -181,6 +169,46 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         delta
     }
 
+    /// Moves the counts of the `ended` replicas to `replica`, the caller's own id, and returns the delta. No count
+    /// changes, and the ended replicas no longer take space in each key.
+    ///
+    /// The caller must ensure three conditions, which this method cannot check:
+    /// - All changes of the ended replicas have arrived here. A later one would bring its replica's whole total back.
+    /// - Nobody else retires them, or they count twice. This holds if each node retires only its own earlier ids.
+    /// - Nobody removes a key at the same time. The moved count would survive that removal.
+    ///
+    /// # Errors
+    /// As for [`PnCounterMap::add`].
+    pub fn retire(&mut self, replica: ReplicaId, ended: &[ReplicaId]) -> Result<Self, Overflow> {
+        let ended: BTreeSet<_> = ended.iter().filter(|id| **id != replica).collect();
+        let mut delta = Self::default();
+        let mut last = self.state.context.largest(replica);
+
+        for (key, entries) in self.state.iter() {
+            for (dot, entry) in entries.iter() {
+                if ended.contains(&entry.contributor(dot)) {
+                    delta.state.context.insert(dot);
+                }
+            }
+
+            let mut moved = contributions(entries);
+            moved.retain(|id, _| ended.contains(id));
+            if !moved.is_empty() {
+                let dot = dot_after(replica, last)?;
+                last = dot.counter.get();
+                self.write_total(
+                    &mut delta,
+                    dot,
+                    key.clone(),
+                    moved.values().map(Contribution::value).sum(),
+                )?;
+            }
+        }
+
+        self.join(&delta);
+        Ok(delta)
+    }
+
     /// The count of a key, or 0 if the key is not in the map.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> i128
     where
@@ -214,6 +242,31 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         self.iter().next().is_none()
     }
 
+    /// Adds `change` to the total of the replica of `dot`, and moves that total to `dot`. Only `delta` is changed.
+    fn write_total(
+        &self,
+        delta: &mut Self,
+        dot: Dot,
+        key: K,
+        change: i128,
+    ) -> Result<(), Overflow> {
+        let entries = self.state.get(&key).into_iter().flat_map(DotFun::iter);
+        let own = entries.filter(|(other, _)| other.replica == dot.replica);
+
+        let mut total = (dot.counter.get(), Sums::default());
+        for (previous, entry) in own {
+            if let Entry::Total { first, sums } = *entry {
+                total = (first, sums);
+                delta.state.context.insert(previous);
+            }
+        }
+
+        let (first, sums) = total;
+        let sums = sums.plus(change)?;
+        delta.insert_new(key, DotFun::of(dot, Entry::Total { first, sums }));
+        Ok(())
+    }
+
     /// Builds the delta that replaces each contribution to these keys by a tombstone.
     fn removal<'a>(
         &'a self,
@@ -226,11 +279,7 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         for (key, entries) in keys {
             let contributions = contributions(entries);
             for (dot, entry) in entries.iter() {
-                let contributor = match entry {
-                    Entry::Total { .. } => dot.replica,
-                    Entry::Tombstone { of, .. } => of.replica,
-                };
-                if contributions.contains_key(&contributor) {
+                if contributions.contains_key(&entry.contributor(dot)) {
                     delta.state.context.insert(dot);
                 }
             }
@@ -264,7 +313,7 @@ fn dot_after(replica: ReplicaId, last: u64) -> Result<Dot, Overflow> {
 fn count(entries: &DotFun<Entry>) -> Option<i128> {
     contributions(entries)
         .values()
-        .map(|total| total.sums.value() - total.removed.value())
+        .map(Contribution::value)
         .reduce(|sum, value| sum + value)
 }
 
@@ -301,14 +350,31 @@ fn contributions(entries: &DotFun<Entry>) -> BTreeMap<ReplicaId, Contribution> {
     totals
 }
 
+impl Entry {
+    /// The replica whose changes this entry under `dot` describes.
+    const fn contributor(&self, dot: Dot) -> ReplicaId {
+        match self {
+            Self::Total { .. } => dot.replica,
+            Self::Tombstone { of, .. } => of.replica,
+        }
+    }
+}
+
+impl Contribution {
+    fn value(&self) -> i128 {
+        self.sums.value() - self.removed.value()
+    }
+}
+
 impl Sums {
-    fn plus(mut self, change: i64) -> Result<Self, Overflow> {
+    fn plus(mut self, change: i128) -> Result<Self, Overflow> {
         let sum = if change < 0 {
             &mut self.taken
         } else {
             &mut self.added
         };
-        *sum = sum.checked_add(change.unsigned_abs()).ok_or(Overflow)?;
+        let amount = u64::try_from(change.unsigned_abs()).map_err(|_| Overflow)?;
+        *sum = sum.checked_add(amount).ok_or(Overflow)?;
         Ok(self)
     }
 
@@ -372,7 +438,7 @@ mod field {
 
     use super::{DotFun, Entry, PnCounterMap};
     use crate::wire::open::{Field, States};
-    use crate::wire::{DecodeError, Encoded, Kind};
+    use crate::wire::{DecodeError, EncodeError, Encoded, Kind};
 
     impl Encoded for DotFun<Entry> {
         fn kinds(kinds: &mut Vec<Kind>) {
@@ -381,8 +447,8 @@ mod field {
     }
 
     impl<K: Serialize + DeserializeOwned + Clone + Ord> Field for PnCounterMap<K> {
-        fn put_into(&self, states: &mut States, name: &str) {
-            self.state.put_into(states, name);
+        fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
+            self.state.put_into(states, name)
         }
 
         fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {

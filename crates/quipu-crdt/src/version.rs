@@ -15,11 +15,9 @@
 //! which is what a causal context is); Enes, Baquero, Almeida and Shoker, *Join decompositions for efficient
 //! synchronization of CRDTs after a network partition*, 2016 (synchronization by digests).
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
+use crate::causal::summary::{BLOCK, Blocks, Summary};
 use crate::{
     AmountCounter, BoundedCounter, Causal, CausalContext, DotStore, GCounter, GSet, HyperLogLog,
     Lattice, LwwRegister, PnCounter, ReplicaId, Text, VersionVector, WindowedCounter,
@@ -76,10 +74,28 @@ pub trait Versioned: Lattice {
     fn has_gaps(&self) -> bool {
         false
     }
-}
 
-/// The number of changes in a block.
-const BLOCK: u64 = 1024;
+    /// Makes any number of changes, and returns one delta with all of them. `change` gets the state and `replica`, and can
+    /// ignore the deltas of its calls.
+    ///
+    /// This copies and compares the whole state. For a large one, join the deltas of the changes instead. A [`Causal`]
+    /// state has [its own method](Causal::transact), which costs only the changes.
+    ///
+    /// # Errors
+    /// Those of `change`; then nothing is changed.
+    fn transact<R, E>(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut Self, ReplicaId) -> Result<R, E>,
+    ) -> Result<Self, E> {
+        let mut changed = self.clone();
+        change(&mut changed, replica)?;
+
+        let delta = changed.difference(self);
+        self.join(&delta);
+        Ok(delta)
+    }
+}
 
 /// The last entry in the blocks of a replica whose live dots are all [metadata](DotStore::metadata_dots). Its block is
 /// beyond all dots, so it does not affect the answer to a version, in release 0.1.5 either.
@@ -112,7 +128,8 @@ const ONLY_METADATA: (u64, [u8; 8]) = (u64::MAX / BLOCK + 1, [0; 8]);
 /// Other types have versions too: see [`Versioned`].
 ///
 /// # Cost
-/// For n runs of live changes (consecutive dots of one replica), making and answering a version takes O(n log n). A
+/// For n runs of live changes (consecutive dots of one replica), the first version or answer takes O(n log n). A large
+/// state then keeps the runs and their hashes, so later calls cost only the size of the version and the changes since. A
 /// version takes the bytes of its causal context, and up to 12 for each 1,024 changes of which some are alive: 581
 /// bytes for a set after 64,000 adds and 21,000 removals. An answer holds what the peer lacks, and up to 1 KB for each
 /// block with removals.
@@ -128,10 +145,6 @@ pub struct Version {
     alive: Blocks,
 }
 
-/// For each replica, the blocks in which runs of live dots begin, ascending. Each entry is the number of a block and a
-/// hash of the runs that begin in it. A *run* is a maximal range of consecutive dots.
-type Blocks = BTreeMap<ReplicaId, Vec<(u64, [u8; 8])>>;
-
 impl Version {
     /// The changes that were seen.
     pub const fn context(&self) -> &CausalContext {
@@ -145,38 +158,21 @@ impl Version {
             .is_some_and(|blocks| blocks.last() != Some(&ONLY_METADATA))
     }
 
-    /// The dots that may be alive at a peer with this version, but are not in `alive`, the set of live dots here.
-    fn outdated(&self, alive: &CausalContext) -> CausalContext {
-        let ours = blocks(alive);
+    /// The dots that may be alive at a peer with this version, but are not alive here.
+    fn outdated(&self, here: &Summary) -> CausalContext {
         let mut outdated = CausalContext::default();
-        for replica in self.alive.keys() {
-            let none = Vec::new();
-            let ours = ours.get(replica).unwrap_or(&none);
-            let theirs = &self.alive[replica];
+        for (replica, theirs) in &self.alive {
+            let ours = here.blocks.get(replica).map_or(&[][..], Vec::as_slice);
+            if ours == theirs {
+                continue;
+            }
+
             for (first, last) in differing_ranges(ours, theirs) {
                 outdated.join(&CausalContext::span(*replica, first, last).intersection(&self.seen));
             }
         }
-        outdated.difference(alive)
+        outdated.difference(&here.live)
     }
-}
-
-/// Groups the runs of `alive` by the block in which they begin, and hashes the runs of each block.
-fn blocks(alive: &CausalContext) -> Blocks {
-    let mut blocks = Blocks::new();
-    for (replica, first, last) in alive.ranges() {
-        let row = blocks.entry(replica).or_default();
-        let block = first / BLOCK;
-        let run = (u128::from(last) << 64 | u128::from(first)).to_le_bytes();
-
-        match row.last_mut() {
-            Some((last, hash)) if *last == block => {
-                *hash = xxh3_64_with_seed(&run, u64::from_le_bytes(*hash)).to_le_bytes();
-            }
-            _ => row.push((block, xxh3_64_with_seed(&run, 0).to_le_bytes())),
-        }
-    }
-    blocks
 }
 
 /// The ranges of counters in which the live dots of one replica may differ between two states, given their blocks.
@@ -205,15 +201,15 @@ fn differing_ranges(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(
 impl<S: DotStore> Causal<S> {
     /// The version of this state. A peer answers it with [`Causal::since`].
     pub fn version(&self) -> Version {
-        let live = self.store.dots();
-        let mut alive = blocks(&live);
-
-        let metadata = self.store.metadata_dots();
-        for (replica, blocks) in &mut alive {
-            if metadata.includes_all_of(*replica, &live) {
-                blocks.push(ONLY_METADATA);
+        let alive = self.with_summary(|summary| {
+            let mut alive = summary.blocks.clone();
+            for (replica, blocks) in &mut alive {
+                if summary.metadata.includes_all_of(*replica, &summary.live) {
+                    blocks.push(ONLY_METADATA);
+                }
             }
-        }
+            alive
+        });
 
         Version {
             seen: self.context.clone(),
@@ -227,10 +223,14 @@ impl<S: DotStore> Causal<S> {
     /// For the peer, joining the result is the same as joining the whole state. It is a delta like any other,
     /// and may also be joined by others.
     pub fn since(&self, version: &Version) -> Self {
-        let outdated = version.outdated(&self.store.dots_within(&version.seen));
         let unseen = self.context.difference(&version.seen);
-        let context = unseen.joined(&outdated.intersection(&self.context));
-        Self::of(self.store.unknown_to(&version.seen), context)
+        let outdated = self.with_summary(|summary| {
+            summary.hide(&unseen);
+            version.outdated(summary)
+        });
+
+        let store = self.store.part_within(&unseen);
+        Self::of(store, unseen.joined(&outdated.intersection(&self.context)))
     }
 }
 

@@ -16,9 +16,9 @@
 //!
 //! # Format
 //! ```text
-//! byte 0       the version of the encoding, 1
+//! byte 0       the version of the encoding: 1 or 3
 //! bytes 1...   the kinds of the type, outermost first: a map of sets is [map, set]
-//! then         the state, as serde and postcard write it
+//! then         the state, in postcard (version 1) or in a format that describes itself (version 3)
 //! ```
 //!
 //! Format versions are odd. An even first byte marks the short encoding of a text delta ([`Text::encode_short`]).
@@ -26,6 +26,13 @@
 //! Bytes of another version or another type are an error. The types of elements, such as numbers and text,
 //! are not checked. A struct or a tuple also reads bytes that lack its last fields, which are then empty. A struct that
 //! ends with `..` can [change in any way](crate::lattice#changing-a-struct).
+//!
+//! # Values
+//! Elements, keys and values can be any serde types, and their types choose the version. Version 1 is for *plain* types:
+//! strings, numbers, booleans and bytes, and newtypes, options, lists and tuples of these. Version 3 is for all others. It
+//! stores the names of fields and variants, so serde's attributes work, and a type can change as it could in JSON.
+//!
+//! Releases up to 0.1.6 wrote version 1 for all types. Decode and encode such bytes once before you change their type.
 //!
 //! # Corrupt and hostile bytes
 //! Decoding never panics and takes no more memory than a small multiple of the input. It checks every
@@ -45,6 +52,8 @@ use core::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::encoding::described::EncodeError;
+use crate::encoding::described::{self, Tree};
 use crate::legacy;
 use crate::padded::padded;
 use crate::{
@@ -57,8 +66,34 @@ use convert::{Converter, Part};
 pub use named::Named;
 pub use open::StructVersion;
 
-/// The version that [`encode`] writes and [`decode`] reads.
+/// The version of the encoding of states with [plain values](self#values).
 pub const VERSION: u8 = 1;
+
+/// The version of the encoding of all other states.
+const DESCRIBED: u8 = 3;
+
+/// The encodings that a type needs for its values. A composed type needs the largest of its parts.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Values {
+    /// It reads and writes version 1.
+    Plain,
+    /// It encodes each field by itself, and so writes version 1. It reads the version 3 of an earlier form.
+    Separate,
+    /// It writes version 3, and reads both.
+    Described,
+}
+
+impl Values {
+    #[inline]
+    fn of<T: DeserializeOwned>() -> Self {
+        if described::is_plain::<T>() {
+            Self::Plain
+        } else {
+            Self::Described
+        }
+    }
+}
 
 /// The kinds of types, with their numbers on the wire. A number is never used for another type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -154,6 +189,16 @@ impl Kind {
             can structs made by `lattice!` or `dot_store!` that end with `..`"
 )]
 pub trait Encoded: Serialize + DeserializeOwned {
+    /// False if [`Encoded::values`] is always plain. Version 3 is then not compiled for this type.
+    #[doc(hidden)]
+    const HAS_VALUES: bool = false;
+
+    /// The encodings that the application's types in this one need.
+    #[doc(hidden)]
+    fn values() -> Values {
+        Values::Plain
+    }
+
     /// Appends the kind of this type, then those of the types nested in it.
     fn kinds(kinds: &mut Vec<Kind>);
 
@@ -188,11 +233,27 @@ pub trait Encoded: Serialize + DeserializeOwned {
 }
 
 /// Encodes a state, a delta or a version.
+///
+/// # Panics
+/// If [`try_encode`] fails.
 pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
+    try_encode(state).unwrap_or_else(|error| panic!("a value cannot be serialized: {error}"))
+}
+
+/// Like [`encode`], for values that serde may refuse, such as a variant with `#[serde(skip)]`.
+///
+/// # Errors
+/// [`EncodeError`] if the `Serialize` of a value fails, or the state is nested more than 256 levels deep.
+pub fn try_encode<T: Encoded>(state: &T) -> Result<Vec<u8>, EncodeError> {
     let mut bytes = Vec::from([VERSION]);
     bytes.extend(kinds::<T>().into_iter().map(|kind| kind as u8));
+
+    if T::HAS_VALUES && T::values() == Values::Described {
+        bytes[0] = DESCRIBED;
+        return described::append(state, bytes);
+    }
     postcard::to_extend(state, bytes)
-        .expect("all states have lengths and none refuses to be written")
+        .map_err(|_| EncodeError::new("the `Serialize` of a value has failed"))
 }
 
 /// Decodes a state, a delta or a version.
@@ -200,36 +261,64 @@ pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
 /// # Errors
 /// [`DecodeError`] if the bytes have another version or type, or are not a state that a replica can have.
 pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let (version, rest) = bytes
-        .split_first()
-        .ok_or(DecodeError::Malformed { at: 0 })?;
-    if *version != VERSION {
-        return T::decode_other(bytes);
+    match bytes.first() {
+        None => Err(DecodeError::Malformed { at: 0 }),
+        Some(&VERSION) => decode_plain(bytes),
+        Some(&DESCRIBED) if T::HAS_VALUES && T::values() != Values::Plain => {
+            decode_described(bytes)
+        }
+        Some(_) => T::decode_other(bytes),
     }
+}
 
+fn decode_plain<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let (mut body, converter) = split_kinds::<T>(bytes)?;
+    let Some(converter) = converter else {
+        return decode_body(body, bytes.len());
+    };
+
+    let mut current = Vec::new();
+    converter
+        .convert_bytes(&mut body, &mut current)
+        .ok_or(DecodeError::Malformed {
+            at: bytes.len() - body.len(),
+        })?;
+    current.extend_from_slice(body);
+    decode_body(&current, bytes.len())
+}
+
+fn decode_described<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let (mut body, converter) = split_kinds::<T>(bytes)?;
+    let tree = Tree::take(&mut body);
+    let malformed = DecodeError::Malformed {
+        at: bytes.len() - body.len(),
+    };
+
+    let mut tree = tree.ok_or(malformed)?;
+    if !body.is_empty() {
+        return Err(DecodeError::Trailing { bytes: body.len() });
+    }
+    if let Some(converter) = converter {
+        converter.convert_tree(&mut tree).ok_or(malformed)?;
+    }
+    T::deserialize(tree).map_err(|_| malformed)
+}
+
+/// Checks the kinds after the version. Returns the remaining bytes, with a converter if they are an earlier form of `T`.
+fn split_kinds<T: Encoded>(bytes: &[u8]) -> Result<(&[u8], Option<Converter>), DecodeError> {
+    let mut rest = &bytes[1..];
     let kinds = kinds::<T>();
-    for (at, kind) in kinds.iter().enumerate() {
+
+    for (at, &expected) in kinds.iter().enumerate() {
         let found = *rest
             .get(at)
             .ok_or(DecodeError::Malformed { at: bytes.len() })?;
-        if !kind.has_number(found) {
-            let mut body = rest;
-            let mismatch = DecodeError::Kind {
-                expected: *kind,
-                found,
-            };
-            let converter = T::converter(&mut body).ok_or(mismatch)?;
-
-            let mut current = Vec::new();
-            converter(&mut body, &mut current).ok_or(DecodeError::Malformed {
-                at: bytes.len() - body.len(),
-            })?;
-            current.extend_from_slice(body);
-            return decode_body(&current, bytes.len());
+        if !expected.has_number(found) {
+            let converter = T::converter(&mut rest).ok_or(DecodeError::Kind { expected, found })?;
+            return Ok((rest, Some(converter)));
         }
     }
-
-    decode_body(&rest[kinds.len()..], bytes.len())
+    Ok((&rest[kinds.len()..], None))
 }
 
 /// Decodes the bytes after the kinds. They end at the offset `end` of the input.
@@ -292,7 +381,7 @@ pub enum DecodeError {
     /// The bytes are a state of this type with other parameters: another precision or key, other windows,
     /// another unit.
     Parameters,
-    /// The bytes are truncated, or are not a state that a replica can have.
+    /// The bytes are truncated, are not a state that a replica can have, or hold a value that its type refuses.
     Malformed {
         /// The number of bytes that had been read when the error was found.
         at: usize,
@@ -314,6 +403,7 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Version { found: DESCRIBED } => f.pad("the state holds structs or enums, and this type holds none"),
             Self::Version { found } => {
                 padded!(f, "encoding version {found} is unknown; this program reads version {VERSION}")
             }
@@ -338,6 +428,12 @@ impl core::error::Error for DecodeError {}
 macro_rules! tuple {
     ($first:ident $($part:ident)*) => {
         impl<$first: Encoded, $($part: Encoded),*> Encoded for ($first, $($part,)*) {
+            const HAS_VALUES: bool = $first::HAS_VALUES $(|| $part::HAS_VALUES)*;
+
+            fn values() -> Values {
+                $first::values()$(.max($part::values()))*
+            }
+
             fn kinds(kinds: &mut Vec<Kind>) {
                 kinds.push(Kind::Parts);
                 $first::kinds(kinds);
@@ -377,6 +473,12 @@ impl<T: Composed + Serialize + DeserializeOwned> Encoded for T
 where
     T::Parts: Encoded,
 {
+    const HAS_VALUES: bool = T::Parts::HAS_VALUES;
+
+    fn values() -> Values {
+        T::Parts::values()
+    }
+
     fn kinds(kinds: &mut Vec<Kind>) {
         T::Parts::kinds(kinds);
     }
@@ -395,6 +497,12 @@ where
 }
 
 impl<S: Encoded + DotStore> Encoded for Causal<S> {
+    const HAS_VALUES: bool = S::HAS_VALUES;
+
+    fn values() -> Values {
+        S::values()
+    }
+
     fn kinds(kinds: &mut Vec<Kind>) {
         S::kinds(kinds);
     }
@@ -412,6 +520,14 @@ impl<S: Encoded + DotStore> Encoded for Causal<S> {
 macro_rules! encoded {
     ($($kind:ident for $type:ty $(, $element:ident: $($bound:ident)+)?;)+) => {$(
         impl$(<$element: Serialize + DeserializeOwned $(+ $bound)+>)? Encoded for $type {
+            $(
+                const HAS_VALUES: bool = true;
+
+                fn values() -> Values {
+                    Values::of::<$element>()
+                }
+            )?
+
             fn kinds(kinds: &mut Vec<Kind>) {
                 kinds.push(Kind::$kind);
             }
@@ -465,6 +581,12 @@ where
     K: Serialize + DeserializeOwned + Clone + Ord,
     S: Encoded + DotStore,
 {
+    const HAS_VALUES: bool = true;
+
+    fn values() -> Values {
+        Values::of::<K>().max(S::values())
+    }
+
     fn kinds(kinds: &mut Vec<Kind>) {
         kinds.push(Kind::OrMap);
         S::kinds(kinds);
@@ -472,7 +594,7 @@ where
 
     fn converter(stored: &mut &[u8]) -> Option<Converter> {
         convert::take_kind(stored, Kind::OrMap)?;
-        Some(convert::list(convert::after::<K>(S::converter(stored)?)))
+        Some(convert::map::<K>(S::converter(stored)?))
     }
 
     fn encoded_empty() -> Option<Vec<u8>> {
@@ -485,6 +607,12 @@ where
 }
 
 impl<K: Serialize + DeserializeOwned + Ord, T: Encoded> Encoded for BTreeMap<K, T> {
+    const HAS_VALUES: bool = true;
+
+    fn values() -> Values {
+        Values::of::<K>().max(T::values())
+    }
+
     fn kinds(kinds: &mut Vec<Kind>) {
         kinds.push(Kind::GMap);
         T::kinds(kinds);
@@ -492,7 +620,7 @@ impl<K: Serialize + DeserializeOwned + Ord, T: Encoded> Encoded for BTreeMap<K, 
 
     fn converter(stored: &mut &[u8]) -> Option<Converter> {
         convert::take_kind(stored, Kind::GMap)?;
-        Some(convert::list(convert::after::<K>(T::converter(stored)?)))
+        Some(convert::map::<K>(T::converter(stored)?))
     }
 
     fn encoded_empty() -> Option<Vec<u8>> {
@@ -501,6 +629,12 @@ impl<K: Serialize + DeserializeOwned + Ord, T: Encoded> Encoded for BTreeMap<K, 
 }
 
 impl<T: Encoded + Lattice> Encoded for Nested<T> {
+    const HAS_VALUES: bool = T::HAS_VALUES;
+
+    fn values() -> Values {
+        T::values()
+    }
+
     fn kinds(kinds: &mut Vec<Kind>) {
         kinds.push(Kind::Nested);
         T::kinds(kinds);
@@ -510,8 +644,8 @@ impl<T: Encoded + Lattice> Encoded for Nested<T> {
         convert::take_kind(stored, Kind::Nested)?;
 
         // Each replica has a list of entries, in which the skipped counters and `since` precede the state.
-        let entries = convert::list(convert::after::<(u64, u64)>(T::converter(stored)?));
-        Some(convert::list(convert::after::<ReplicaId>(entries)))
+        let entry = convert::after::<u64>(convert::after::<u64>(T::converter(stored)?));
+        Some(convert::map::<ReplicaId>(convert::list(entry)))
     }
 
     fn encoded_empty() -> Option<Vec<u8>> {

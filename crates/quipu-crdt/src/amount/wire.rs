@@ -66,7 +66,7 @@ impl<U: Unit> Visitor<'_> for Code<U> {
 impl<U: Unit> Serialize for Amount<U> {
     /// Serializes as `"12.34 EUR"`, or as `(("EUR", 2), 1234)` in binary formats.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
+        if encoding::is_readable(&serializer) {
             return serializer.collect_str(self);
         }
         (EncodedUnit::<U>::UNIT, Number(self.minor())).serialize(serializer)

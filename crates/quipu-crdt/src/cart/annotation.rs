@@ -5,7 +5,8 @@
 //! from 1, and each counter holds a byte 1 and then up to seven bytes of the annotation, in big-endian order.
 //!
 //! ```text
-//! annotation   0, origins: dots, settings: dots | 1, receipt of ordered goods | 2, receipt of shipped goods
+//! annotation   0, origins: dots, settings: dots | status, receipt
+//! status       1: ordered | 2: shipped | 3: cancelled, which release 0.1.6 relays and ignores
 //! receipt      order: span, number, known: dots, list of lots
 //! lot          units, list of (span, units for each dot)
 //! dots         list of spans
@@ -26,8 +27,16 @@ const RESERVED: &str = "\u{1}";
 const BYTES_PER_DOT: usize = 7;
 
 const REPLACED: u8 = 0;
-const ORDERED: u8 = 1;
-const SHIPPED: u8 = 2;
+
+/// The fate of the goods in a receipt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    /// The order is open, or was closed without a record of what was shipped.
+    Ordered = 1,
+    Shipped = 2,
+    /// The receipt has no effect, unless the back end reports that it had already shipped the order.
+    Cancelled = 3,
+}
 
 pub(super) enum Annotation {
     Replaced(Replaced),
@@ -46,8 +55,7 @@ pub(super) struct Replaced {
 /// The goods of one product in one order.
 pub(super) struct Receipt {
     pub(super) order: Dot,
-    /// True for the goods that were shipped. Otherwise they were ordered, and may have been shipped or withdrawn.
-    pub(super) is_shipped: bool,
+    pub(super) status: Status,
     /// Larger than the numbers of the line's receipts that the author had seen.
     pub(super) number: u64,
     /// The overlapping orders that were open when this one was closed.
@@ -107,8 +115,7 @@ impl Encoder {
             }
             Annotation::Receipt(receipt) => {
                 let Dot { replica, counter } = receipt.order;
-                self.0
-                    .push(if receipt.is_shipped { SHIPPED } else { ORDERED });
+                self.0.push(receipt.status as u8);
                 self.span((replica, counter.get(), counter.get()));
                 self.number(receipt.number.into());
                 self.dots(&receipt.known);
@@ -162,17 +169,18 @@ impl Decoder<'_> {
                 origins: self.dots()?,
                 settings: self.dots()?,
             })),
-            tag @ (ORDERED | SHIPPED) => {
+            tag => {
+                let all = [Status::Ordered, Status::Shipped, Status::Cancelled];
+                let status = all.into_iter().find(|status| *status as u8 == tag)?;
                 let (replica, counter, _) = self.span()?;
                 Some(Annotation::Receipt(Receipt {
                     order: Dot::new(replica, NonZeroU64::new(counter)?),
-                    is_shipped: tag == SHIPPED,
+                    status,
                     number: self.number()?,
                     known: self.dots()?,
                     goods: self.goods()?,
                 }))
             }
-            _ => None,
         }
     }
 

@@ -3,14 +3,18 @@
 //! Orders are settled product by product, the fulfilled ones first, and then the open ones in the order of their dots. Each
 //! is due only those units that the orders before it do not account for.
 
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::annotation::Receipt;
+use super::annotation::{Receipt, Status};
 use super::goods::Goods;
 use super::line::Line;
 use super::{Cart, CartError, Order, OrderLine};
 use crate::small_map::SmallMap;
 use crate::{Causal, CausalContext, Dot, DotStore, Lattice, ReplicaId, Writer};
+
+/// The goods of an order, by product.
+type Contents<K> = Vec<(K, Goods)>;
 
 /// The goods to ship for an open order: see [`Cart::shipments`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,43 +41,81 @@ impl<K> Shipment<K> {
     }
 }
 
+impl<K: Ord> Shipment<K> {
+    fn units_of(&self, product: &K) -> Option<u128> {
+        let line = self.due.iter().find(|line| line.product == *product)?;
+        Some(line.quantity)
+    }
+}
+
 impl<K: Clone + Ord> Cart<K> {
-    /// Closes an order whose `due` lines were shipped, and returns the delta. A duplicate is not due these units again.
+    /// Closes an order, records its `due` lines as shipped, and returns the delta. A duplicate is not due these units again.
+    ///
+    /// Call it **when you decide to ship,** before you read the shipments again: see [`Cart::shipments`]. It also records
+    /// an order that was cancelled meanwhile. If `due` has some of the due units but not all, the rest becomes a new order.
     ///
     /// # Errors
-    /// [`CartError::NoSuchOrder`] if the order is not known here, or [`CartError::Overflow`]; then nothing is changed.
+    /// [`CartError::NoSuchOrder`] if the order is unknown or already fulfilled, or [`CartError::Overflow`]; then nothing is
+    /// changed.
     pub fn fulfil(
         &mut self,
         writer: &mut Writer<'_>,
         shipment: &Shipment<K>,
     ) -> Result<Self, CartError> {
-        self.replace_by_receipts(writer, shipment.order, true, |line| {
-            let due = shipment.due.iter().find(|due| due.product == line.product);
-            due.map(|due| due.quantity)
-        })
+        let id = shipment.order;
+        let Some(order) = self.orders.get(id) else {
+            return self.fulfil_cancelled(writer, shipment);
+        };
+        writer.reserve(1 + 2 * Line::DOTS_PER_RECEIPT * order.lines.len() as u64)?;
+        let rest = self.back_order(order, shipment);
+
+        let (result, dots) = writer.part(|writer| {
+            self.replace_by_receipts(writer, id, Status::Shipped, |line| {
+                shipment.units_of(&line.product)
+            })?;
+            if let Some((order, goods)) = rest {
+                let id = writer.dot()?;
+                self.orders.insert(id, order);
+                self.add_receipts(
+                    writer,
+                    id,
+                    Status::Ordered,
+                    goods,
+                    &CausalContext::default(),
+                )?;
+            }
+            Ok(())
+        });
+        result.map(|()| self.part_within(&dots))
     }
 
     /// Removes an order of which nothing was shipped, and returns the delta. A duplicate of it is then due in full.
     ///
     /// # Errors
-    /// [`CartError::NoSuchOrder`] if the order is not known here; then nothing is changed.
+    /// [`CartError::NoSuchOrder`] if the order is not known here, or [`CartError::Overflow`]; then nothing is changed.
     pub fn cancel(&mut self, writer: &mut Writer<'_>, order: Dot) -> Result<Self, CartError> {
-        let cancelled = self.orders.remove(order).ok_or(CartError::NoSuchOrder)?;
-        writer.forget(order);
+        let lines = &self.orders.get(order).ok_or(CartError::NoSuchOrder)?.lines;
+        writer.reserve(Line::DOTS_PER_RECEIPT * lines.len() as u64)?;
 
-        for OrderLine { product, .. } in &cancelled.lines {
-            let Some(line) = self.lines.get(product) else {
-                continue;
-            };
-            if let Some((dot, _)) = line
-                .receipts()
-                .iter()
-                .find(|(_, receipt)| receipt.order == order)
-            {
-                self.remove_dots(writer, &line.dots(), &CausalContext::of(*dot));
-            }
-        }
-        Ok(Self::default())
+        let goods = self.remove_order(writer, order);
+        self.add_receipts(
+            writer,
+            order,
+            Status::Cancelled,
+            goods,
+            &CausalContext::default(),
+        )
+    }
+
+    /// The open or cancelled order whose dot is displayed as `name`.
+    #[doc(hidden)]
+    pub fn order_named(&self, name: &str) -> Option<Dot> {
+        let receipts = self.lines.values().flat_map(Line::receipts);
+        let cancelled = receipts.filter(|(_, receipt)| receipt.status == Status::Cancelled);
+
+        let open = self.orders().map(|(id, _)| id);
+        open.chain(cancelled.map(|(_, receipt)| receipt.order))
+            .find(|id| id.to_string() == name)
     }
 
     /// Removes an order that was fulfilled or withdrawn, and returns the delta.
@@ -88,10 +130,14 @@ impl<K: Clone + Ord> Cart<K> {
         note = "use `fulfil` or `cancel`, which record whether the goods were shipped"
     )]
     pub fn close(&mut self, writer: &mut Writer<'_>, order: Dot) -> Result<Self, CartError> {
-        self.replace_by_receipts(writer, order, false, |line| Some(line.quantity))
+        self.replace_by_receipts(writer, order, Status::Ordered, |line| Some(line.quantity))
     }
 
     /// The goods to ship for each of the open [`orders`](Cart::orders). Goods that two devices have ordered are due once.
+    ///
+    /// Goods belong to an order only from [`Cart::fulfil`] on. Until then, a duplicate that arrives can take them over. So:
+    /// 1. Store the first shipment in your queue of parcels, and call `fulfil` with it before you read the next.
+    /// 2. After a restart, first repeat `fulfil` for the stored parcels. [`CartError::NoSuchOrder`] means that it was saved.
     ///
     /// ```
     /// use quipu_crdt::{CartError, CartState, Lattice, fresh_replica_id};
@@ -166,7 +212,7 @@ impl<K: Clone + Ord> Cart<K> {
         &mut self,
         writer: &mut Writer<'_>,
         id: Dot,
-        is_shipped: bool,
+        status: Status,
         units: impl Fn(&OrderLine<K>) -> Option<u128>,
     ) -> Result<Self, CartError> {
         let order = self.orders.get(id).ok_or(CartError::NoSuchOrder)?;
@@ -182,8 +228,123 @@ impl<K: Clone + Ord> Cart<K> {
         }
 
         writer.reserve(Line::DOTS_PER_RECEIPT * recorded.len() as u64)?;
-        self.cancel(writer, id)?;
-        self.add_receipts(writer, id, is_shipped, recorded, &known)
+        self.remove_order(writer, id);
+        self.add_receipts(writer, id, status, recorded, &known)
+    }
+
+    /// Removes an open order and its receipts, and returns their goods.
+    fn remove_order(&mut self, writer: &mut Writer<'_>, id: Dot) -> Contents<K> {
+        let lines = self
+            .orders
+            .remove(id)
+            .into_iter()
+            .flat_map(|order| order.lines);
+        writer.forget(id);
+        self.take_receipts(writer, id, lines.map(|line| line.product).collect())
+    }
+
+    /// Removes the receipts of an order from these products, and returns their goods.
+    fn take_receipts(&mut self, writer: &mut Writer<'_>, id: Dot, products: Vec<K>) -> Contents<K> {
+        let mut contents = Vec::new();
+        for product in products {
+            let Some(line) = self.lines.get(&product) else {
+                continue;
+            };
+            let mut receipts = line.receipts();
+            receipts.retain(|(_, receipt)| receipt.order == id);
+
+            let dots = receipts.iter().map(|(dot, _)| *dot).collect();
+            self.remove_dots(writer, &line.dots(), &dots);
+            contents.extend(receipts.pop().map(|(_, receipt)| (product, receipt.goods)));
+        }
+        contents
+    }
+
+    /// Records the shipment of an order that was cancelled too late, and returns the delta.
+    fn fulfil_cancelled(
+        &mut self,
+        writer: &mut Writer<'_>,
+        shipment: &Shipment<K>,
+    ) -> Result<Self, CartError> {
+        let id = shipment.order;
+        let mut products = Vec::new();
+        for (product, line) in self.lines.iter() {
+            for (_, receipt) in line
+                .receipts()
+                .iter()
+                .filter(|(_, receipt)| receipt.order == id)
+            {
+                match receipt.status {
+                    Status::Cancelled => products.push(product.clone()),
+                    Status::Shipped => return Err(CartError::NoSuchOrder),
+                    Status::Ordered => {}
+                }
+            }
+        }
+        if products.is_empty() {
+            return Err(CartError::NoSuchOrder);
+        }
+        writer.reserve(Line::DOTS_PER_RECEIPT * products.len() as u64)?;
+
+        let mut shipped = Vec::new();
+        for (product, goods) in self.take_receipts(writer, id, products) {
+            if let Some(units) = shipment.units_of(&product) {
+                let goods = goods.select(units, &self.ledger(&product).sources);
+                shipped.push((product, goods));
+            }
+        }
+        self.add_receipts(
+            writer,
+            id,
+            Status::Shipped,
+            shipped,
+            &CausalContext::default(),
+        )
+    }
+
+    /// The order for what a partial shipment leaves due. It repeats the incomplete lines, so it is due only their rest.
+    ///
+    /// Leaving the order itself open would make a repeated `fulfil` count twice.
+    fn back_order(
+        &self,
+        order: &Order<K>,
+        shipment: &Shipment<K>,
+    ) -> Option<(Order<K>, Contents<K>)> {
+        if shipment.due.iter().all(|line| line.quantity == 0) {
+            return None;
+        }
+
+        let mut lines = Vec::new();
+        let mut taken = CausalContext::default();
+        let mut contents = Vec::new();
+        for line in &order.lines {
+            let shipped = shipment.units_of(&line.product).unwrap_or(0);
+            if shipped < line.quantity && shipped < self.units_due(shipment.order, &line.product) {
+                let goods = self
+                    .ledger(&line.product)
+                    .ordered(shipment.order, order, line);
+                taken.join(&goods.sources());
+                contents.push((line.product.clone(), goods));
+                lines.push(line.clone());
+            }
+        }
+        (!lines.is_empty()).then_some((Order { lines, taken }, contents))
+    }
+
+    /// The units that are due for an open order with this product.
+    fn units_due(&self, id: Dot, product: &K) -> u128 {
+        let mut ledger = self.ledger(product);
+        let mut due = 0;
+        for (earlier, order) in self.orders.iter().take_while(|(earlier, _)| *earlier <= id) {
+            if let Ok(at) = order
+                .lines
+                .binary_search_by(|line| line.product.cmp(product))
+            {
+                let goods = ledger.ordered(earlier, order, &order.lines[at]);
+                due = ledger.settle(earlier, &goods, &mut CausalContext::default(), &mut 0);
+            }
+        }
+        due
     }
 
     /// The dots that more than one open order took.
@@ -219,11 +380,14 @@ impl<K: Clone + Ord> Cart<K> {
             .map(Line::receipts)
             .unwrap_or_default()
         {
+            if receipt.status == Status::Cancelled {
+                continue;
+            }
             if self.orders.get(receipt.order).is_some() {
                 ledger.open.push(receipt);
                 continue;
             }
-            if !receipt.is_shipped {
+            if receipt.status == Status::Ordered {
                 ledger.closed.push(receipt);
                 continue;
             }
@@ -241,7 +405,7 @@ impl<K: Clone + Ord> Cart<K> {
 }
 
 impl<K: Clone + Ord> Causal<Cart<K>> {
-    /// Closes an order whose `due` lines were shipped, and returns the delta.
+    /// Closes an order, records its `due` lines as shipped, and returns the delta.
     ///
     /// # Errors
     /// As for [`Cart::fulfil`].
@@ -320,7 +484,7 @@ impl Ledger {
             self.sources.join(&goods.sources());
             self.settled.push(Receipt {
                 order,
-                is_shipped: true,
+                status: Status::Shipped,
                 number: 0,
                 known: CausalContext::default(),
                 goods,

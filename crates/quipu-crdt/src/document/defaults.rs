@@ -16,6 +16,8 @@
 //! also hides those that its author has never seen. Readers show one version, and prefer an edited one. Each item of a
 //! default list has a *link* to its gate, until its first edit makes it an ordinary item.
 //!
+//! A join cannot know which version came first. A server does, and keeps that one by removing the [`overruled`] dots.
+//!
 //! Release 0.1.5 reads a default as a concurrent write. So `ensure` removes the defaults that have yielded to an ordinary
 //! assignment, including those that have not arrived yet.
 
@@ -38,9 +40,9 @@ const SECOND: NonZeroU64 = FIRST.saturating_add(1);
 /// The entry under a dot that matters only by being alive. Release 0.1.5 ignores it.
 const MARK: Assignment = Assignment::Time(0);
 
-/// The version of a default that a node shows.
+/// One version of a default.
 #[derive(Clone, Copy)]
-pub(super) struct ActiveDefault<'a> {
+pub(super) struct DefaultVersion<'a> {
     pub(super) replica: ReplicaId,
     pub(super) assignment: &'a Assignment,
     pub(super) is_edited: bool,
@@ -57,7 +59,7 @@ impl Node {
     /// Removes the marks that this default, or this item of one, is unedited.
     #[inline]
     pub(super) fn mark_edited(&mut self, writer: &mut Writer<'_>) {
-        if let Some(ActiveDefault { replica, .. }) = self.active_default() {
+        if let Some(DefaultVersion { replica, .. }) = self.active_default() {
             self.remove_entry(writer, Dot::new(replica, SECOND));
         }
         if let Some(link) = self.link() {
@@ -67,21 +69,26 @@ impl Node {
 
     /// The default that this node shows: none if it has an ordinary assignment, or its gate is removed.
     #[inline]
-    pub(super) fn active_default(&self) -> Option<ActiveDefault<'_>> {
+    pub(super) fn active_default(&self) -> Option<DefaultVersion<'_>> {
         if self.assigned().next().is_some() || !self.has_path_dot(FIRST) {
             return None;
         }
 
+        self.default_versions()
+            .max_by_key(|version| (version.is_edited, version.replica))
+    }
+
+    #[inline]
+    fn default_versions(&self) -> impl Iterator<Item = DefaultVersion<'_>> {
         self.assignments
             .iter()
             .filter(|(dot, _)| dot.replica.node == VALUE && dot.counter == FIRST)
-            .map(|(Dot { replica, .. }, assignment)| ActiveDefault {
+            .map(|(Dot { replica, .. }, assignment)| DefaultVersion {
                 replica,
                 assignment,
                 is_edited: assignment.is_container()
                     && self.assignments.get(Dot::new(replica, SECOND)).is_none(),
             })
-            .max_by_key(|version| (version.is_edited, version.replica))
     }
 
     /// True if `ensure` has named the path of this node, and not only that of an object around it.
@@ -159,6 +166,67 @@ pub(super) fn is_default_assignment(dot: Dot) -> bool {
 #[inline]
 pub(super) fn is_virtual(replica: ReplicaId) -> bool {
     [PATH, VALUE, ITEM].contains(&replica.node)
+}
+
+/// True if `ensure` has ever applied to this path of keys.
+#[inline]
+pub(super) fn was_ensured(seen: &CausalContext, path: &[Step<'_>]) -> bool {
+    let location = path.iter().try_fold(0, |location, step| match step {
+        Step::Key(key) => Some(digest_key(location, key)),
+        Step::At(_) => None,
+    });
+    location.is_some_and(|location| seen.contains(path_gate(location)))
+}
+
+/// The dots to remove, so that the defaults of `first` stay visible when it is joined with the changes in `later`.
+///
+/// Two sites may disagree on which version came first, and must not remove each other's. So a version is removed only in
+/// favour of one with a smaller id. One with a larger id wins anyway, once it counts as edited.
+#[inline]
+pub(super) fn overruled(first: &Document, later: &Document) -> CausalContext {
+    let mut dots = CausalContext::default();
+    for (key, later) in later.fields.iter() {
+        if let Some(first) = first.field(key) {
+            add_overruled(first, later, &mut dots);
+        }
+    }
+    dots
+}
+
+#[inline]
+fn add_overruled(first: &Node, later: &Node, dots: &mut CausalContext) {
+    if let Some(kept) = first.active_default() {
+        for rival in later.default_versions() {
+            if rival.replica > kept.replica {
+                // The unedited items of a list are hidden without its assignment, but a counter's first step would count.
+                let last = match rival.assignment {
+                    Assignment::Counter => 3,
+                    _ => SECOND.get(),
+                };
+                dots.join(&later.dots_within(&CausalContext::span(rival.replica, 1, last)));
+            } else if rival.replica < kept.replica
+                && kept.assignment.is_container()
+                && !kept.is_edited
+            {
+                dots.insert(Dot::new(kept.replica, SECOND));
+            }
+        }
+    }
+
+    let (Some((_, first_items, _)), Some((fields, items, _))) =
+        (first.inner.as_deref(), later.inner.as_deref())
+    else {
+        return;
+    };
+    let fields = fields
+        .iter()
+        .filter_map(|(key, later)| Some((first.field(key)?, later)));
+    let items = items
+        .iter()
+        .filter_map(|(key, later)| Some((first_items.get(key)?, later)));
+    for (first, later) in fields.chain(items) {
+        add_overruled(first, later, dots);
+    }
 }
 
 /// Returns the store and the context of the delta that adds a default to `document`, whose context is `seen`.
@@ -288,7 +356,14 @@ impl Builder<'_> {
     /// stays the same.
     #[inline]
     fn remove_yielded(&mut self, old: &Node, location: u64, value: &Json) -> Outcome {
-        if old.assigned().next().is_some() {
+        let is_assigned = old.assigned().next().is_some();
+        if is_assigned {
+            self.context.join(&old.yielded_dots());
+        }
+
+        // This happens once for a path, so that a default with a new value at each start adds nothing.
+        let gate = path_gate(location);
+        if is_assigned && (!self.seen.contains(gate) || old.has_path_dot(FIRST)) {
             let mut version = Builder {
                 seen: self.seen,
                 context: CausalContext::default(),
@@ -299,10 +374,10 @@ impl Builder<'_> {
             let absent = version
                 .context
                 .difference(&old.dots_within(&version.context));
-            self.context.join(&absent.joined(&old.yielded_dots()));
+            self.context.join(&absent);
 
             // Without the gate, no default appears after a removal of this value.
-            self.context.insert(path_gate(location));
+            self.context.insert(gate);
         }
 
         if let Json::Object(values) = value {

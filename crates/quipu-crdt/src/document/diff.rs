@@ -1,8 +1,11 @@
 //! Writes a changed copy as its differences from the visible value.
 //!
 //! The differences are planned first, so a refused write changes nothing. A value that keeps nothing of the old one is
-//! no copy, and replaces it as a whole.
+//! no copy, and replaces it as a whole. So does a record with another id.
+//!
+//! A conflict in an unchanged field stays. Two replicas may see different winners, and would remove each other's.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -10,15 +13,16 @@ use alloc::{format, vec};
 
 use super::annotation::{Flag, Stamp};
 use super::digest::{Numbers, float_bits};
+use super::matching::{Matching, hash, id_of};
 use super::node::{Assignment, Node};
-use super::{DocumentError, Json, Outcome, Position, SetUntypedError, Step, matching};
+use super::{DocumentError, Json, Outcome, Position, SetUntypedError, Step};
 use crate::Writer;
 
 /// The changes that give a node its new value.
 pub(super) enum Edit<'a> {
     Keep,
-    /// Keeps the visible value of a conflict, and removes the others.
-    Resolve,
+    /// Edits the container at the path of the write, and overwrites the scalars that are in conflict with it.
+    OverwriteScalars(Box<Self>),
     Replace {
         value: &'a Json,
         /// True if concurrent edits of what was here before must not show as fragments.
@@ -61,7 +65,10 @@ pub(super) fn plan<'a>(
     new: &'a Json,
     numbers: Numbers,
 ) -> Result<Edit<'a>, SetUntypedError> {
-    if has_children(new) {
+    let alternatives = old.alternatives();
+    let losers = alternatives.get(1..).unwrap_or_default();
+
+    if has_children(new) && !losers.iter().any(|value| value.is_container()) {
         // A default stays one, so that a later release of the application can add fields to it.
         let keeps_something = old.active_default().is_some();
         let mut planner = Planner {
@@ -71,10 +78,14 @@ pub(super) fn plan<'a>(
         };
         let edit = planner.compare(old, new)?;
         if planner.keeps_something {
-            return Ok(edit);
+            return Ok(match edit {
+                Edit::Replace { .. } => edit,
+                _ if losers.is_empty() => edit,
+                _ => Edit::OverwriteScalars(edit.into()),
+            });
         }
     } else if numbers == Numbers::Untyped
-        && old.alternatives() == [&Assignment::Counter]
+        && alternatives == [&Assignment::Counter]
         && float_bits(&old.value()) == float_bits(new)
     {
         return Ok(Edit::Keep);
@@ -95,9 +106,10 @@ struct Planner<'a> {
 impl<'a> Planner<'a> {
     #[inline]
     fn compare(&mut self, old: &Node, new: &'a Json) -> Result<Edit<'a>, SetUntypedError> {
-        let alternatives = old.alternatives();
-        let edit = match (alternatives.first(), new) {
-            (Some(Assignment::Object), Json::Object(fields)) if has_children(new) => {
+        Ok(match (old.alternatives().first(), new) {
+            (Some(Assignment::Object), Json::Object(fields))
+                if has_children(new) && !has_another_id(old, new) =>
+            {
                 self.compare_fields(old, fields)?
             }
             (Some(Assignment::List), Json::List(items)) if has_children(new) => {
@@ -108,11 +120,6 @@ impl<'a> Planner<'a> {
                 Edit::Keep
             }
             _ => replace(new, old.is_object() || old.is_list()),
-        };
-
-        Ok(match edit {
-            Edit::Keep if alternatives.len() > 1 => Edit::Resolve,
-            edit => edit,
         })
     }
 
@@ -161,8 +168,9 @@ impl<'a> Planner<'a> {
             .iter()
             .map(|item| item.node.value().resolved())
             .collect();
-        let sources = matching::sources(&values, new);
-        let unmoved = matching::unmoved(&sources);
+        let Matching {
+            sources, unmoved, ..
+        } = Matching::of(&values, new);
         self.keeps_something |= !unmoved.is_empty();
 
         let mut items = Vec::with_capacity(new.len());
@@ -232,7 +240,8 @@ impl Edit<'_> {
     #[inline]
     pub(super) fn written_values(&self) -> u64 {
         match self {
-            Self::Keep | Self::Resolve => 0,
+            Self::Keep => 0,
+            Self::OverwriteScalars(edit) => edit.written_values(),
             Self::Replace { value, .. } => leaves(value),
             Self::Object { fields, .. } => {
                 fields.iter().map(|(_, edit)| edit.written_values()).sum()
@@ -250,7 +259,11 @@ impl Edit<'_> {
     pub(super) fn apply(&self, node: &mut Node, writer: &mut Writer<'_>, stamp: Stamp) -> Outcome {
         match self {
             Self::Keep => Ok(()),
-            Self::Resolve => node.resolve(writer),
+            Self::OverwriteScalars(edit) => {
+                edit.apply(node, writer, stamp)?;
+                node.remove_scalars(writer);
+                Ok(())
+            }
             Self::Replace {
                 value,
                 hides_fragments,
@@ -258,7 +271,6 @@ impl Edit<'_> {
             Self::Object { fields, removed } => {
                 // The differences alone are no record, so they must not show after any kind of concurrent removal.
                 node.hide_fragments(writer)?;
-                node.resolve(writer)?;
 
                 for (key, edit) in fields {
                     node.update_field(writer, key, &mut |field, writer| {
@@ -272,7 +284,6 @@ impl Edit<'_> {
             }
             Self::List { items, removed } => {
                 node.hide_fragments(writer)?;
-                node.resolve(writer)?;
 
                 for key in removed {
                     node.remove_stored_item(writer, key);
@@ -324,6 +335,16 @@ const fn replace(value: &Json, hides_fragments: bool) -> Edit<'_> {
         value,
         hides_fragments,
     }
+}
+
+/// True if both are records, and their ids differ.
+#[inline]
+fn has_another_id(old: &Node, new: &Json) -> bool {
+    let Some((key, id)) = id_of(new) else {
+        return false;
+    };
+    let old_id = old.field(key).map(|field| field.value().resolved());
+    old_id.is_some_and(|old_id| old_id != Json::Null && hash(&old_id) != hash(id))
 }
 
 const fn is_collection(value: &Json) -> bool {

@@ -97,6 +97,34 @@ impl From<Float> for Json {
     }
 }
 
+#[cfg(feature = "serde_json")]
+impl From<serde_json::Value> for Json {
+    /// Converts a value. An integer beyond `i64` becomes the nearest float, as in JavaScript.
+    fn from(value: serde_json::Value) -> Self {
+        use serde_json::Value;
+
+        match value {
+            Value::Null => Self::Null,
+            Value::Bool(value) => value.into(),
+            Value::Number(number) => match number.as_i64() {
+                Some(whole) => whole.into(),
+                None => number
+                    .as_f64()
+                    .and_then(Float::new)
+                    .map_or(Self::Null, Self::Float),
+            },
+            Value::String(text) => text.into(),
+            Value::Array(items) => items.into_iter().collect(),
+            Value::Object(fields) => Self::Object(
+                fields
+                    .into_iter()
+                    .map(|(key, field)| (key, field.into()))
+                    .collect(),
+            ),
+        }
+    }
+}
+
 impl<T: Into<Self>> FromIterator<T> for Json {
     /// Creates a list.
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
@@ -186,7 +214,7 @@ mod wire {
         /// Serializes as text in human-readable formats, so that no bit is lost, and as a number in binary
         /// formats.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            if serializer.is_human_readable() {
+            if encoding::is_readable(&serializer) {
                 serializer.collect_str(self)
             } else {
                 self.get().serialize(serializer)

@@ -1,18 +1,16 @@
 //! Matches the items of a changed copy of a list with those of the original.
 //!
-//! Plain values have no identity, so the passes go from strong evidence to weak:
-//!
-//! 1. Equal items match, at the same place if possible.
-//! 2. Records match by an id field, or by values that no other item has.
-//! 3. The remaining items between two matches are edits in place, if they are similar.
+//! 1. Records match by their ids, and only these matches can be moves. The id of an unchanged record without an id field
+//!    is its whole content, if that is unique. Sorting would otherwise write one record's fields into another.
+//! 2. Between the records that stay, an equal number of items match by their places, like the cells of a row.
+//! 3. Where the number differs, the items keep their order, and the fewest are inserted, removed or overwritten.
 //!
 //! Any matching gives the writer the same value. It decides only which item a concurrent edit lands in.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
-use core::iter::successors;
-use core::ops::Range;
+use core::iter::{successors, zip};
 
 use super::Json;
 use super::digest::{Numbers, digest, digest_key};
@@ -20,34 +18,219 @@ use super::digest::{Numbers, digest, digest_key};
 /// The fields that identify a record. Records with different ids never match.
 const ID_FIELDS: [&str; 3] = ["id", "_id", "uuid"];
 
-/// The third pass compares an item only with those at most this far from its place, which keeps it linear.
-const MAX_SHIFT: usize = 16;
+/// The largest table of edit distances. Longer lists are aligned by their equal items alone.
+const MAX_TABLE_CELLS: usize = 1 << 20;
 
-/// A possible match: its score, the old index and the new index.
-type Candidate = (usize, usize, usize);
+/// An old and a new index.
+type Pair = (usize, usize);
 
-/// For each new item, the index of the old item that it is a copy of.
-#[inline]
-pub(super) fn sources(old: &[Json], new: &[Json]) -> Vec<Option<usize>> {
-    let mut matching = Matching {
-        old,
-        new,
-        sources: vec![None; new.len()],
-        is_taken: vec![false; old.len()],
-    };
-    matching.match_equal();
-    if matching.sources.contains(&None) && matching.is_taken.contains(&false) {
-        matching.match_unique_values();
-        matching.match_gaps();
+pub(super) struct Matching<'a> {
+    /// For each new item, the index of the old item that it is a copy of.
+    pub(super) sources: Vec<Option<usize>>,
+    /// The matches that need no move, ascending.
+    pub(super) unmoved: Vec<Pair>,
+    old: &'a [Json],
+    new: &'a [Json],
+    is_taken: Vec<bool>,
+}
+
+impl<'a> Matching<'a> {
+    #[inline]
+    pub(super) fn of(old: &'a [Json], new: &'a [Json]) -> Self {
+        let mut matching = Self {
+            sources: vec![None; new.len()],
+            unmoved: Vec::new(),
+            old,
+            new,
+            is_taken: vec![false; old.len()],
+        };
+
+        matching.match_ids();
+        matching.match_gaps(Self::by_edit_distance);
+        matching.match_gaps(Self::by_place);
+        matching
     }
-    matching.sources
+
+    #[inline]
+    fn match_ids(&mut self) {
+        let identity =
+            |item| id_of(item).map_or_else(|| hash(item), |(key, id)| digest_key(hash(id), key));
+        let [old, new] =
+            [self.old, self.new].map(|items| items.iter().map(identity).collect::<Vec<_>>());
+
+        for [from, to] in indexes_by_hash(&old, &new).into_values() {
+            let has_id = match (&from[..], &to[..]) {
+                (&[first, ..], _) if id_of(&self.old[first]).is_some() => true,
+                (&[only], [_]) => is_record(&self.old[only]),
+                _ => false,
+            };
+            if has_id {
+                zip(from, to).for_each(|pair| self.pair(pair));
+            }
+        }
+        self.unmoved = increasing_pairs(&self.sources);
+    }
+
+    /// Applies a rule to the unmatched old and new indexes between each two unmoved items.
+    #[inline]
+    fn match_gaps(&mut self, rule: fn(&Self, &[usize], &[usize]) -> Vec<Pair>) {
+        let end = (self.old.len(), self.new.len());
+        let mut start = (0, 0);
+
+        for next in core::mem::take(&mut self.unmoved).into_iter().chain([end]) {
+            let old: Vec<_> = (start.0..next.0)
+                .filter(|from| !self.is_taken[*from])
+                .collect();
+            let new: Vec<_> = (start.1..next.1)
+                .filter(|to| self.sources[*to].is_none())
+                .collect();
+            for pair in rule(self, &old, &new) {
+                self.pair(pair);
+                self.unmoved.push(pair);
+            }
+
+            self.unmoved.extend((next != end).then_some(next));
+            start = (next.0 + 1, next.1 + 1);
+        }
+    }
+
+    #[inline]
+    fn by_place(&self, old: &[usize], new: &[usize]) -> Vec<Pair> {
+        if old.len() != new.len() {
+            return Vec::new();
+        }
+
+        let pairs = zip(old, new).map(|(from, to)| (*from, *to));
+        pairs
+            .filter(|(from, to)| may_be_edit(&self.old[*from], &self.new[*to]))
+            .collect()
+    }
+
+    #[inline]
+    fn by_edit_distance(&self, old: &[usize], new: &[usize]) -> Vec<Pair> {
+        if old.len() == new.len() {
+            return Vec::new();
+        }
+
+        let before: Vec<_> = old.iter().map(|from| hash(&self.old[*from])).collect();
+        let after: Vec<_> = new.iter().map(|to| hash(&self.new[*to])).collect();
+
+        // A changed object or list could be any of its removed neighbours.
+        let is_certain = |&(from, to): &Pair| {
+            before[from] == after[to]
+                || (is_scalar(&self.old[old[from]]) && is_scalar(&self.new[new[to]]))
+        };
+        let pairs = align(&before, &after).into_iter().filter(is_certain);
+        pairs.map(|(from, to)| (old[from], new[to])).collect()
+    }
+
+    #[inline]
+    fn pair(&mut self, (from, to): Pair) {
+        self.sources[to] = Some(from);
+        self.is_taken[from] = true;
+    }
+}
+
+/// The name and the value of a record's id field. Null is no id.
+#[inline]
+pub(super) fn id_of(item: &Json) -> Option<(&'static str, &Json)> {
+    let Json::Object(fields) = item else {
+        return None;
+    };
+    let mut ids = ID_FIELDS
+        .iter()
+        .filter_map(|key| Some((*key, fields.get(*key)?)));
+    ids.find(|(_, id)| **id != Json::Null)
+}
+
+#[inline]
+pub(super) fn hash(value: &Json) -> u64 {
+    digest(value, Numbers::Untyped)
+}
+
+/// The items that stay or are overwritten when `old` becomes `new`, ascending.
+fn align(old: &[u64], new: &[u64]) -> Vec<Pair> {
+    let head = zip(old, new).take_while(|(a, b)| a == b).count();
+    let backwards = zip(old[head..].iter().rev(), new[head..].iter().rev());
+    let tail = backwards.take_while(|(a, b)| a == b).count();
+    let [old_end, new_end] = [old.len() - tail, new.len() - tail];
+
+    let [before, after] = [&old[head..old_end], &new[head..new_end]];
+    let middle = if before.len().saturating_mul(after.len()) <= MAX_TABLE_CELLS {
+        fewest_edits(before, after)
+    } else {
+        equal_items(before, after)
+    };
+
+    let mut pairs: Vec<Pair> = zip(0..head, 0..head).collect();
+    pairs.extend(
+        middle
+            .into_iter()
+            .map(|(from, to)| (head + from, head + to)),
+    );
+    pairs.extend(zip(old_end..old.len(), new_end..new.len()));
+    pairs
+}
+
+/// An alignment with the Levenshtein distance. Of several, it is the one that shifts items last.
+fn fewest_edits(old: &[u64], new: &[u64]) -> Vec<Pair> {
+    let cell = |from: usize, to: usize| from * (new.len() + 1) + to;
+    let overwrite = |from: usize, to: usize| usize::from(old[from] != new[to]);
+
+    // Each cell has the distance between `old[from..]` and `new[to..]`.
+    let mut distances = vec![0; cell(old.len(), new.len()) + 1];
+    for from in (0..=old.len()).rev() {
+        for to in (0..=new.len()).rev() {
+            distances[cell(from, to)] = if from == old.len() || to == new.len() {
+                (old.len() - from) + (new.len() - to)
+            } else {
+                let shifted = 1 + distances[cell(from + 1, to)].min(distances[cell(from, to + 1)]);
+                shifted.min(overwrite(from, to) + distances[cell(from + 1, to + 1)])
+            };
+        }
+    }
+
+    let mut pairs = Vec::new();
+    let (mut from, mut to) = (0, 0);
+    while from < old.len() && to < new.len() {
+        let distance = distances[cell(from, to)];
+        if distance == overwrite(from, to) + distances[cell(from + 1, to + 1)] {
+            pairs.push((from, to));
+            (from, to) = (from + 1, to + 1);
+        } else if distance == 1 + distances[cell(from + 1, to)] {
+            from += 1;
+        } else {
+            to += 1;
+        }
+    }
+    pairs
+}
+
+/// An alignment of equal items, in O(n log n).
+fn equal_items(old: &[u64], new: &[u64]) -> Vec<Pair> {
+    let mut sources = vec![None; new.len()];
+    for [from, to] in indexes_by_hash(old, new).into_values() {
+        zip(from, to).for_each(|(from, to)| sources[to] = Some(from));
+    }
+    increasing_pairs(&sources)
+}
+
+/// The old and the new indexes of each hash.
+fn indexes_by_hash(old: &[u64], new: &[u64]) -> BTreeMap<u64, [Vec<usize>; 2]> {
+    let mut indexes = BTreeMap::<u64, [Vec<usize>; 2]>::new();
+    for (side, hashes) in [old, new].into_iter().enumerate() {
+        for (index, hash) in hashes.iter().enumerate() {
+            indexes.entry(*hash).or_default()[side].push(index);
+        }
+    }
+    indexes
 }
 
 /// The pairs of an old and a new index that need no move: a longest increasing subsequence of the sources.
 #[inline]
-pub(super) fn unmoved(sources: &[Option<usize>]) -> Vec<(usize, usize)> {
+fn increasing_pairs(sources: &[Option<usize>]) -> Vec<Pair> {
     // `ends[n]` is the pair with the smallest source that ends a subsequence of length n + 1.
-    let mut ends: Vec<(usize, usize)> = Vec::new();
+    let mut ends: Vec<Pair> = Vec::new();
     let mut previous = vec![None; sources.len()];
 
     for (new, source) in sources.iter().enumerate() {
@@ -65,222 +248,28 @@ pub(super) fn unmoved(sources: &[Option<usize>]) -> Vec<(usize, usize)> {
     pairs
 }
 
-struct Matching<'a> {
-    old: &'a [Json],
-    new: &'a [Json],
-    sources: Vec<Option<usize>>,
-    is_taken: Vec<bool>,
-}
-
-impl Matching<'_> {
-    #[inline]
-    fn match_equal(&mut self) {
-        let [old, new] =
-            [self.old, self.new].map(|items| items.iter().map(hash).collect::<Vec<_>>());
-        let is_equal = |&(from, to): &(usize, usize)| old[from] == new[to];
-
-        // Matching by place first keeps duplicates where they are.
-        let forwards = (0..old.len()).zip(0..new.len());
-        let backwards = (0..old.len()).rev().zip((0..new.len()).rev());
-        if old.len() == new.len() {
-            forwards
-                .filter(is_equal)
-                .for_each(|(from, to)| self.pair(from, to));
-        } else {
-            let ends = forwards
-                .take_while(is_equal)
-                .chain(backwards.take_while(is_equal));
-            ends.for_each(|(from, to)| self.pair(from, to));
-        }
-
-        let mut free = BTreeMap::<u64, Vec<usize>>::new();
-        for from in (0..old.len()).rev().filter(|from| !self.is_taken[*from]) {
-            free.entry(old[from]).or_default().push(from);
-        }
-        for (to, hash) in new.iter().enumerate() {
-            if self.sources[to].is_none()
-                && let Some(from) = free.get_mut(hash).and_then(Vec::pop)
-            {
-                self.pair(from, to);
-            }
-        }
-    }
-
-    #[inline]
-    fn match_unique_values(&mut self) {
-        let [old, new] = [self.old, self.new].map(owners);
-        let mut pairs = Vec::new();
-        for (value, owners) in &new {
-            if let (Some(&[from]), &[to]) = (old.get(value).map(Vec::as_slice), owners.as_slice()) {
-                pairs.push((0, from, to));
-            }
-        }
-        self.pair_most_similar(pairs);
-    }
-
-    #[inline]
-    fn match_gaps(&mut self) {
-        let end = (self.old.len(), self.new.len());
-        let mut start = (0, 0);
-        for (from, to) in unmoved(&self.sources).into_iter().chain([end]) {
-            self.match_gap(start.0..from, start.1..to);
-            start = (from + 1, to + 1);
-        }
-    }
-
-    #[inline]
-    fn match_gap(&mut self, old: Range<usize>, new: Range<usize>) {
-        let old: Vec<usize> = old.filter(|from| !self.is_taken[*from]).collect();
-        let new: Vec<usize> = new.filter(|to| self.sources[*to].is_none()).collect();
-
-        if old.len() == new.len() {
-            for (from, to) in old.into_iter().zip(new) {
-                if may_be_edit(&self.old[from], &self.new[to]) {
-                    self.pair(from, to);
-                }
-            }
-            return;
-        }
-
-        let mut pairs = Vec::new();
-        for (place, to) in new.into_iter().enumerate() {
-            if matches!(self.new[to], Json::Object(_) | Json::List(_)) {
-                let near = old
-                    .iter()
-                    .take(place + MAX_SHIFT)
-                    .skip(place.saturating_sub(MAX_SHIFT));
-                pairs.extend(near.map(|from| (0, *from, to)));
-            }
-        }
-        self.pair_most_similar(pairs);
-    }
-
-    /// Scores the candidates, and matches those with anything in common, the best first.
-    #[inline]
-    fn pair_most_similar(&mut self, mut candidates: Vec<Candidate>) {
-        let sort = |all: &mut [Candidate]| {
-            all.sort_unstable_by_key(|&(score, from, to)| (usize::MAX - score, from, to));
-        };
-        candidates.retain(|&(_, from, to)| self.are_free(from, to));
-        sort(&mut candidates);
-        candidates.dedup();
-
-        for (score, from, to) in &mut candidates {
-            *score = similarity(&self.old[*from], &self.new[*to]);
-        }
-        sort(&mut candidates);
-        for (_, from, to) in candidates.into_iter().take_while(|(score, ..)| *score > 0) {
-            self.pair(from, to);
-        }
-    }
-
-    #[inline]
-    fn pair(&mut self, from: usize, to: usize) {
-        if self.are_free(from, to) {
-            self.sources[to] = Some(from);
-            self.is_taken[from] = true;
-        }
-    }
-
-    #[inline]
-    fn are_free(&self, from: usize, to: usize) -> bool {
-        !self.is_taken[from] && self.sources[to].is_none()
-    }
-}
-
-/// The indexes of the items that contain each distinctive value, by its hash.
+/// True for an object with a string or a counter. An object of numbers and flags is a cell, like these themselves.
 #[inline]
-fn owners(items: &[Json]) -> BTreeMap<u64, Vec<usize>> {
-    let mut owners = BTreeMap::<u64, Vec<usize>>::new();
-    for (index, item) in items.iter().enumerate() {
-        let mut add = |key: &str, value: &Json| {
-            if is_distinctive(value) || ID_FIELDS.contains(&key) {
-                owners
-                    .entry(digest_key(hash(value), key))
-                    .or_default()
-                    .push(index);
-            }
-        };
-        match item {
-            Json::Object(fields) => fields.iter().for_each(|(key, value)| add(key, value)),
-            Json::List(values) => values.iter().for_each(|value| add("", value)),
-            _ => {}
-        }
-    }
-    owners
+fn is_record(item: &Json) -> bool {
+    let is_named =
+        |field: &Json| matches!(field, Json::Text(_) | Json::Counter(_)) || is_record(field);
+    matches!(item, Json::Object(fields) if fields.values().any(is_named))
 }
 
-/// False for the values that unrelated records often share.
-#[inline]
-fn is_distinctive(value: &Json) -> bool {
-    match value {
-        Json::Null | Json::Bool(_) | Json::Int(0) | Json::Counter(0) => false,
-        Json::Text(text) => !text.is_empty(),
-        Json::List(items) => !items.is_empty(),
-        Json::Object(fields) => !fields.is_empty(),
-        _ => true,
-    }
+const fn is_scalar(item: &Json) -> bool {
+    !matches!(item, Json::Object(_) | Json::List(_))
 }
 
-/// True unless `new`, at the place of `old`, is evidently another item.
+/// False if `new`, at the place of `old`, has another kind or id, or is a record that keeps none of several fields.
 #[inline]
 fn may_be_edit(old: &Json, new: &Json) -> bool {
     match (old, new) {
-        (Json::Object(fields), Json::Object(_)) => {
-            !ids_differ(old, new) && (fields.len() <= 1 || similarity(old, new) > 0)
+        _ if id_of(old).is_some() && id_of(new).is_some() => false,
+        (Json::Object(before), Json::Object(after)) => {
+            let is_kept = |(key, field)| after.get(key).map(hash) == Some(hash(field));
+            before.len() <= 1 || !is_record(old) || before.iter().any(is_kept)
         }
         (Json::List(_), Json::List(_)) => true,
-        (Json::Object(_) | Json::List(_), _) | (_, Json::Object(_) | Json::List(_)) => false,
-        _ => true,
+        _ => is_scalar(old) && is_scalar(new),
     }
-}
-
-/// A score for what two values have in common. Texts count most, because numbers may be ranks that follow the index.
-#[inline]
-fn similarity(old: &Json, new: &Json) -> usize {
-    match (old, new) {
-        _ if ids_differ(old, new) => 0,
-        (Json::Object(old), Json::Object(new)) => old
-            .iter()
-            .filter_map(|(key, old)| Some(similarity(old, new.get(key)?)))
-            .sum(),
-        (Json::List(old), Json::List(new)) if !old.is_empty() => old
-            .iter()
-            .zip(new)
-            .map(|(old, new)| similarity(old, new))
-            .sum(),
-        (Json::Text(old), Json::Text(new)) if old == new => 4,
-        (Json::Text(old), Json::Text(new)) => {
-            let head = old
-                .bytes()
-                .zip(new.bytes())
-                .take_while(|(a, b)| a == b)
-                .count();
-            let tail = old
-                .bytes()
-                .rev()
-                .zip(new.bytes().rev())
-                .take_while(|(a, b)| a == b)
-                .count();
-            let shorter = old.len().min(new.len());
-            usize::from(2 * (head + tail) > shorter) + usize::from(head + tail >= shorter)
-        }
-        _ => usize::from(hash(old) == hash(new)),
-    }
-}
-
-#[inline]
-fn ids_differ(old: &Json, new: &Json) -> bool {
-    let (Json::Object(old), Json::Object(new)) = (old, new) else {
-        return false;
-    };
-    let ids = ID_FIELDS
-        .iter()
-        .find_map(|key| old.get(*key).zip(new.get(*key)));
-    ids.is_some_and(|(old, new)| hash(old) != hash(new))
-}
-
-#[inline]
-fn hash(value: &Json) -> u64 {
-    digest(value, Numbers::Untyped)
 }

@@ -151,41 +151,17 @@ impl Node {
         Ok(())
     }
 
-    /// Ends a conflict by removing all values but the first. Writing that one again could hide a concurrent edit.
+    /// Removes the scalars that are in conflict with this node's container, and their stamps.
     #[inline]
-    pub(super) fn resolve(&mut self, writer: &mut Writer<'_>) -> Outcome {
-        let [winner, _, ..] = self.alternatives()[..] else {
-            return Ok(());
-        };
-        let winner = winner.clone();
-
+    pub(super) fn remove_scalars(&mut self, writer: &mut Writer<'_>) {
         let mut dots = Vec::new();
-        for (dot, _) in self.assigned().filter(|(_, value)| **value != winner) {
+        for (dot, _) in self.assigned().filter(|(_, value)| !value.is_container()) {
             dots.push(dot);
             dots.extend(self.stamp_entries(dot).map(|(dot, _)| dot));
         }
         for dot in dots {
             self.remove_entry(writer, dot);
         }
-        if !self.has_assignment(&winner) {
-            self.add_assignment(writer, winner.clone(), Stamp::default())?;
-        }
-
-        if winner != Assignment::Object {
-            self.with_inner(|(fields, _, _)| fields.reset_all(writer));
-        }
-        if winner != Assignment::Counter {
-            self.with_inner(|(_, _, steps)| steps.reset(writer));
-        }
-        if winner != Assignment::List {
-            self.with_inner(|(_, items, _)| items.reset_all(writer));
-            self.hideable = 0;
-            self.remove_item_rules(writer);
-            if let Some(moves) = self.moves.take() {
-                writer.forget_all(&moves.entries.dots());
-            }
-        }
-        Ok(())
     }
 
     /// Applies `change` to the node at the end of the path. The last step may create a field if `may_create` is true.

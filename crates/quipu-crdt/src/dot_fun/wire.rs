@@ -24,7 +24,7 @@ impl<V: Serialize> Serialize for DotFun<V> {
     /// Serializes as a list of dots and values in the order of dots: `[[["n0@1f", 3], "milk"]]`. Binary
     /// formats group the entries by replica, and store the number of counters skipped before each value.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
+        if encoding::is_readable(&serializer) {
             return serializer.collect_seq(self.iter());
         }
 

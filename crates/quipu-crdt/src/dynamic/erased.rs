@@ -47,6 +47,8 @@ pub(super) trait Erased: Any + Send + Sync {
     fn drop_deleted_text(&mut self);
     /// See [`AnyState::drop_early_events`](super::AnyState::drop_early_events).
     fn drop_early_events(&mut self, now_ms: u64) -> Option<u64>;
+    /// See [`AnyState::keep_defaults_of`](super::AnyState::keep_defaults_of).
+    fn keep_defaults_of(&mut self, stored: &dyn Erased);
     fn as_text(&self) -> Option<&crate::Text>;
     fn as_cart(&self) -> Option<&Causal<Cart<String>>>;
     /// See [`AnyState::revision`](super::AnyState::revision).
@@ -164,6 +166,16 @@ impl<C: Codec> Erased for Typed<C> {
             events.split_off_early(now_ms).watermark()
         } else {
             None
+        }
+    }
+
+    fn keep_defaults_of(&mut self, stored: &dyn Erased) {
+        if let Some(stored) = self.state_of(stored)
+            && let Some(stored) = (stored as &dyn Any).downcast_ref::<Causal<Document>>()
+            && let Some(changes) =
+                (&mut self.state as &mut dyn Any).downcast_mut::<Causal<Document>>()
+        {
+            changes.join(&stored.overrule_defaults(changes));
         }
     }
 

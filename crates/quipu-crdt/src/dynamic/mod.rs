@@ -148,6 +148,21 @@ impl AnyState {
         }
     }
 
+    /// Changes this delta so that its documents [keep the defaults](Causal::keep_defaults) of `stored`. A server does this
+    /// to the result of [`AnyState::delta_from`] before it joins and replicates it.
+    pub fn keep_defaults_of(&mut self, stored: &Self) {
+        let keep = |name: &str, part: &mut Box<dyn Erased>| {
+            if let Some(stored) = stored.part(name) {
+                part.keep_defaults_of(stored);
+            }
+        };
+
+        match &mut self.0 {
+            Shape::Single(state) => keep("", state),
+            Shape::Named(parts) => parts.iter_mut().for_each(|(name, part)| keep(name, part)),
+        }
+    }
+
     /// Checks that another state can be joined to this one.
     ///
     /// # Errors

@@ -22,7 +22,7 @@ impl<'de, K: Deserialize<'de>> DeserializeSeed<'de> for Key<K> {
     type Value = K;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<K, D::Error> {
-        if deserializer.is_human_readable() {
+        if deserializer.is_human_readable() && !super::is_described::<D::Error>() {
             K::deserialize(Quoted(deserializer))
         } else {
             K::deserialize(deserializer)

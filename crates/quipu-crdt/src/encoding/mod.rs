@@ -18,6 +18,8 @@
 //!
 //! Formats that do not describe themselves, such as postcard, always have the compact encoding.
 
+#[cfg(feature = "wire")]
+pub(crate) mod described;
 mod key;
 pub(crate) mod number;
 mod scalar;
@@ -27,6 +29,8 @@ use core::fmt;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+#[cfg(feature = "wire")]
+use described::is_described;
 pub(crate) use key::Key;
 pub(crate) use number::Number;
 pub(crate) use scalar::is_scalar;
@@ -43,12 +47,27 @@ pub(crate) enum Encoding {
 impl Encoding {
     /// The encoding to write.
     pub(crate) fn of<S: Serializer>(serializer: &S) -> Self {
-        if serializer.is_human_readable() {
+        if is_readable(serializer) {
             Self::Readable
         } else {
             Self::Compact
         }
     }
+}
+
+/// True if a state writes its readable encoding.
+pub(crate) fn is_readable<S: Serializer>(serializer: &S) -> bool {
+    serializer.is_human_readable() && !is_described::<S::Error>()
+}
+
+/// Without the feature `wire`, the self-describing binary format does not exist.
+#[cfg(not(feature = "wire"))]
+#[expect(
+    clippy::extra_unused_type_parameters,
+    reason = "the signature of the real function"
+)]
+const fn is_described<E>() -> bool {
+    false
 }
 
 /// Reads a value whose visitor accepts both encodings. `compact` requests the compact one from formats that

@@ -63,7 +63,7 @@ impl<T: Integer> Serialize for Number<T> {
             .0
             .try_into()
             .is_ok_and(|number: i64| number.unsigned_abs() < ROUNDED);
-        if is_exact || !serializer.is_human_readable() {
+        if is_exact || !super::is_readable(&serializer) {
             self.0.write(serializer)
         } else {
             serializer.collect_str(&self.0)

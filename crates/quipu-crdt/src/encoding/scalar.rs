@@ -6,11 +6,22 @@ use serde::ser::Impossible;
 use serde::{Serialize, Serializer};
 
 /// True for strings, numbers, booleans, unit variants, and newtypes of them.
-pub(crate) fn is_scalar(value: &impl Serialize) -> bool {
-    value.serialize(Probe).is_ok()
+///
+/// The number in an untagged enum does not count, because the enum would read the key `"7"` as a string.
+pub(crate) fn is_scalar<T: Serialize>(value: &T) -> bool {
+    probe(value).is_ok()
 }
 
-struct Probe;
+fn probe<T: Serialize + ?Sized>(value: &T) -> Result<(), Error> {
+    value.serialize(Probe {
+        size: size_of_val(value),
+    })
+}
+
+struct Probe {
+    /// The size of the value in memory. An enum is larger than the number in one of its variants.
+    size: usize,
+}
 
 type Compound = Impossible<(), Error>;
 
@@ -19,6 +30,15 @@ macro_rules! answer {
     ($result:expr, $ok:ty: $($method:ident($($argument:ty),*))+) => {$(
         fn $method(self, $(_: $argument),*) -> Result<$ok, Error> {
             $result
+        }
+    )+};
+}
+
+/// Defines methods that accept a value which is only a number.
+macro_rules! numbers {
+    ($($method:ident($type:ty))+) => {$(
+        fn $method(self, _: $type) -> Result<(), Error> {
+            if self.size <= size_of::<$type>() { Ok(()) } else { Err(Error) }
         }
     )+};
 }
@@ -34,10 +54,14 @@ impl Serializer for Probe {
     type SerializeStruct = Compound;
     type SerializeStructVariant = Compound;
 
-    answer! { Ok(()), ():
+    numbers! {
         serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
         serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
-        serialize_bool(bool) serialize_f32(f32) serialize_f64(f64) serialize_char(char) serialize_str(&str)
+        serialize_bool(bool) serialize_f32(f32) serialize_f64(f64)
+    }
+
+    answer! { Ok(()), ():
+        serialize_char(char) serialize_str(&str)
         serialize_unit_variant(&'static str, u32, &'static str)
     }
 
@@ -56,7 +80,7 @@ impl Serializer for Probe {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
-        value.serialize(self)
+        probe(value)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -64,7 +88,7 @@ impl Serializer for Probe {
         _: &'static str,
         value: &T,
     ) -> Result<(), Error> {
-        value.serialize(self)
+        probe(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

@@ -116,7 +116,7 @@ impl<const PRECISION: u8> Serialize for Registers<PRECISION> {
 impl<const PRECISION: u8> Serialize for Sparse<PRECISION> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let entries = self.sorted();
-        if serializer.is_human_readable() {
+        if encoding::is_readable(&serializer) {
             return serializer
                 .collect_seq(entries.iter().map(|entry| (entry.index(), entry.rank())));
         }
@@ -136,7 +136,7 @@ struct AllRegisters<'a, const PRECISION: u8>(&'a Registers<PRECISION>);
 impl<const PRECISION: u8> Serialize for AllRegisters<'_, PRECISION> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let ranks = (0..1_u32 << PRECISION).map(|index| self.0.register(index));
-        if serializer.is_human_readable() {
+        if encoding::is_readable(&serializer) {
             return serializer.collect_seq(ranks);
         }
 

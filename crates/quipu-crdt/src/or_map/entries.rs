@@ -111,7 +111,10 @@ impl<K: Ord, S> Entries<K, S> {
     }
 
     /// The visible or hidden value of a key.
-    pub(super) fn get(&self, key: &K) -> Option<&S> {
+    pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&S>
+    where
+        K: Borrow<Q>,
+    {
         self.visible.get(key).or_else(|| self.hidden()?.get(key))
     }
 }

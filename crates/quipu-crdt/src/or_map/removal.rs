@@ -6,8 +6,8 @@
 use core::borrow::Borrow;
 
 use crate::{
-    Cart, Causal, DotFun, DotStore, DwFlag, EwFlag, MvRegister, Nested, OrMap, OrSet, ReplicaId,
-    ResettableCounter, RwSet, Writer,
+    Cart, Causal, CausalContext, DotFun, DotStore, DwFlag, EwFlag, Lattice, MvRegister, Nested,
+    OrMap, OrSet, ReplicaId, ResettableCounter, RwSet, Writer,
 };
 
 /// A value of an [`OrMap`] that leaves no fragment when its key is deleted during a concurrent change.
@@ -16,6 +16,8 @@ use crate::{
 /// |---|---|
 /// | a [`Nested`] state, a register or a flag | the whole changed value |
 /// | a set, a cart or a counter | the concurrent additions, each of them whole |
+///
+/// A cart loses only its products, as in [`Cart::clear`]. Its key stays in the map while it has open orders.
 ///
 /// A [`Document`](crate::Document), a struct of [`dot_store!`](crate::dot_store), a tuple or an inner map would keep only
 /// the changed field, such as `{"starred": true}`. These types do not implement the trait:
@@ -69,7 +71,10 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         K: Borrow<Q>,
         S: Deletable,
     {
-        self.reset_key(writer, key)
+        match self.entries.get(key).and_then(S::deletable_dots) {
+            Some(dots) => self.remove_dots(writer, &dots),
+            None => self.reset_key(writer, key),
+        }
     }
 
     /// Removes all keys that are known here and returns the delta, as [`Self::delete`] does for one key.
@@ -77,7 +82,17 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     where
         S: Deletable,
     {
-        self.reset_all(writer)
+        let mut dots = CausalContext::default();
+        for (_, value) in self.entries.iter() {
+            dots.join(&value.deletable_dots().unwrap_or_else(|| value.dots()));
+        }
+        self.remove_dots(writer, &dots)
+    }
+
+    fn remove_dots(&mut self, writer: &mut Writer<'_>, dots: &CausalContext) -> Self {
+        self.join(writer.context_mut(), &Self::default(), dots);
+        writer.forget_all(dots);
+        Self::default()
     }
 
     /// Undoes the known changes of a key's value: see [`Causal::reset_key`]. The store of the returned delta is empty,
@@ -131,7 +146,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
         K: Borrow<Q>,
         S: DotStore + Deletable,
     {
-        self.reset_key(replica, key)
+        self.remove_unchecked(replica, |map, writer| map.delete(writer, key))
     }
 
     /// Removes all keys that are known here and returns the delta, as [`Causal::delete`] does for one key.
@@ -139,7 +154,7 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
     where
         S: DotStore + Deletable,
     {
-        self.reset_all(replica)
+        self.remove_unchecked(replica, OrMap::delete_all)
     }
 
     /// Undoes the known changes of a key's value, which removes the key, and returns the delta.

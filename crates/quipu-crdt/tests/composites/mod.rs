@@ -3,6 +3,7 @@
 
 mod cart;
 mod closures;
+mod copies;
 mod decrement;
 mod document;
 mod evolution;
@@ -14,7 +15,17 @@ mod orders;
 mod pn_counter_map;
 mod resettable_counter;
 mod retire;
+mod shipping;
 mod structs;
+mod values;
+mod versions;
+
+/// The seeds of a property test: `few`, or `all` if `QUIPU_EXHAUSTIVE` is 1.
+#[expect(clippy::print_stdout, reason = "a failed test shows its seed")]
+fn seeds(few: u64, all: u64) -> impl Iterator<Item = u64> {
+    let is_exhaustive = std::env::var("QUIPU_EXHAUSTIVE").is_ok_and(|value| value == "1");
+    (0..if is_exhaustive { all } else { few }).inspect(|seed| println!("seed {seed}"))
+}
 
 /// All permutations of the numbers below `n`.
 fn permutations(n: usize) -> Vec<Vec<usize>> {

@@ -67,3 +67,33 @@ fn one_change_among_many_keys_synchronizes_in_a_few_bytes() -> Result<(), Overfl
     assert!(wire::encode(&counts.since(&version)).len() < 60);
     Ok(())
 }
+
+#[test]
+fn retiring_keeps_the_counts_and_frees_the_space() -> Result<(), Overflow> {
+    let ended: Vec<_> = (0..20).map(|start| replica(&start.to_string())).collect();
+    let mut map = PnCounterMap::new();
+    for id in &ended {
+        for key in 0..20 {
+            map.add(*id, key, key - 5)?;
+        }
+    }
+    let removal = map.clone().remove(ended[0], &7)?;
+    map.add(ended[1], 7, 1)?;
+    map.join(&removal);
+
+    let before = map.clone();
+    let delta = map.retire(ended[2], &ended)?;
+    assert!(map.iter().eq(before.iter()));
+    assert!(wire::encode(&map).len() < wire::encode(&before).len() / 5);
+    assert_eq!(before.joined(&delta), map);
+    Ok(())
+}
+
+#[test]
+fn a_failed_transaction_changes_nothing() {
+    let mut map = PnCounterMap::new();
+    let result = map.transact(replica("ada"), |map, id| {
+        (0..3).try_for_each(|_| map.add(id, 7_i64, i64::MAX).map(drop))
+    });
+    assert_eq!((result, map), (Err(Overflow), PnCounterMap::new()));
+}

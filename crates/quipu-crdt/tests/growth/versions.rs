@@ -1,6 +1,6 @@
 //! Synchronising by version: the encoded size of a version, and of the delta that answers it.
 
-use quipu_crdt::{Causal, Lattice, OrSet};
+use quipu_crdt::{Causal, Lattice, OrSet, PnCounterMap, Versioned};
 
 use crate::table::{Growth, allocated, assert_growth, replica};
 
@@ -57,6 +57,30 @@ fn a_version_and_its_answer() {
         |elements| {
             let set = set(elements);
             allocated(|| assert!(set.since(&set.version()).is_bottom()))
+        },
+    );
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_poll_after_one_change() {
+    assert_growth(
+        "a poll of n counts after one change",
+        "bytes allocated",
+        Growth::Flat,
+        1_024,
+        |keys| {
+            let mut here = PnCounterMap::new();
+            for change in 0..2 * keys {
+                here.add(replica("a"), change / 2, 1).expect("fits");
+            }
+            let peer = here.clone();
+            assert!(here.since(&peer.version()).is_bottom());
+
+            allocated(|| {
+                here.add(replica("a"), 7, 1).expect("fits");
+                assert_eq!(here.since(&peer.version()).get(&7), 3);
+            })
         },
     );
 }

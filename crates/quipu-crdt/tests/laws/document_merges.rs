@@ -40,11 +40,12 @@ fn a_copy_writes_only_what_differs() {
         set a {"t":1,"d":1} | set-timed a {"t":2,"d":1} 5 | set-timed a {"t":1,"d":2} 6 | {"t":2,"d":2}
         set a [1,2,3] | set a [0,1,2,3] | set a [1,3,4] | [0,1,3,4]
         set a [1,2,3] | set a [3,1,2] | set a [3,1,2] | [3,1,2]
-        set a [[1],[2]] | set a [[1,3],[2]] | set a [[2],[1]] | [[2],[1,3]]
+        set a [[1],[2]] | set a [[1,3],[2]] | set a [[1],[4]] | [[1,3],[4]]
         set a [0,0,1] | set a [1,0,1] | set a [0,0,0] | [1,0,0]
         set a [{"t":"x"}] | set a [{"t":"y"}] | set a.0.d 1 | [{"t":"y","d":1}]
-        set a [{"t":"x","n":1},{"t":"y","n":2}] | set a [{"t":"y","n":1},{"t":"x","n":2}] | set a.0.t "z" | [{"t":"y","n":1},{"t":"z","n":2}]
-        set a [{"t":"pay"},{"t":"call"}] | set a [{"t":"call-Bob"}] | set a.1.d 1 | [{"t":"call-Bob","d":1}]
+        set a [{"id":7,"n":1},{"id":8,"n":2}] | set a [{"id":8,"n":1},{"id":7,"n":2}] | set a.0.t 0 | [{"id":8,"n":1},{"id":7,"n":2,"t":0}]
+        set a [8,8,0,6] | set a [8,0,0,6,5] | set a [8,8,4,6] | [8,0,4,6,5]
+        set a [{"t":"pay"},{"t":"call"}] | set a [{"t":"call-Bob"}] | set a.0.d 1 | [{"t":"call-Bob"}]
         set a [{"id":1,"d":0}] | set a [{"id":2,"d":0}] | set a.0.d 1 | [{"id":2,"d":0}]
     "#,
     );

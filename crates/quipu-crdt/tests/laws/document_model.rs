@@ -306,7 +306,11 @@ fn random_change(document: &mut DocumentState, id: ReplicaId, rng: &mut Rng) -> 
         }
         _ => {
             let delta = document.set(id, &path, value.clone())?;
-            assert_eq!(document.get(&path), Some(value), "{path:?}");
+            assert_eq!(
+                document.get(&path).map(Json::resolved),
+                Some(value),
+                "{path:?}"
+            );
             Ok(delta)
         }
     }

@@ -6,13 +6,17 @@
 use alloc::vec::Vec;
 
 use super::{Decrement, Line};
-use crate::cart::annotation::{Annotation, Receipt, Replaced};
+use crate::cart::annotation::{Annotation, Receipt, Replaced, Status};
 use crate::cart::goods::{Goods, Lot};
 use crate::{CausalContext, Dot, DotStore, Lattice, Overflow, Writer};
 
 /// The number of closed orders of a product that keep their own receipts. Older receipts are merged into one. Shipped
 /// goods are counted and merged apart from ordered ones.
 const EXACT_RECEIPTS: usize = 16;
+
+/// The number of cancelled orders of a product that keep their receipts. Each is needed only until the back end has
+/// recorded the one order that it is working on.
+const CANCELLED_RECEIPTS: usize = 4;
 
 /// The number of oldest, and of newest, runs of one replica's dots that a setting keeps as its origins. An order that
 /// took a run in between has the oldest ones too.
@@ -33,7 +37,7 @@ impl Line {
         &mut self,
         writer: &mut Writer<'_>,
         order: Dot,
-        is_shipped: bool,
+        status: Status,
         goods: Goods,
         known: CausalContext,
         open: &OpenOrders,
@@ -43,10 +47,14 @@ impl Line {
         let newest = receipts.iter().map(|(_, receipt)| receipt.number).max();
         let number = newest.map_or(0, |newest| newest.saturating_add(1));
 
-        receipts.retain(|(_, receipt)| {
-            receipt.is_shipped == is_shipped && !open.ids.contains(receipt.order)
-        });
-        if receipts.len() > EXACT_RECEIPTS + 1 {
+        receipts
+            .retain(|(_, receipt)| receipt.status == status && !open.ids.contains(receipt.order));
+        if status == Status::Cancelled {
+            while receipts.len() >= CANCELLED_RECEIPTS {
+                let (dot, _) = take_oldest(&mut receipts);
+                self.remove_annotation(writer, dot);
+            }
+        } else if receipts.len() > EXACT_RECEIPTS + 1 {
             let (first_dot, mut merged) = take_oldest(&mut receipts);
             self.remove_annotation(writer, first_dot);
 
@@ -61,7 +69,7 @@ impl Line {
 
         let receipt = Receipt {
             order,
-            is_shipped,
+            status,
             number,
             known,
             goods,
@@ -187,11 +195,13 @@ impl Line {
         }
     }
 
-    /// The dots that are in no receipt.
+    /// The dots that are in no order, other than a cancelled one.
     fn not_ordered(&self, dots: &CausalContext) -> CausalContext {
         let mut rest = dots.clone();
         for (_, receipt) in self.receipts() {
-            rest = rest.difference(&receipt.goods.sources());
+            if receipt.status != Status::Cancelled {
+                rest = rest.difference(&receipt.goods.sources());
+            }
         }
         rest
     }
@@ -213,7 +223,7 @@ fn merge(older: &Receipt, newer: &Receipt, pending: &CausalContext) -> Receipt {
 
     Receipt {
         order: newer.order,
-        is_shipped: newer.is_shipped,
+        status: newer.status,
         number: newer.number,
         known: CausalContext::default(),
         goods: Goods::untraced(units, &filled.difference(pending).joined(&sources)),

@@ -58,7 +58,7 @@ impl Serialize for Text {
     /// characters, `dropped`, instead of `text`. A deletion has the first number and the one after the last.
     /// Binary formats get a sequence of bytes.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
+        if encoding::is_readable(&serializer) {
             return readable::ReadableText::of(&self.to_sequence()).serialize(serializer);
         }
 

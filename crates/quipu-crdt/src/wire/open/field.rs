@@ -1,14 +1,18 @@
 //! The opaque form of each state.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::opaque::{MISMATCH, Maxima, OpaqueStore};
-use super::{OpenStruct, States, to_hex};
-use crate::wire::{DecodeError, Encoded, bytes_of};
+use super::{OpenStruct, States, from_hex, take, to_hex};
+use crate::encoding::described::{self, Tree, is_plain};
+use crate::wire::{DecodeError, EncodeError, Encoded, bytes_of};
 use crate::{
     AmountCounter, BoundedCounter, Causal, DotStore, GCounter, GSet, HyperLogLog, Lattice,
     LwwRegister, PnCounter, Text, Unit, VersionVector, WindowedCounter,
@@ -21,15 +25,16 @@ use crate::{
 )]
 pub trait Field: Lattice {
     /// Adds the opaque form of this state, which is not empty.
-    fn put_into(&self, states: &mut States, name: &str);
+    fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError>;
 
     /// Removes and decodes the opaque form.
     fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError>;
 }
 
 impl<T: OpenStruct<Opaque = States> + Lattice> Field for T {
-    fn put_into(&self, states: &mut States, name: &str) {
-        states.put_nested(name, self.to_opaque());
+    fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
+        states.put_nested(name, self.to_opaque()?);
+        Ok(())
     }
 
     fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
@@ -38,9 +43,10 @@ impl<T: OpenStruct<Opaque = States> + Lattice> Field for T {
 }
 
 impl<S: DotStore + Encoded> Field for Causal<S> {
-    fn put_into(&self, states: &mut States, name: &str) {
-        let opaque = Causal::of(OpaqueStore::of(self.store()), self.context().clone());
+    fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
+        let opaque = Causal::of(OpaqueStore::of(self.store())?, self.context().clone());
         states.causal.insert(name.into(), opaque);
+        Ok(())
     }
 
     fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
@@ -50,8 +56,9 @@ impl<S: DotStore + Encoded> Field for Causal<S> {
 }
 
 impl Field for Text {
-    fn put_into(&self, states: &mut States, name: &str) {
+    fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
         states.texts.insert(name.into(), self.clone());
+        Ok(())
     }
 
     fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
@@ -61,26 +68,29 @@ impl Field for Text {
 
 /// A map is like a struct with the field `keys`, and a field for each key.
 impl<K: Serialize + DeserializeOwned + Clone + Ord, T: Field> Field for BTreeMap<K, T> {
-    fn put_into(&self, states: &mut States, name: &str) {
+    fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
         let mut inner = States::default();
-        inner.put("keys", &self.keys().cloned().collect::<GSet<K>>());
+        inner.put("keys", &self.keys().cloned().collect::<GSet<K>>())?;
         for (key, value) in self {
-            inner.put(&to_hex(&bytes_of(key)), value);
+            inner.put(&name_of_key(key)?, value)?;
         }
         states.put_nested(name, inner);
+        Ok(())
     }
 
     fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
         let mut inner = states.take_nested(name);
         let mut map = Self::new();
         for key in &inner.take::<GSet<K>>("keys")? {
-            map.insert(key.clone(), inner.take(&to_hex(&bytes_of(key)))?);
+            map.insert(key.clone(), T::default());
         }
-        if inner.is_bottom() {
-            Ok(map)
-        } else {
-            Err(MISMATCH)
+
+        // A key has several names if releases with different forms of its type have written it.
+        while let Some(name) = inner.any_name() {
+            let key: K = key_of_name(&name).ok_or(MISMATCH)?;
+            map.entry(key).or_default().join(&inner.take(&name)?);
         }
+        Ok(map)
     }
 }
 
@@ -88,9 +98,10 @@ impl<K: Serialize + DeserializeOwned + Clone + Ord, T: Field> Field for BTreeMap
 macro_rules! maxima {
     ($([$($parameters:tt)*] $type:ty => |$state:ident| $numbers:expr;)+) => {$(
         impl<$($parameters)*> Field for $type {
-            fn put_into(&self, states: &mut States, name: &str) {
+            fn put_into(&self, states: &mut States, name: &str) -> Result<(), EncodeError> {
                 let $state = self;
-                states.maxima.insert(name.into(), Maxima::of(self, $numbers));
+                states.maxima.insert(name.into(), Maxima::of(self, $numbers)?);
+                Ok(())
             }
 
             fn take_from(states: &mut States, name: &str) -> Result<Self, DecodeError> {
@@ -106,7 +117,7 @@ maxima! {
     [] PnCounter => |counter| sums(counter);
     [U: Unit] AmountCounter<U> => |counter| sums(counter.minor_units());
     [] BoundedCounter => |stock| hashed(stock.maxima());
-    [T: Serialize + DeserializeOwned + Clone + Ord] GSet<T> => |set| hashed(set.iter().map(|element| (element, 1_u8)));
+    [T: Serialize + DeserializeOwned + Clone + Ord] GSet<T> => |set| element_hashes(set)?.into_iter().map(|hash| (hash, 1));
     [T: Serialize + DeserializeOwned + Clone + PartialOrd] LwwRegister<T> => |register| {
         let time = register.timestamp().map(|time| u128::from(time.millis) << 32 | u128::from(time.counter));
         hashed(register.writer().zip(time.map(|time| time + 1)).into_iter())
@@ -117,6 +128,36 @@ maxima! {
     [const WIDTH: u64, const WINDOW: u64, const LATENESS: u64] WindowedCounter<WIDTH, WINDOW, LATENESS> => |events| {
         hashed(events.maxima())
     };
+}
+
+/// The name of the field for a key of a map: its bytes in hexadecimal, after `~` if they describe themselves.
+fn name_of_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<String, EncodeError> {
+    let prefix = if is_plain::<K>() { "" } else { "~" };
+    Ok(format!("{prefix}{}", to_hex(&value_bytes(key)?)))
+}
+
+fn key_of_name<K: DeserializeOwned>(name: &str) -> Option<K> {
+    match name.strip_prefix('~') {
+        Some(hex) => K::deserialize(Tree::take(&mut from_hex(hex)?.as_slice())?).ok(),
+        None => take(&mut from_hex(name)?.as_slice()),
+    }
+}
+
+fn element_hashes<T: Serialize + DeserializeOwned + Clone + Ord>(
+    set: &GSet<T>,
+) -> Result<Vec<u64>, EncodeError> {
+    set.iter()
+        .map(|element| Ok(xxh3_64(&value_bytes(element)?)))
+        .collect()
+}
+
+/// Encodes an application's value, so that different values have different bytes.
+fn value_bytes<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, EncodeError> {
+    if is_plain::<T>() {
+        postcard::to_allocvec(value).map_err(EncodeError::new)
+    } else {
+        described::append(value, Vec::new())
+    }
 }
 
 fn sums(counter: &PnCounter) -> impl Iterator<Item = (u64, u128)> {

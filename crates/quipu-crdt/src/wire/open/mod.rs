@@ -15,7 +15,6 @@ mod opaque;
 mod states;
 mod stores;
 
-use alloc::boxed::Box;
 use alloc::string::String;
 pub use alloc::vec::Vec;
 use core::fmt;
@@ -26,8 +25,8 @@ use serde::de::{DeserializeOwned, Error, IgnoredAny, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserializer, Serialize, Serializer};
 
-pub use super::convert::{Converter, Part, take};
-use super::{DecodeError, Kind, bytes_of, convert};
+pub use super::convert::{Converter, Part, key, take};
+use super::{DecodeError, EncodeError, Kind, bytes_of, convert};
 pub use field::Field;
 pub use states::{States, StructVersion};
 pub use stores::Stores;
@@ -43,8 +42,14 @@ pub trait OpenStruct: Default + Serialize + DeserializeOwned + 'static {
     /// The types of the known fields, in the order of their declaration.
     const PARTS: &'static [Part];
 
+    /// Their identifiers, in the same order.
+    const NAMES: &'static [&'static str];
+
     /// All fields, known or not.
-    fn to_opaque(&self) -> Self::Opaque;
+    fn to_opaque(&self) -> Result<Self::Opaque, EncodeError>;
+
+    /// Removes a field without decoding it.
+    fn discard(fields: &mut Self::Opaque, name: &str);
 
     /// Decodes the known fields, and keeps the others.
     fn from_opaque(fields: Self::Opaque) -> Result<Self, DecodeError>;
@@ -92,10 +97,16 @@ macro_rules! __open_struct {
 
                 const PARTS: &'static [__open::Part] = &[$(__open::Part::of::<$type>()),+];
 
-                fn to_opaque(&self) -> Self::Opaque {
+                const NAMES: &'static [&'static str] = &[$(stringify!($part)),+];
+
+                fn to_opaque(&self) -> Result<Self::Opaque, $crate::wire::EncodeError> {
                     let mut fields = self.unknown_fields.clone();
-                    $(fields.put(stringify!($part), &self.$part);)+
-                    fields
+                    $(fields.put(stringify!($part), &self.$part)?;)+
+                    Result::Ok(fields)
+                }
+
+                fn discard(fields: &mut Self::Opaque, name: &str) {
+                    fields.discard(name);
                 }
 
                 fn from_opaque(mut fields: Self::Opaque) -> Result<Self, $crate::wire::DecodeError> {
@@ -142,6 +153,12 @@ macro_rules! __open_struct {
             }
 
             impl $crate::wire::Encoded for $name {
+                const HAS_VALUES: bool = $(<$type as $crate::wire::Encoded>::HAS_VALUES)||+;
+
+                fn values() -> $crate::wire::Values {
+                    $crate::wire::Values::Separate
+                }
+
                 fn kinds(kinds: &mut __open::Vec<$crate::wire::Kind>) {
                     kinds.push($crate::wire::Kind::$kind);
                 }
@@ -158,18 +175,13 @@ macro_rules! __open_struct {
     };
 }
 
-/// The key of a field in human-readable formats, as serde derives it.
-pub fn key(identifier: &str) -> &str {
-    identifier.trim_start_matches("r#")
-}
-
 /// Implements `Serialize`.
 pub fn serialize<T: OpenStruct, S: Serializer>(
     value: &T,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let bytes = bytes_of(&value.to_opaque());
-    if !serializer.is_human_readable() {
+    let bytes = bytes_of(&value.to_opaque().map_err(serde::ser::Error::custom)?);
+    if !crate::encoding::is_readable(&serializer) {
         return serializer.serialize_bytes(&bytes);
     }
 
@@ -197,10 +209,8 @@ pub fn converter<T: OpenStruct>(stored: &mut &[u8], kind: Kind) -> Option<Conver
     }
 
     let fields = convert::fields(stored, T::PARTS)?;
-    Some(Box::new(move |input, output| {
-        let mut positional = Vec::new();
-        fields(input, &mut positional)?;
-        output.extend(bytes_of(&T::from_positional(&mut positional.as_slice())?));
+    Some(convert::opened(fields, T::NAMES, |input, output| {
+        output.extend(postcard::to_allocvec(&T::from_positional(input)?).ok()?);
         Some(())
     }))
 }
@@ -219,15 +229,8 @@ impl<'de, T: OpenStruct> Visitor<'de> for StructVisitor<T> {
         f.write_str("the fields of a struct by name")
     }
 
-    fn visit_bytes<E: Error>(self, mut bytes: &[u8]) -> Result<T, E> {
-        let fields = take(&mut bytes).filter(|_| bytes.is_empty());
-        let fields = fields.ok_or_else(|| E::custom("the fields of a struct are malformed"))?;
-
-        T::from_opaque(fields).map_err(|error| {
-            E::custom(format_args!(
-                "a field is damaged, or has a new type and needs a new name: {error}"
-            ))
-        })
+    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<T, E> {
+        decode_except(bytes, &[])
     }
 
     /// Prefers the readable fields to their opaque copies, so that other tools can write them.
@@ -263,7 +266,7 @@ impl<'de, T: OpenStruct> Visitor<'de> for StructVisitor<T> {
             (Some(opaque), _) => {
                 let bytes = from_hex(&opaque)
                     .ok_or_else(|| A::Error::custom("`$fields` is not hexadecimal"))?;
-                let mut value = self.visit_bytes::<A::Error>(&bytes)?;
+                let mut value = decode_except::<T, A::Error>(&bytes, &known)?;
                 for name in &known {
                     value.swap_field(name, &mut readable);
                 }
@@ -271,6 +274,24 @@ impl<'de, T: OpenStruct> Visitor<'de> for StructVisitor<T> {
             }
         }
     }
+}
+
+/// Decodes the opaque fields, and leaves those with the keys in `skipped` empty.
+fn decode_except<T: OpenStruct, E: Error>(mut bytes: &[u8], skipped: &[String]) -> Result<T, E> {
+    let fields = take(&mut bytes).filter(|_| bytes.is_empty());
+    let mut fields = fields.ok_or_else(|| E::custom("the fields of a struct are malformed"))?;
+
+    for name in T::NAMES {
+        if skipped.iter().any(|skipped| skipped == key(name)) {
+            T::discard(&mut fields, name);
+        }
+    }
+
+    T::from_opaque(fields).map_err(|error| {
+        E::custom(format_args!(
+            "a field is damaged, or has a new type and needs a new name: {error}"
+        ))
+    })
 }
 
 fn to_hex(bytes: &[u8]) -> String {

@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::dot_runs::{DotRuns, Span};
 use crate::untrusted_vec::UntrustedVec;
-use crate::wire::{self, DecodeError, Encoded};
+use crate::wire::{self, DecodeError, EncodeError, Encoded};
 use crate::{Causal, CausalContext, Dot, DotStore, Lattice};
 
 /// The error for a blob that does not contain what its writer has listed.
@@ -27,9 +27,11 @@ pub(super) const MISMATCH: DecodeError = DecodeError::Malformed { at: 0 };
 pub(super) struct OpaqueStore(DotRuns<Blob>);
 
 impl OpaqueStore {
-    pub(super) fn of<S: DotStore + Encoded>(store: &S) -> Self {
-        let blob = Blob::new(wire::encode(store));
-        Self::of_runs(store.dots().ranges().map(|span| (span, &blob)))
+    pub(super) fn of<S: DotStore + Encoded>(store: &S) -> Result<Self, EncodeError> {
+        let blob = Blob::new(wire::try_encode(store)?);
+        Ok(Self::of_runs(
+            store.dots().ranges().map(|span| (span, &blob)),
+        ))
     }
 
     pub(super) fn decode<S: DotStore + Encoded>(&self) -> Result<S, DecodeError> {
@@ -134,13 +136,13 @@ impl<'de> Deserialize<'de> for OpaqueStore {
 pub(super) struct Maxima(BTreeMap<u64, (u128, Blob)>);
 
 impl Maxima {
-    pub(super) fn of<T: Encoded>(state: &T, numbers: impl Iterator<Item = (u64, u128)>) -> Self {
-        let blob = Blob::new(wire::encode(state));
-        Self(
-            numbers
-                .map(|(key, value)| (key, (value, blob.clone())))
-                .collect(),
-        )
+    pub(super) fn of<T: Encoded>(
+        state: &T,
+        numbers: impl Iterator<Item = (u64, u128)>,
+    ) -> Result<Self, EncodeError> {
+        let blob = Blob::new(wire::try_encode(state)?);
+        let entries = numbers.map(|(key, value)| (key, (value, blob.clone())));
+        Ok(Self(entries.collect()))
     }
 
     pub(super) fn decode<T: Lattice + Encoded>(&self) -> Result<T, DecodeError> {

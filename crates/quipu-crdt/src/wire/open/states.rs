@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::Field;
 use super::opaque::{MISMATCH, Maxima, OpaqueStore};
-use crate::wire::{self, DecodeError, Encoded, Kind, bytes_of};
+use crate::wire::{self, DecodeError, EncodeError, Encoded, Kind, bytes_of};
 use crate::{Causal, Lattice, Text, Versioned};
 
 /// States of unknown types, by path. A field of a struct in a struct has a path such as `stock.sold`.
@@ -26,25 +26,44 @@ pub struct States {
 
 impl States {
     /// Adds a field under a new name.
-    pub fn put<T: Field>(&mut self, name: &str, state: &T) {
-        if !state.is_bottom() {
-            state.put_into(self, name);
+    pub fn put<T: Field>(&mut self, name: &str, state: &T) -> Result<(), EncodeError> {
+        if state.is_bottom() {
+            return Ok(());
         }
+        state.put_into(self, name)
     }
 
     /// Removes and decodes a field. A missing one is empty.
     pub fn take<T: Field>(&mut self, name: &str) -> Result<T, DecodeError> {
         let state = T::take_from(self, name)?;
 
-        let has_another_type = self.causal.contains_key(name)
-            || self.maxima.contains_key(name)
-            || self.texts.contains_key(name)
-            || !self.take_nested(name).is_bottom();
+        let has_another_type = self.discard(name);
         if has_another_type {
             Err(MISMATCH)
         } else {
             Ok(state)
         }
+    }
+
+    /// Removes a field of any type. Returns true if it was there.
+    pub fn discard(&mut self, name: &str) -> bool {
+        let found = [
+            self.causal.remove(name).is_some(),
+            self.maxima.remove(name).is_some(),
+            self.texts.remove(name).is_some(),
+            !self.take_nested(name).is_bottom(),
+        ];
+        found.contains(&true)
+    }
+
+    /// The name of some field, unless there is none.
+    pub(super) fn any_name(&self) -> Option<String> {
+        let mut paths = self
+            .causal
+            .keys()
+            .chain(self.maxima.keys())
+            .chain(self.texts.keys());
+        paths.next()?.split('.').next().map(String::from)
     }
 
     /// Adds the fields of a struct or a map that is itself a field.
@@ -122,8 +141,10 @@ impl StructVersion {
     /// Adds the version of a field.
     #[doc(hidden)]
     pub fn put<T: Versioned<Version: Encoded>>(&mut self, name: &str, state: &T) {
-        self.fields
-            .insert(name.into(), wire::encode(&state.version()).into());
+        // Without its version, a peer sends the whole field.
+        if let Ok(version) = wire::try_encode(&state.version()) {
+            self.fields.insert(name.into(), version.into());
+        }
     }
 
     /// The part of a field that a peer with this version lacks. The whole field is right for any peer.

@@ -7,7 +7,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::opaque::OpaqueStore;
-use crate::wire::{DecodeError, Encoded};
+use crate::wire::{DecodeError, EncodeError, Encoded};
 use crate::{DotStore, OrMap};
 
 /// Dot stores of unknown types, by name.
@@ -18,12 +18,13 @@ pub struct Stores {
 
 impl Stores {
     /// Adds a field under a new name.
-    pub fn put<S: DotStore + Encoded>(&mut self, name: &str, store: &S) {
+    pub fn put<S: DotStore + Encoded>(&mut self, name: &str, store: &S) -> Result<(), EncodeError> {
         let mut field = OrMap::default();
-        field.insert_new(name.into(), OpaqueStore::of(store));
+        field.insert_new(name.into(), OpaqueStore::of(store)?);
 
         let ours = self.fields.dots();
         self.fields.join(&ours, &field, &field.dots());
+        Ok(())
     }
 
     /// Removes and decodes a field. A missing one is empty.
@@ -33,8 +34,15 @@ impl Stores {
         };
 
         let store = field.decode()?;
-        self.fields = self.fields.unknown_to(&field.dots());
+        self.discard(name);
         Ok(store)
+    }
+
+    /// Removes a field.
+    pub fn discard(&mut self, name: &str) {
+        if let Some(field) = self.fields.get(name) {
+            self.fields = self.fields.unknown_to(&field.dots());
+        }
     }
 }
 

@@ -39,7 +39,7 @@ pub enum Encoding {
 }
 
 /// The decoders that are fuzzed. The first byte of an input is an index into this list. New ones go to the end.
-static DECODERS: [Decoder; 25] = [
+static DECODERS: [Decoder; 26] = [
     Decoder::of::<VersionVector>(),
     Decoder::of::<GCounter>(),
     Decoder::of::<PnCounter>(),
@@ -74,6 +74,8 @@ static DECODERS: [Decoder; 25] = [
     Decoder::of::<PnCounterMap<String>>(),
     Decoder::of::<OpenState>(),
     Decoder::of::<Causal<OrMap<String, OpenStore>>>(),
+    // A map as an element needs the self-describing format.
+    Decoder::of::<GSet<BTreeMap<i128, Option<Result<String, bool>>>>>(),
 ];
 
 lattice! {
@@ -146,7 +148,7 @@ impl Decoder {
 pub fn envelope<T: Lattice + Encoded>() -> Vec<u8> {
     let mut kinds = Vec::new();
     T::kinds(&mut kinds);
-    std::iter::once(wire::VERSION)
+    std::iter::once(wire::encode(&T::default())[0])
         .chain(kinds.into_iter().map(|kind| kind as u8))
         .collect()
 }

@@ -57,6 +57,7 @@ pub(super) fn join_state(
     };
     drop_early_events(store, &mut changes)?;
     changes.drop_deleted_text();
+    changes.keep_defaults_of(current.state());
     let encoded = changes.encode();
     if let Some(size) = current.excess(&changes, encoded.len(), limit, store.now()) {
         return Err(too_large(size, limit));

@@ -15,7 +15,7 @@ use crate::types::state::writes::join_state;
 type Cart = CartState<String>;
 
 /// `QUIPU.STATE FULFIL key order [PART name] SHIPPED [product quantity ...]`: closes an order of which these units were
-/// shipped. Replies with 1 if the order was open, and otherwise 0.
+/// shipped. Replies with 1 if the order was open, and otherwise 0. It also records the units of a cancelled order.
 pub(crate) fn fulfil(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut options = OptionParser(&args[2..]);
     let part = options.value("part");
@@ -66,26 +66,30 @@ fn close(
         format!("{STATE_MISMATCH}: expected a Cart, or the name of one after PART")
     })?;
 
-    let found = cart
-        .orders()
-        .find(|(id, _)| id.to_string().as_bytes() == order);
-    let Some((id, open)) = found else {
+    let Some(id) = cart.order_named(&String::from_utf8_lossy(order)) else {
         return Ok(false);
     };
+    let open = cart.orders().find(|(open, _)| *open == id);
+    let is_open = open.is_some();
 
     let replica = writer_of(store, key)?;
     let delta = match shipped {
         Some(shipped) => {
-            check_shipped(&shipped, open.lines())?;
+            if let Some((_, open)) = open {
+                check_shipped(&shipped, open.lines())?;
+            }
             cart.clone().fulfil(replica, &Shipment::new(id, shipped))
         }
         None => cart.clone().cancel(replica, id),
     };
-    let delta = delta.map_err(|error: CartError| format!("ERR {error}"))?;
+    let delta = match delta {
+        Err(CartError::NoSuchOrder) => return Ok(false),
+        other => other.map_err(|error| format!("ERR {error}"))?,
+    };
 
     join_state(store, key, &encode(&delta, part), usize::MAX, false)?;
     store.raise(GENERIC, "join", key);
-    Ok(true)
+    Ok(is_open)
 }
 
 /// Fails unless each shipped line fits into a different ordered line. After a typing error, a duplicate would be due.
@@ -187,6 +191,21 @@ mod tests {
             json.contains(r#""due":[{"#) && !json.contains("laptop"),
             "{json}"
         );
+    }
+
+    #[test]
+    fn an_order_that_was_cancelled_too_late_is_recorded() {
+        let mut paris = store("paris", 1);
+        let [laptop, phone] = double_order();
+        join(&mut paris, &laptop, None);
+        say(&mut paris, "QUIPU.STATE CANCEL k laptop@1:1");
+
+        let fulfil = "QUIPU.STATE FULFIL k laptop@1:1 SHIPPED tea 2";
+        assert_eq!(say(&mut paris, fulfil), Reply::Integer(0));
+
+        join(&mut paris, &phone, None);
+        let json = json(&mut paris);
+        assert!(json.contains(r#""due":[],"id":"phone@1:1""#), "{json}");
     }
 
     #[test]
