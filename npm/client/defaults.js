@@ -1,14 +1,17 @@
-// Repeats the calls of `ensure` that a page makes before its document is loaded.
+// Makes the defaults of a page's documents yield to what the server has, and tells their deltas from those of edits.
 //
 // Release 0.1.5 reads a default as a concurrent write, and may prefer it to the user's value. `ensure` removes the defaults
 // that have yielded, but only where it sees that value. A new device therefore repeats its calls before its first upload.
+import { decodeNamed } from "../lib/named.js";
 import { Parts } from "../lib/parts.js";
 
 /** @import { Replica } from "./types.js" */
 
-export class EarlyDefaults {
+export class Defaults {
   /** The calls, each under its document, method and arguments. @type {Map<string, () => void> | undefined} */
   #calls = new Map();
+  #replica;
+  #isWriting = false;
 
   /**
    * Starts to record the calls of a document, or of the documents among a state's parts.
@@ -16,6 +19,7 @@ export class EarlyDefaults {
    * @param {Replica} replica
    */
   constructor(replica) {
+    this.#replica = replica;
     const parts = replica instanceof Parts ? Object.values(replica) : [replica];
     for (const [index, part] of parts.entries()) {
       for (const name of ["ensure", "ensureCounter"]) {
@@ -28,11 +32,40 @@ export class EarlyDefaults {
     return Boolean(this.#calls?.size);
   }
 
-  /** Repeats the recorded calls, and stops recording. */
-  repeat() {
+  /** Returns true if the change that is being reported writes only defaults. Listeners may make further ones, which do not. */
+  takeChange() {
+    const isDefault = this.#isWriting;
+    this.#isWriting = false;
+    return isDefault;
+  }
+
+  /**
+   * Keeps the server's defaults, once its changes are joined. Repeats the recorded calls, and stops recording.
+   *
+   * @param {Uint8Array | undefined} version the server's version, unless it lacks the key
+   */
+  yieldTo(version) {
+    const replica = /** @type {any} */ (this.#replica);
+    const keep = (/** @type {any} */ part, /** @type {Uint8Array} */ first) => this.#write(() => part?.keepDefaults?.(first));
+    if (version && this.#replica instanceof Parts) decodeNamed(version).forEach((first, name) => keep(replica[name], first));
+    else if (version) keep(replica, version);
+
     const calls = this.#calls;
     this.#calls = undefined;
-    calls?.forEach((call) => call());
+    calls?.forEach((call) => this.#write(call));
+  }
+
+  /**
+   * @template T
+   * @param {() => T} change
+   */
+  #write(change) {
+    this.#isWriting = true;
+    try {
+      return change();
+    } finally {
+      this.#isWriting = false;
+    }
   }
 
   /**
@@ -41,7 +74,7 @@ export class EarlyDefaults {
    */
   #recording(id, ensure) {
     return (/** @type {unknown[]} */ path, /** @type {unknown} */ value) => {
-      const delta = ensure(path, value);
+      const delta = this.#write(() => ensure(path, value));
       // After loading, an index may name another item.
       if (this.#calls && path.every((step) => typeof step === "string")) {
         // The caller may change its objects later.

@@ -7,6 +7,9 @@
 
 export const MARKER_PREFIX = "unsaved-";
 
+/** Precedes the page in a marker of defaults. They are numbered apart, because a user who may only read need not save them. */
+export const DEFAULTS = "defaults";
+
 /** @param {Marker} marker */
 export const idOf = ([page, changes]) => `${MARKER_PREFIX}${page}-${changes}`;
 

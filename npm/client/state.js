@@ -12,9 +12,9 @@
 import { Parts } from "../lib/parts.js";
 import { fromBase64, randomId, toBase64 } from "./bytes.js";
 import { StoredCopy, deletions, deltasIn, markersIn } from "./copy.js";
-import { EarlyDefaults } from "./defaults.js";
+import { Defaults } from "./defaults.js";
 import { QuipuError, fromReply, isRefusal } from "./errors.js";
-import { Markers, idOf } from "./markers.js";
+import { DEFAULTS, Markers, idOf } from "./markers.js";
 import { Observable } from "./observable.js";
 import { Task } from "./task.js";
 import { TAKEOVER_DELAY_MS } from "./timeouts.js";
@@ -68,6 +68,7 @@ export class StateSync {
   #empty;
   #page = randomId();
   #changes = 0;
+  #defaultChanges = 0;
   /** @type {Remote} */
   #remote = {};
   /** Resolves when `#remote` is stored. @type {Promise<unknown> | undefined} */
@@ -108,7 +109,7 @@ export class StateSync {
     this.#path = `/v1/states/${encodeURIComponent(key)}`;
     this.#schema = schema;
     this.replica = createReplica(schema);
-    this.#defaults = new EarlyDefaults(this.replica);
+    this.#defaults = new Defaults(this.replica);
 
     const { site, escalate } = context.connection;
     this.#sender = new Task(() => (site ? this.#send() : this.#storeAgain()), escalate);
@@ -288,8 +289,9 @@ export class StateSync {
    * @param {Uint8Array} delta
    */
   #share(delta) {
+    const isDefault = this.#defaults.takeChange() && Boolean(this.#context.connection.site);
     /** @type {Marker} */
-    const unsaved = [this.#page, ++this.#changes];
+    const unsaved = isDefault ? [DEFAULTS + this.#page, ++this.#defaultChanges] : [this.#page, ++this.#changes];
     this.#mark(unsaved);
     this.#removal = undefined;
     if (!this.#unwatch) {
@@ -300,7 +302,8 @@ export class StateSync {
       return void this.#append(delta).then((isStored) => (isStored ? this.#confirm([unsaved]) : this.#sender.schedule()));
     }
     void this.#append(delta, unsaved);
-    if (!this.#outgoing?.push(delta)) this.#outgoing = undefined;
+    // Defaults travel in an exchange, and so does an edit that may depend on refused ones.
+    if (isDefault || this.#isReadOnly || !this.#outgoing?.push(delta)) this.#outgoing = undefined;
     this.#sender.schedule();
   }
 
@@ -311,7 +314,7 @@ export class StateSync {
   #append(delta, unsaved) {
     /** @type {Records} */
     const records = new Map();
-    if (unsaved) records.set(idOf(unsaved), unsaved).set(idOf([this.#page, unsaved[1] - 1]), undefined);
+    if (unsaved) records.set(idOf(unsaved), unsaved).set(idOf([unsaved[0], unsaved[1] - 1]), undefined);
     records.set(`delta-${randomId()}`, delta);
     const writing = this.#copy.write(records, { delta, unsaved });
 
@@ -547,8 +550,10 @@ export class StateSync {
       try {
         if (foreign.length > 0 || this.#hasNews(delta, pulled)) await this.#upload(toBase64(delta), !version);
         for (const deltas of batchesOf(foreign)) await this.#post("post", { deltas });
+        this.#isReadOnly = false;
       } catch (error) {
-        this.#isReadOnly = isRefusal(error) && error.code === "NOPERM" && markers.length === 0;
+        const hasEdits = markers.some(([page]) => !page.startsWith(DEFAULTS));
+        this.#isReadOnly = isRefusal(error) && error.code === "NOPERM" && !hasEdits;
         if (!this.#isReadOnly) throw error;
       }
     }
@@ -603,7 +608,7 @@ export class StateSync {
       const pulled = delta ? fromBase64(delta) : undefined;
       if (pulled) this.#accept(pulled);
       if (!this.#needsExchange) incoming.deltas.forEach((later) => this.#accept(later));
-      this.#defaults.repeat();
+      this.#defaults.yieldTo(version ? fromBase64(version) : undefined);
       this.loaded = true;
       return { version, pulled };
     } finally {

@@ -87,8 +87,11 @@ impl Cart {
         self.0.change(Causal::<quipu_crdt::Cart<String>>::checkout)
     }
 
-    /// Closes an item of `orders` whose `due` lines were shipped, and returns the delta. A duplicate is not due these
-    /// units again. Throws if there is no such order.
+    /// Closes an item of `orders`, records its `due` lines as shipped, and returns the delta. A duplicate is not due these
+    /// units again. Call it when you decide to ship, before you read `orders` again.
+    ///
+    /// It also records an order that was cancelled meanwhile. If `due` has some of the due units but not all, the rest
+    /// becomes a new order. Throws if the order is unknown or already fulfilled.
     pub fn fulfil(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "CartOrder")] order: &JsValue,
@@ -150,9 +153,7 @@ impl Cart {
     }
 
     fn find_order(&self, id: &str) -> Result<Dot, CartError> {
-        let mut dots = self.0.orders().map(|(dot, _)| dot);
-        dots.find(|dot| dot.to_string() == id)
-            .ok_or(CartError::NoSuchOrder)
+        self.0.order_named(id).ok_or(CartError::NoSuchOrder)
     }
 }
 

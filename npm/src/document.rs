@@ -36,7 +36,7 @@ impl Document {
     /// Sets a path to a plain value and returns the delta. The objects and lists around it must exist.
     ///
     /// A changed copy, as in `set(path, { ...get(path), title })`, is written as its differences, so concurrent edits of
-    /// the rest survive. List items are recognized by their content, or by a field `id`, `_id` or `uuid`. If the copy
+    /// the rest survive. Give the records of a list a field `id`, `_id` or `uuid`, so that they can move. If the copy
     /// has another number in place of a counter, this throws a `TypeError`.
     pub fn set(
         &mut self,
@@ -81,6 +81,14 @@ impl Document {
     ) -> Change {
         let first = Json::Counter(signed("first", first.unwrap_or(0.0))?.into());
         self.change_at(&path, |document, _, path| document.ensure(path, first))
+    }
+
+    /// Lets the defaults that a replica with this `version` has win over all others here, and returns the delta. The client
+    /// and `quipu serve` do this for you. A server of your own calls it after a join, with its version from before the join.
+    #[wasm_bindgen(js_name = keepDefaults)]
+    pub fn keep_defaults(&mut self, version: &[u8]) -> Change {
+        let first = quipu_crdt::wire::decode(version)?;
+        Ok(self.0.apply(|document, _| document.keep_defaults(&first)))
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is the item's index.

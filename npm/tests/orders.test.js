@@ -42,6 +42,17 @@ test("`fulfil` records what was due when the order was read", () => {
   assert.throws(() => backEnd.fulfil(first), /not known here/);
 });
 
+test("`fulfil` records an order that was cancelled meanwhile, and leaves the rest of a partial shipment due", () => {
+  const { backEnd, first, late } = doubleOrder();
+  backEnd.cancel(first.id);
+  backEnd.fulfil(first);
+  backEnd.join(late);
+  assert.deepEqual(backEnd.orders[0].due, teas(2));
+
+  backEnd.fulfil({ ...backEnd.orders[0], due: teas(1) });
+  assert.deepEqual(backEnd.orders.map(({ due }) => due), [teas(1)]);
+});
+
 test("a cancelled order has no duplicates, and `clear` keeps the orders", () => {
   const { backEnd, first, late } = doubleOrder();
   backEnd.cancel(first.id);

@@ -50,6 +50,19 @@ describe("states", { concurrency: true }, () => {
   });
 
   for (const [name, schema] of [["document", Document], ["part", { settings: Document }]]) {
+    test(`a new device keeps the stored default of a ${name}`, async (t) => {
+      // One of the two defaults would win a plain join.
+      for (const times of [[1, 2], [2, 1]]) {
+        for (const time of times) {
+          const client = device(t, paris);
+          const state = await client.open(`created:${name}:${times}`, schema);
+          (state.settings ?? state).ensure(["created"], time);
+          await client.sync();
+          assert.equal((state.settings ?? state).value.created, times[0]);
+        }
+      }
+    });
+
     test(`the defaults of a ${name} that have yielded never leave a new device, so release 0.1.5 cannot show them`, async (t) => {
       const key = `defaults:${name}`;
       const first = device(t, paris);
@@ -314,6 +327,23 @@ describe("states", { concurrency: true }, () => {
     await assert.rejects(client.sync(), { code: "NOPERM", key: "read" });
     writer.insert(2, "c");
     await eventually(() => [text.value, text.saved], ["!abc", false]);
+  });
+
+  test("the defaults of a reader are no unsaved changes", async (t) => {
+    const writer = await device(t, paris).open("viewed", Document);
+    writer.set(["user"], { name: "Ada" });
+    await eventually(() => writer.saved);
+
+    const client = device(t, paris, { token: tokenFor({ read: ["viewed"] }) });
+    const viewer = await client.open("viewed", Document);
+    viewer.ensure(["user"], { name: "" });
+    await client.sync();
+    viewer.ensure(["theme"], "light");
+    await client.sync();
+    assert.deepEqual([viewer.value, client.errors], [{ theme: "light", user: { name: "Ada" } }, []]);
+
+    viewer.deleteItem(["theme"]);
+    await assert.rejects(client.sync(), { code: "NOPERM" });
   });
 
   test("a state that is too large is saved after it has shrunk", async (t) => {
