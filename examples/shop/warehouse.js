@@ -12,8 +12,8 @@ const KEY = "cart:ada";
  * Ships Ada's orders as they arrive, until the returned client is closed.
  *
  * @param {string[]} sites
- * @param {(order: string, lines: CartLine[]) => void} ship gets no lines for a duplicate. A real shop stores the
- *   order's id with the parcel, because an order returns after a crash before `fulfil` was saved.
+ * @param {(order: string, lines: CartLine[]) => void} ship queues a parcel, with no lines for a duplicate. A real shop
+ *   stores it, and repeats `fulfil` after a crash: see "Orders" in docs/reference/library.md.
  */
 export async function openWarehouse(sites, ship) {
   const user = "warehouse";
