@@ -155,8 +155,9 @@ fn sites_on_a_shared_log_are_replaced_one_at_a_time_without_losing_a_write() {
     upgrade(&previous, Some(&Nats::start()), Load::of_all_counts, |_| {});
 }
 
+/// The forgotten site must be older than format 9.
 #[test]
-#[ignore = "run by the step upgrade"]
+#[ignore = "run by the step old-upgrades"]
 fn a_site_that_is_forgotten_during_an_upgrade_is_reported_until_it_is_expelled() {
     let previous = std::env::var_os("QUIPU_PREVIOUS").expect("the step names a release");
     let mut paris = Site::start_as(&previous, "paris", &format!("--port {}", free_port()));

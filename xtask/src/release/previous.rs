@@ -16,9 +16,9 @@ use crate::{dirs, tools, tree};
 const OLDEST: &str = "a41cb8c";
 
 /// The other releases before the latest one from which a running cluster is upgraded.
-const OLDER: [&str; 2] = ["1318f10", "27baa1b"];
+const OLDER: [&str; 3] = ["1318f10", "27baa1b", "26a1567"];
 
-const LATEST: &str = "26a1567";
+const LATEST: &str = "65d6dce";
 
 /// Step `upgrade`: runs the upgrade tests from the [`LATEST`] release.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
