@@ -195,6 +195,8 @@ struct Model {
     sites: Sites,
     events: Vec<u64>,
     now: u64,
+    /// The length of a bucket, in milliseconds.
+    bucket: u64,
     rng: fastrand::Rng,
 }
 
@@ -204,12 +206,14 @@ impl Model {
             sites: sites(FORMAT),
             events: Vec::new(),
             now: NOW,
+            bucket: 0,
             rng: fastrand::Rng::with_seed(seed),
         }
     }
 
     /// Adds events to a window of `length` seconds. About 100 of them fill it.
     fn add(&mut self, events: usize, length: u64) {
+        self.bucket = (1000 * length).div_ceil(60);
         for _ in 0..events {
             let line = format!("QUIPU.WINDOW ADD w 1 LAST {length}");
             self.sites.call(self.rng.usize(..2), &line);
@@ -221,7 +225,7 @@ impl Model {
         }
     }
 
-    /// Counts a span, and returns false if it is refused. Panics if an end is off by more than a tenth of the span.
+    /// Counts a span, and returns false if it is refused. Panics if an end is off by more than a bucket.
     fn answers(&mut self, span: u64, at: Option<u64>) -> bool {
         let option = at.map(|at| format!(" AT {at}")).unwrap_or_default();
         let line = format!("QUIPU.WINDOW COUNT w LAST {span}{option}");
@@ -241,9 +245,9 @@ impl Model {
         };
 
         let end = at.unwrap_or(self.now);
-        let (start, tenth) = (end - 1000 * span, 100 * span);
+        let (start, bucket) = (end - 1000 * span, self.bucket);
         let until = |time: u64| self.events.partition_point(|event| *event <= time);
-        let close = until(end) - until(start + tenth)..=until(end + tenth) - until(start);
+        let close = until(end) - until(start + bucket)..=until(end + bucket) - until(start);
         assert!(close.contains(&count), "{line}: {count}, not {close:?}");
         true
     }
@@ -255,7 +259,7 @@ fn a_span_is_counted_closely_or_refused() {
         let mut model = Model::new(length);
         model.add(150, length);
 
-        let shortest = length.div_ceil(6);
+        let shortest = length.div_ceil(60);
         for span in [1, shortest.max(2) - 1, shortest, length, length + 1] {
             let is_promised = (shortest..=length).contains(&span);
             assert_eq!(model.answers(span, None), is_promised, "{span} of {length}");
@@ -288,6 +292,7 @@ fn a_span_is_counted_closely_or_refused_after_a_change_of_the_length() {
         model.add(150, old);
         for _ in 0..130 {
             model.add(1, new);
+            model.answers(new / 60, None);
             model.answers(new / 6, None);
             model.answers(new, None);
         }

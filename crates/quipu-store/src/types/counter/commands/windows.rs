@@ -5,8 +5,8 @@
 //! removes the old ones, and extends the key's TTL. One more field holds the length of the window, unless that is
 //! the default of an hour. A command that changes the length extends the TTL too.
 //!
-//! A count takes or leaves whole buckets, so each end of a span can be off by one bucket. `COUNT` refuses a span for
-//! which that is more than a tenth, or whose events the window does not have.
+//! A count takes or leaves whole buckets, so each end of a span can be off by one bucket. `COUNT` refuses a span that
+//! is shorter than a bucket, or whose events the window does not have.
 
 use std::ops::Range;
 
@@ -41,9 +41,6 @@ const MAX_CLIENT_SKEW: u64 = 600_000;
 
 /// The number of buckets in a window. A hash with that many fields still fits into a block.
 const BUCKETS: u64 = 60;
-
-/// The number of buckets in the shortest span that `COUNT` accepts.
-const MIN_SPAN_BUCKETS: u64 = 10;
 
 /// The length of a window or of a span.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -319,10 +316,10 @@ impl TimeWindow {
         (self.length == DEFAULT_LENGTH && newest.is_multiple_of(length.width())).then_some(length)
     }
 
-    /// Fails unless the buckets of a window of this length give a close count of the span that ends at `end`.
+    /// Fails unless the buckets of a window of this length can count the span that ends at `end`.
     fn check_span(&self, length: Length, span: Length, end: u64, now: u64) -> Result {
         let longest = length.seconds;
-        let shortest = (MIN_SPAN_BUCKETS * longest).div_ceil(BUCKETS);
+        let shortest = longest.div_ceil(BUCKETS);
         let start = end.saturating_sub(span.millis());
 
         let error = if !(shortest..=longest).contains(&span.seconds) {
