@@ -42,7 +42,7 @@ stand_ins! {
     TokenCommand: "token", "Sign a token for HTTP clients";
     MembersCommand: "members", "List the sites of a cluster";
     DoctorCommand: "doctor", "Find races, faults and unsafe settings";
-    ReclaimCommand: "reclaim", "Put lost units of stocks on sale again";
+    ReclaimCommand: "reclaim", "Recover the inventory that a lost site held";
     ForgetCommand: "forget", "Remove a site from the cluster";
     HomeCommand: "home", "Show, move or elect the home";
     MoveCommand: "move", "Move a range to another server";

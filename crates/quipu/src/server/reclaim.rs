@@ -9,7 +9,7 @@ use super::connection::AccessFlags;
 use crate::exit::Exit;
 use crate::terminal::print_line;
 
-/// Put lost units of stocks on sale again.
+/// Recover the inventory that a lost site held.
 ///
 /// Units are lost with the data directory that owns them, and `quipu doctor` lists them. This command moves them to
 /// running sites, in all ranges and databases. All members must be linked. Each unit returns once, even if the command

@@ -1,5 +1,6 @@
 //! `quipu members`, `quipu forget`, `quipu move` and `quipu drain`.
 
+use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 
 use clap::{Arg, Args};
@@ -115,16 +116,17 @@ impl MembersCommand {
 }
 
 fn print_membership(membership: &Membership) {
-    for Member {
-        name,
-        address,
-        state,
-        role,
-    } in &membership.members
-    {
-        let role = role.unwrap_or_default();
-        print_line(format!("{name}  {address}  {state}  {role}").trim_end());
+    let rows: Vec<_> = membership.members.iter().map(columns_of).collect();
+    // Scripts split the lines at two spaces, so only a terminal gets padding.
+    let widths = if stdout().is_terminal() {
+        column_widths(&rows)
+    } else {
+        [0; 4]
+    };
+    for row in rows {
+        print_line(format_row(row, widths));
     }
+
     membership
         .elections
         .iter()
@@ -140,6 +142,30 @@ fn print_membership(membership: &Membership) {
         ));
     }
     membership.problems.iter().for_each(print_line);
+}
+
+fn columns_of(member: &Member) -> [&str; 4] {
+    [
+        &member.name,
+        &member.address,
+        &member.state,
+        member.role.unwrap_or_default(),
+    ]
+}
+
+fn column_widths(rows: &[[&str; 4]]) -> [usize; 4] {
+    std::array::from_fn(|column| {
+        let widths = rows.iter().map(|row| row[column].chars().count());
+        widths.max().unwrap_or(0)
+    })
+}
+
+fn format_row(row: [&str; 4], widths: [usize; 4]) -> String {
+    let cells = row.into_iter().zip(widths);
+    let cells: Vec<_> = cells
+        .map(|(cell, width)| format!("{cell:width$}"))
+        .collect();
+    cells.join("  ").trim_end().to_owned()
 }
 
 fn membership_json(membership: &Membership) -> Value {
@@ -237,5 +263,25 @@ fn print_move(moved: &RangeMoved) {
     print_line(format!("{} holds range {}", moved.to, moved.range));
     if moved.has_lost_copy {
         print_line("it was a holder before, so the range has one copy less");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_columns_of_the_members_are_aligned() {
+        let rows = [
+            ["zürich", "a:1", "this site", "voter"],
+            ["oslo", "b:7003", "linked", "leader"],
+        ];
+        assert_eq!(
+            rows.map(|row| format_row(row, column_widths(&rows))),
+            [
+                "zürich  a:1     this site  voter",
+                "oslo    b:7003  linked     leader"
+            ]
+        );
     }
 }
