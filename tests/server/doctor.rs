@@ -267,7 +267,8 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
 
 #[test]
 fn the_user_of_the_manual_can_check_everything_and_change_nothing() {
-    let manual = include_str!("../../docs/server/monitoring.md");
+    let manual =
+        fs::read_to_string(quipu_testkit::root().join("docs/server/monitoring.md")).unwrap();
     let rules = manual
         .split('`')
         .find(|part| part.starts_with("+info"))
