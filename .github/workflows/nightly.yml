@@ -21,4 +21,4 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/linux-tools
       - run: cargo xtask setup
-      - run: cargo xtask test --all
+      - run: cargo xtask check --all

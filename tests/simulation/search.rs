@@ -40,7 +40,8 @@ pub(crate) fn search_with(
     run_seeds(seeds(count), profile, scenario);
 }
 
-fn run_seeds(
+/// Runs a scenario with each seed, and panics at the first failure.
+pub(crate) fn run_seeds(
     seeds: Range<u64>,
     profile: impl Fn(u64) -> Profile,
     mut scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
@@ -76,8 +77,16 @@ fn run_seeds(
     println!("{tally:?}");
 }
 
-/// Returns the seeds that the environment asks for, or the first `count`.
+/// Returns the seeds of a search that asks for `count`. CI sets the ceiling `QUIPU_MAX_SEEDS`, and the release suite the
+/// floor `QUIPU_MIN_SEEDS`.
 pub(crate) fn seeds(count: u64) -> Range<u64> {
+    let floor = setting("QUIPU_MIN_SEEDS").unwrap_or(0);
+    let ceiling = setting("QUIPU_MAX_SEEDS").unwrap_or(u64::MAX);
+    all_seeds(count.max(floor).min(ceiling))
+}
+
+/// Returns the seeds that the environment names, or the first `count`, even in CI.
+pub(crate) fn all_seeds(count: u64) -> Range<u64> {
     let first = setting("QUIPU_FIRST_SEED").unwrap_or(1);
     let count = setting("QUIPU_SEEDS").unwrap_or(count);
     setting("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)

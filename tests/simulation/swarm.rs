@@ -13,11 +13,12 @@ use crate::cluster::Cluster;
 use crate::cluster::memory::MemoryLimit;
 use crate::faults::Fault::{self, *};
 use crate::profile::{NEVER, Profile};
-use crate::search::search_with;
+use crate::search::{all_seeds, run_seeds, search_with};
 use crate::workloads::Workload;
 use crate::workloads::counts::PADDING;
 
-const SEEDS: u64 = 60;
+/// The known bugs of this search first showed between the seeds 155 and 414, so CI does not reduce this number.
+const SEEDS: u64 = 450;
 
 /// A disk whose space beyond the reserve lasts for a few seconds of writes.
 const SMALL_DISK: usize = 1600 << 10;
@@ -36,13 +37,13 @@ fn a_few_seeds() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn every_increment_counts_once() {
-    search_with(SEEDS, profile, play);
+    run_seeds(all_seeds(SEEDS), profile, play);
 }
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn every_retried_transaction_counts_once() {
-    search_with(SEEDS / 4, profile, |cluster, seed| {
+    run_seeds(all_seeds(SEEDS / 10), profile, |cluster, seed| {
         cluster.retries.is_on = true;
         play(cluster, seed)
     });

@@ -1,4 +1,4 @@
-// The way of a learner through the course, in Firefox with geckodriver and in Chromium with chromedriver.
+// The way of a learner through the course, in Chromium. `npm run test:firefox` follows it in Firefox.
 //
 // Drivers speak WebDriver, which is JSON over HTTP. So this test needs no package for them.
 
@@ -127,11 +127,12 @@ async function learn({ visit, reload, evaluate }, address) {
   await shows(counts, /^4 3 3$/);
 }
 
-for (const [driver, capabilities] of Object.entries(BROWSERS)) {
-  test(`a learner's way in ${capabilities.browserName}`, () => inFolder(async (folder) => {
-    program(driver);
-    if (driver === "geckodriver") program("firefox", "firefox-esr");
-    writeFileSync(join(folder, "index.html"), await build({ minify: true }));
-    await withBrowser(driver, capabilities, (browser) => learn(browser, pathToFileURL(join(folder, "index.html")).href));
-  }));
-}
+const driver = process.env.QUIPU_WEBDRIVER ?? "chromedriver";
+const capabilities = BROWSERS[driver];
+
+test(`a learner's way in ${capabilities.browserName}`, () => inFolder(async (folder) => {
+  program(driver);
+  if (driver === "geckodriver") program("firefox", "firefox-esr");
+  writeFileSync(join(folder, "index.html"), await build({ minify: true }));
+  await withBrowser(driver, capabilities, (browser) => learn(browser, pathToFileURL(join(folder, "index.html")).href));
+}));

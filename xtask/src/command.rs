@@ -1,14 +1,17 @@
 //! Runs programs and reports how they ended.
 
 use std::ffi::OsStr;
+use std::io::{self, Read};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use anyhow::{Context, Result, anyhow, bail};
 use cargo_metadata::Message;
+
+use crate::cpu_time;
 
 /// Returns a cargo command that runs in `root`. It uses the cargo that started this task, so the toolchain is the same.
 pub(crate) fn cargo(root: &Path) -> Command {
@@ -33,9 +36,8 @@ pub(crate) fn remove_package_env(command: &mut Command) {
 pub(crate) fn compiled_files(build: &mut Command) -> Result<Vec<PathBuf>> {
     build
         .arg("--message-format=json-render-diagnostics")
-        .stdin(Stdio::null())
         .stderr(Stdio::inherit());
-    let output = build.output().with_context(|| cannot_run(build))?;
+    let output = output(build).with_context(|| cannot_run(build))?;
     if !output.status.success() {
         bail!("`{}` ended with {}", command_line(build), output.status);
     }
@@ -69,12 +71,15 @@ pub(crate) fn in_parallel<I: Sync, T: Send>(
             .collect::<Vec<_>>()
     };
 
-    let mut results: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
-        threads
-            .into_iter()
-            .flat_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
+    let mut results = Vec::new();
+    thread::scope(|scope| {
+        let spawn = |_| scope.spawn(|| cpu_time::measure(work));
+        let threads: Vec<_> = (0..threads.max(1)).map(spawn).collect();
+        for thread in threads {
+            let (part, time) = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+            results.extend(part);
+            cpu_time::add(time);
+        }
     });
 
     results.sort_by_key(|(index, _)| *index);
@@ -96,18 +101,23 @@ pub(crate) struct Finished {
     pub(crate) code: i32,
     /// All of stdout, followed by all of stderr.
     pub(crate) printed: String,
+    pub(crate) stderr: String,
 }
 
 /// Runs a command and captures its output. Fails, with that output, unless the exit code is one of `expected`.
 pub(crate) fn run_quietly(command: &mut Command, expected: &[i32]) -> Result<Finished> {
-    command.stdin(Stdio::null());
-    let output = command.output().with_context(|| cannot_run(command))?;
+    command.stderr(Stdio::piped());
+    let output = output(command).with_context(|| cannot_run(command))?;
 
     let stdout = String::from_utf8_lossy(&output.stdout);
-    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let printed = format!("{stdout}{stderr}");
     match output.status.code() {
-        Some(code) if expected.contains(&code) => Ok(Finished { code, printed }),
+        Some(code) if expected.contains(&code) => Ok(Finished {
+            code,
+            printed,
+            stderr,
+        }),
         _ => Err(anyhow!(
             "{printed}`{}` ended with {}, expected exit code {expected:?}",
             command_line(command),
@@ -142,7 +152,35 @@ pub(crate) fn command_line(command: &Command) -> String {
 /// Runs a command without stdin, and waits until it exits.
 fn status(command: &mut Command) -> Result<ExitStatus> {
     command.stdin(Stdio::null());
-    command.status().with_context(|| cannot_run(command))
+    let status = command.spawn().and_then(cpu_time::wait);
+    status.with_context(|| cannot_run(command))
+}
+
+/// Runs a command without stdin. Captures its stdout, and its stderr if that is a pipe.
+fn output(command: &mut Command) -> io::Result<Output> {
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()?;
+
+    let stderr = child.stderr.take();
+    let reader = thread::spawn(|| read_all(stderr));
+    let stdout = read_all(child.stdout.take());
+    let stderr = reader.join().unwrap_or_else(|panic| resume_unwind(panic));
+
+    Ok(Output {
+        status: cpu_time::wait(child)?,
+        stdout: stdout?,
+        stderr: stderr?,
+    })
+}
+
+fn read_all(pipe: Option<impl Read>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        pipe.read_to_end(&mut bytes)?;
+    }
+    Ok(bytes)
 }
 
 fn cannot_run(command: &Command) -> String {

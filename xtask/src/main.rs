@@ -1,13 +1,13 @@
 //! Development tasks of the repository, run as `cargo xtask TASK`.
 //!
 //! ```sh
-//! cargo xtask test                 # all tests, also the slow ones that `cargo test` leaves out
-//! cargo xtask check                # the rest of continuous integration
-//! cargo xtask test npm course      # only these steps
+//! cargo xtask check                # the steps of continuous integration whose inputs have changed
+//! cargo xtask check npm course     # only these steps
+//! cargo xtask test                 # all Rust tests, also the slow ones; installs nothing
 //! ```
 //!
-//! Both commands print the name of each step when it starts, and its duration when it ends. They continue after a
-//! failure, unless it is that of the build, and then exit with code 1.
+//! These commands print the name of each step when it starts, and its times when it ends. They continue after a
+//! failure, unless it is that of a linter or the build, and then exit with code 1.
 //!
 //! # Code map
 //!
@@ -20,7 +20,7 @@
 //! | [`js`] | the npm package and the course |
 //! | [`release`] | release files, installation tests, previous releases |
 //! | [`tools`] | finding and installing the programs that tasks need |
-//! | [`command`], [`dirs`], [`tree`] | helpers for child processes, directories and source files |
+//! | [`command`], [`cpu_time`], [`shared_job`], [`dirs`], [`tree`] | helpers for child processes, directories and source files |
 
 #![expect(
     clippy::print_stdout,
@@ -30,10 +30,12 @@
 
 mod ci;
 mod command;
+mod cpu_time;
 mod delegate;
 mod dirs;
 mod js;
 mod release;
+mod shared_job;
 mod style;
 mod tools;
 mod tree;
@@ -44,7 +46,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use ci::{Mode, Suite, quick};
+use ci::{Mode, Suite};
 use delegate::{BENCH, INTEROP, crdt, engines};
 use js::{example, npm, web};
 use release::{dist, record};
@@ -59,16 +61,20 @@ Usage: cargo xtask <TASK> [--yes]
 A task lists the programs that it will install, and asks first on a terminal. --yes answers in advance.
 
 Tasks:
+  check           The everyday check: run the steps of CI whose inputs have changed since they passed on this machine.
+                  With the environment variable CI, it runs all of them
+  check STEP...   Run these steps, of any of the lists below, changed or not
+  check style     Run the formatters and linters
+  check --after-cargo-test
+                  For .ci/run: the steps after `check style`, without the tests that plain `cargo test` has just passed
+  check --release The release suite: builds that rarely fail, and large samples
+  check --all     Run `check`, the release suite and the long steps (hours)
   test            Run all tests, also the slow ones, on an optimized build. Installs nothing, and names the tests that
                   lack a tool; with the environment variable CI, that is a failure
   test slow       Like `test`, without the tests that plain `cargo test` runs
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
-  check           Run the rest of continuous integration: linters, proofs, JavaScript, macOS, earlier releases
   setup check     Only install the tools of `check`
-  prebuild        After `setup check`: compile for WebAssembly and macOS, so that `check` need not
-  test STEP...    Run only these steps, of any of the lists below
-  test --all      Run `test`, `check` and the long steps (hours), except the steps whose inputs have passed before
-  test quick      The part of `cargo test` for the packages that changed since the last commit, and their dependents
+  prebuild        After `setup check`: compile the course's simulator, so that `check` need not
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
   bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (over an hour); `bench server --help`
@@ -119,7 +125,7 @@ Tasks:
 const EXAMPLES: &str = "\
 Examples:
   cargo xtask setup && cargo xtask test All tests
-  cargo xtask test quick                Before a commit
+  cargo xtask check                     Before a commit
   cargo xtask test determinism          After a change to the simulator
   cargo xtask bench harness             On a quiet machine
   cargo xtask bench crdt --quick        A first overview: under 2 minutes once it is built
@@ -158,11 +164,12 @@ fn main() -> ExitCode {
     }
 
     match args.as_slice() {
-        ["test", "quick"] => exit_code(quick::check(&root())),
-        ["test", names @ ..] => run_steps(Suite::Test, names),
-        ["check", names @ ..] => run_steps(Suite::Check, names),
-        ["setup"] => exit_code(setup(&root(), Suite::Test)),
-        ["setup", "check"] => exit_code(setup(&root(), Suite::Check)),
+        ["test", "quick"] => check(&[]),
+        ["test", "--all"] => check(&["--all"]),
+        ["test", names @ ..] => test(names),
+        ["check", names @ ..] => check(names),
+        ["setup"] => exit_code(setup(&root(), &[Suite::Test])),
+        ["setup", "check"] => exit_code(setup(&root(), Suite::CI)),
         ["prebuild"] => exit_code(ci::prebuild(&root())),
         ["bench", rest @ ..] => run_delegated(BENCH, rest),
         ["growth"] => exit_code(growth::print(&root())),
@@ -187,11 +194,11 @@ fn main() -> ExitCode {
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),
         ["record"] => exit_code(record::release(&root())),
         ["npm"] => exit_code(npm::build_tarball(&root())),
-        ["npm", "--bundlers"] => run_steps(Suite::Test, &["npm", "bundlers"]),
+        ["npm", "--bundlers"] => test(&["shipped-npm", "bundlers"]),
         ["example", name @ ("shop" | "notes")] => exit_code(example::start(&root(), name)),
         ["example", ..] => usage_error("the examples are `shop` and `notes`"),
         ["web"] => exit_code(web::build(&root())),
-        ["web", "--test"] => run_steps(Suite::Test, &["full-course"]),
+        ["web", "--test"] => test(&["full-course"]),
         ["lint"] => exit_code(lint::check(&root()).map(|()| "no findings".to_owned())),
         ["tidy"] => exit_code(tidy::check(&root())),
         [] => usage_error("no task given"),
@@ -203,26 +210,38 @@ fn has_help_flag(args: &[&str]) -> bool {
     args.iter().any(|arg| matches!(*arg, "-h" | "--help"))
 }
 
-/// Runs the named steps, or all steps of `default` if there are no names. In CI and with `--all`, a missing tool is a
-/// failure.
-fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
-    let is_ci =
-        std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
-    let mode = match names {
-        ["--all"] => Mode::Resume,
-        _ if is_ci => Mode::Strict,
-        _ => Mode::Lenient,
-    };
+/// `cargo xtask test`. In CI, a missing tool is a failure.
+fn test(names: &[&str]) -> ExitCode {
+    let mode = if is_ci() { Mode::Strict } else { Mode::Lenient };
+    run_steps(&[Suite::Test], names, mode)
+}
 
+/// `cargo xtask check`. Named steps always run, and so do all steps in CI.
+fn check(names: &[&str]) -> ExitCode {
+    let mode = match names {
+        [] | ["--release" | "--all"] if !is_ci() => Mode::Resume,
+        // Only a part of each step runs, which is no pass to record.
+        ["slow"] => return test(names),
+        _ => Mode::Record,
+    };
+    run_steps(Suite::CI, names, mode)
+}
+
+fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"))
+}
+
+/// Runs the named steps, or all steps of `default` if there are no names.
+fn run_steps(default: &[Suite], names: &[&str], mode: Mode) -> ExitCode {
     match ci::select(default, names) {
         Ok(selected) => exit_code(ci::run_steps(&root(), &selected, mode)),
         Err(error) => usage_error(&format!("{error:#}")),
     }
 }
 
-/// Installs the tools that a suite needs.
-fn setup(root: &Path, suite: Suite) -> Result<String> {
-    tools::ensure(root, &ci::tools_of(root, suite)?)?;
+/// Installs the tools that these suites need.
+fn setup(root: &Path, suites: &[Suite]) -> Result<String> {
+    tools::ensure(root, &ci::tools_of(root, suites)?)?;
     Ok("all tools are present".to_owned())
 }
 

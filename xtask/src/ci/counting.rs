@@ -12,23 +12,19 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::thread;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 
 use crate::ci::QUIPU;
-use crate::command::run_quietly;
+use crate::command::{in_parallel, run_quietly};
 use crate::tools::{path_with_tools, python_program};
 
 /// The setups of `tests/counting/cluster.py`. They run in parallel, because they mostly wait.
 const SETUPS: [&str; 4] = ["defaults", "production", "strong", "shards"];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
-    thread::scope(|scope| {
-        let runs = SETUPS.map(|setup| scope.spawn(move || run(root, setup)));
-        runs.into_iter()
-            .try_for_each(|run| run.join().map_err(|_| anyhow!("a thread has panicked"))?)
-    })
+    let results = in_parallel(&SETUPS, SETUPS.len(), |setup| run(root, setup));
+    results.into_iter().collect()
 }
 
 fn run(root: &Path, setup: &str) -> Result<()> {

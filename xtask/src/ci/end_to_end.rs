@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use crate::command::{run, run_quietly};
+use crate::command::{in_parallel, run, run_quietly};
 use crate::dirs;
 
 /// A run of `quipu test --bin` and its expected verdict.
@@ -155,32 +155,20 @@ const LONELY_COUNTER: &str = "target/xtask/lonely_counter";
 /// Number of parallel runs. Most of a run is waiting, but too many would compete for the CPU.
 const MAX_PARALLEL: usize = 3;
 
-/// Compiles the node in C, and runs the cases until one fails. The programs in `target/debug` must be built already.
+/// Compiles the node in C, and runs the cases. The programs in `target/debug` must be built already.
 pub(crate) fn check(root: &Path) -> Result<()> {
     compile_lonely_counter(root)?;
 
     let numbered: Vec<(usize, &Case)> = (1..).zip(&CASES).collect();
-    for group in numbered.chunks(MAX_PARALLEL) {
-        let verdicts = std::thread::scope(|scope| {
-            let run = |(number, case): (usize, &'static Case)| {
-                scope.spawn(move || case.check(root, number))
-            };
-            let running: Vec<_> = group.iter().copied().map(run).collect();
-            running.into_iter().map(join).collect::<Vec<_>>()
-        });
+    let verdicts = in_parallel(&numbered, MAX_PARALLEL, |(number, case)| {
+        case.check(root, *number)
+    });
 
-        for ((_, case), verdict) in group.iter().zip(verdicts) {
-            println!("{} {} ({})", case.program, case.args, case.options);
-            println!("    {}", verdict?);
-        }
+    for (case, verdict) in CASES.iter().zip(verdicts) {
+        println!("{} {} ({})", case.program, case.args, case.options);
+        println!("    {}", verdict?);
     }
     Ok(())
-}
-
-fn join(running: std::thread::ScopedJoinHandle<'_, Result<String>>) -> Result<String> {
-    running
-        .join()
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 impl Case {

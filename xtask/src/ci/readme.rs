@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
@@ -125,7 +125,7 @@ pub(crate) fn check_first_run(root: &Path) -> Result<()> {
         run_quietly(&mut quipu(arguments), &[0])?;
     }
     for arguments in USES_OF_THE_SERVER {
-        let errors = run_quietly(quipu(arguments).stdout(Stdio::null()), &[254])?.printed;
+        let errors = run_quietly(&mut quipu(arguments), &[254])?.stderr;
         if !errors.contains("cargo install --locked") {
             bail!("{errors}`quipu {arguments}` does not say how to install the server");
         }

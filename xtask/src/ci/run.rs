@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::passed::PassRecord;
-use super::{BUILD, Step, Suite, TESTS, inputs};
-use crate::ci::rust_tests::ignored;
+use super::inputs::Snapshot;
+use super::rust_tests::{ignored, times};
+use super::steps::BUILD;
+use super::{Action, Step, Suite};
 use crate::command::{cores, in_parallel};
+use crate::cpu_time;
 use crate::tools::{self, NEXTEST, Tool};
 
 /// The missing tools by name, each with the tests and steps that cannot run without it.
@@ -23,62 +25,58 @@ pub(crate) enum Mode {
     Lenient,
     /// A missing tool is a failure.
     Strict,
-    /// Like `Strict`, but a step is skipped if it has passed with the same [inputs].
+    /// Missing tools are installed, and each pass is recorded with its [inputs](super::inputs).
+    Record,
+    /// Like `Record`, but a step is skipped if it has passed with the same inputs.
     Resume,
 }
 
 /// The result of a step.
 struct Report {
     name: &'static str,
-    /// Its lines of the summary.
-    text: String,
-    has_failed: bool,
+    wall_time: Duration,
+    cpu_time: Duration,
+    outcome: Result<()>,
 }
 
-/// Runs the steps, and returns the summary to print. Only a failure of the build keeps other steps from running.
-///
-/// Steps of the [test suite](Suite::Test) install nothing. The tools of all other steps are installed first.
-#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
+/// Runs the steps, and returns the summary to print.
 pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], mode: Mode) -> Result<String> {
+    run_with_build(root, steps, BUILD, mode)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
+fn run_with_build(root: &Path, steps: &[(Suite, Step)], build: Step, mode: Mode) -> Result<String> {
     let started = Instant::now();
-    let checks = steps.iter().filter(|(suite, _)| *suite != Suite::Test);
-    let needed: Vec<Tool> = checks.flat_map(|(_, step)| step.tools).copied().collect();
-    tools::ensure(root, &needed)?;
 
-    let mut steps: Vec<Step> = steps.iter().map(|(_, step)| *step).collect();
-    let omissions = omissions(root, &steps)?;
-    if mode != Mode::Lenient && !omissions.is_empty() {
-        bail!(
-            "{}FAILED: in CI, nothing may be left out",
-            format_omissions(&omissions)
-        );
-    }
-    steps.retain(|step| step.tools.iter().all(|tool| tool.is_present(root)));
+    // The inputs are hashed before the build, whose result the other steps test. That needs Git's list of files.
+    let is_complete = matches!(mode, Mode::Record | Mode::Resume);
+    let can_record = is_complete && root.join(".git").exists();
+    let snapshot = can_record.then(|| Snapshot::take(root)).transpose()?;
+    let snapshot = snapshot.as_ref();
+    let (skipped, mut steps): (Vec<_>, Vec<_>) = steps.iter().copied().partition(|(_, step)| {
+        mode == Mode::Resume
+            && snapshot.is_some_and(|inputs| inputs.pass_record(step).is_recorded())
+    });
 
-    // The inputs are hashed before the build, whose result the other steps test.
-    let record = |step: &Step| {
-        let is_resumable = mode == Mode::Resume && step.name != BUILD.name;
-        let record = is_resumable.then(|| inputs::pass_record(root, step));
-        Ok((*step, record.transpose()?))
-    };
-    let steps = steps.iter().map(record).collect::<Result<Vec<_>>>()?;
-    let run_step =
-        |(step, record): &(Step, Option<PassRecord>)| run_step(root, step, record.as_ref());
-
-    // The steps after the build run side by side, because many of them wait for real processes.
-    let after_build = steps
-        .iter()
-        .position(|(step, _)| step.name == BUILD.name)
-        .map_or(0, |index| index + 1);
-    let mut reports = in_parallel(&steps[..after_build], 1, run_step);
-    if !reports.iter().any(|report| report.has_failed) {
-        let threads = (cores() / 4).max(2);
-        reports.extend(in_parallel(&steps[after_build..], threads, run_step));
-    }
-
+    let installed = steps_where(&steps, |suite| is_complete || suite != Suite::Test);
+    tools::ensure(root, &tools_of_steps(root, &installed)?)?;
+    let omissions = omissions(root, &steps_where(&steps, |_| true))?;
     let mut summary = format_omissions(&omissions);
-    summary.extend(reports.iter().map(|report| &*report.text));
-    let failed = reports.iter().filter(|report| report.has_failed);
+    if mode != Mode::Lenient && !omissions.is_empty() {
+        bail!("{summary}FAILED: in CI, nothing may be left out");
+    }
+    steps.retain(|(_, step)| step.tools.iter().all(|tool| tool.is_present(root)));
+
+    times::clear(root)?;
+    let reports = run_stages(root, &steps, build, snapshot);
+    summary += &times::summary(root);
+    summary += &format_reports(&reports);
+    if !skipped.is_empty() {
+        let names: Vec<_> = skipped.iter().map(|(_, step)| step.name).collect();
+        let _ = writeln!(summary, "unchanged since they passed: {}", names.join(", "));
+    }
+
+    let failed = reports.iter().filter(|report| report.outcome.is_err());
     let failed: Vec<_> = failed.map(|report| format!("`{}`", report.name)).collect();
     if !failed.is_empty() {
         bail!("{summary}FAILED: {}", failed.join(", "));
@@ -96,70 +94,120 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], mode: Mode) -> Result<St
     ))
 }
 
-/// Runs a step, unless its `record` says that it has passed before.
-#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
-fn run_step(root: &Path, step: &Step, record: Option<&PassRecord>) -> Report {
-    let report = |text, has_failed| Report {
-        name: step.name,
-        text,
-        has_failed,
-    };
-    if record.is_some_and(PassRecord::is_recorded) {
-        return report(
-            format!(
-                "   skipped  {}: it has passed with these inputs\n",
-                step.name
-            ),
-            false,
-        );
-    }
+fn steps_where(steps: &[(Suite, Step)], is_wanted: impl Fn(Suite) -> bool) -> Vec<Step> {
+    let wanted = steps.iter().filter(|(suite, _)| is_wanted(*suite));
+    wanted.map(|(_, step)| *step).collect()
+}
 
+/// Runs the linters, then the build, and then the other steps. A failure stops the later stages, but not its own.
+fn run_stages(
+    root: &Path,
+    steps: &[(Suite, Step)],
+    build: Step,
+    snapshot: Option<&Snapshot>,
+) -> Vec<Report> {
+    let linters = steps_where(steps, |suite| suite == Suite::Style);
+    let others = steps_where(steps, |suite| suite != Suite::Style);
+    let builds = Vec::from_iter((!others.is_empty()).then_some(build));
+
+    // Steps run side by side, because many of them wait for real processes.
+    let threads = (cores() / 4).max(2);
+    let mut reports = Vec::new();
+    for (stage, snapshot) in [(linters, snapshot), (builds, None), (others, snapshot)] {
+        reports.extend(in_parallel(&stage, threads, |step| {
+            run_step(root, step, snapshot)
+        }));
+        if reports.iter().any(|report| report.outcome.is_err()) {
+            break;
+        }
+    }
+    reports
+}
+
+#[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
+fn run_step(root: &Path, step: &Step, snapshot: Option<&Snapshot>) -> Report {
     println!("==> {}: {}", step.name, step.description);
     let started = Instant::now();
-    let outcome = (step.check)(root).and_then(|()| match record {
-        // If a file was edited meanwhile, nobody knows which version has passed.
-        Some(record) if *record == inputs::pass_record(root, step)? => record.record(),
-        _ => Ok(()),
+    let (outcome, cpu_time) = cpu_time::measure(|| match snapshot {
+        Some(snapshot) => check_and_record(root, step, snapshot),
+        None => step.check(root),
     });
-    let line = format!("{:>8.1} s  {}", started.elapsed().as_secs_f64(), step.name);
 
-    match outcome {
-        Ok(()) => {
-            println!("<== {}", line.trim_start());
-            report(format!("{line}\n"), false)
-        }
-        Err(error) => {
-            println!("<== {} has failed", line.trim_start());
-            report(format!("{line}\n{error:#}\n"), true)
-        }
+    let wall_time = started.elapsed();
+    let verdict = if outcome.is_ok() { "passed" } else { "FAILED" };
+    println!(
+        "<== {} {verdict} after {:.1} s, CPU {:.1} s",
+        step.name,
+        wall_time.as_secs_f64(),
+        cpu_time.as_secs_f64()
+    );
+    Report {
+        name: step.name,
+        wall_time,
+        cpu_time,
+        outcome,
     }
 }
 
-/// Returns the tools of a suite, which `cargo xtask setup` installs.
-pub(crate) fn tools_of(root: &Path, suite: Suite) -> Result<Vec<Tool>> {
-    Ok(required_tools(root, suite.steps())?
-        .into_iter()
-        .map(|(tool, _)| tool)
-        .collect())
+fn check_and_record(root: &Path, step: &Step, snapshot: &Snapshot) -> Result<()> {
+    // A failure cancels an earlier pass.
+    let record = snapshot.pass_record(step);
+    record.forget()?;
+    step.check(root)?;
+
+    // If a file was edited meanwhile, nobody knows which version has passed.
+    if Snapshot::take(root).is_ok_and(|now| now.pass_record(step) == record) {
+        record.record()?;
+    }
+    Ok(())
+}
+
+/// Formats the table of times, with the error of each failed step.
+fn format_reports(reports: &[Report]) -> String {
+    let mut text = String::new();
+    if !reports.is_empty() {
+        text += "\n       CPU       wall  step\n";
+    }
+    for report in reports {
+        let cpu = report.cpu_time.as_secs_f64();
+        let wall = report.wall_time.as_secs_f64();
+        let _ = writeln!(text, "{cpu:>8.1} s {wall:>8.1} s  {}", report.name);
+        if let Err(error) = &report.outcome {
+            let _ = writeln!(text, "{error:#}");
+        }
+    }
+    text
+}
+
+/// Returns the tools of these suites, which `cargo xtask setup` installs.
+pub(crate) fn tools_of(root: &Path, suites: &[Suite]) -> Result<Vec<Tool>> {
+    let steps = suites.iter().flat_map(|suite| suite.steps());
+    tools_of_steps(root, &steps.copied().collect::<Vec<_>>())
+}
+
+fn tools_of_steps(root: &Path, steps: &[Step]) -> Result<Vec<Tool>> {
+    let required = required_tools(root, steps)?;
+    Ok(required.into_iter().map(|(tool, _)| tool).collect())
 }
 
 /// Pairs each tool of the steps with the name of the step or test that needs it.
 fn required_tools(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>> {
     let mut required = Vec::new();
     for step in steps {
-        required.extend(
-            step.tools
-                .iter()
-                .map(|tool| (*tool, format!("the step `{}`", step.name))),
-        );
-        if step.name == TESTS.name {
-            required.push((
-                NEXTEST,
-                "the timeout that kills and names a hung test".to_owned(),
-            ));
-            for test in ignored::scan(root)? {
-                required.extend(test.tools.iter().map(|tool| (*tool, test.name.clone())));
-            }
+        let user = format!("the step `{}`", step.name);
+        required.extend(step.tools.iter().map(|tool| (*tool, user.clone())));
+    }
+
+    if steps
+        .iter()
+        .any(|step| matches!(step.action, Action::Test(_) | Action::TestSlow(_)))
+    {
+        required.push((
+            NEXTEST,
+            "the timeout that kills and names a hung test".to_owned(),
+        ));
+        for test in ignored::scan(root)? {
+            required.extend(test.tools.iter().map(|tool| (*tool, test.name.clone())));
         }
     }
     Ok(required)
@@ -194,42 +242,41 @@ fn format_omissions(omissions: &Omissions) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
-    use crate::command::run_quietly;
+    use crate::ci::inputs::{self, Inputs};
 
     const PASSES: Step = Step {
         name: "one",
         description: "",
         tools: &[],
-        inputs: &[],
-        check: |_| Ok(()),
+        inputs: Inputs::ALL_FILES,
+        action: Action::Call(|_| Ok(())),
     };
     const LACKS_A_TOOL: Step = Step {
         name: "two",
         description: "",
         tools: &[Tool::Debian("no-such-program", "none")],
-        inputs: &[],
-        check: |_| panic!("must not run"),
+        inputs: Inputs::ALL_FILES,
+        action: Action::Call(|_| panic!("must not run")),
     };
 
     fn run_tests(steps: &[Step], mode: Mode) -> Result<String> {
         let steps: Vec<_> = steps.iter().map(|step| (Suite::Test, *step)).collect();
-        run(Path::new("."), &steps, mode)
+        run_with_build(tempfile::tempdir()?.path(), &steps, PASSES, mode)
     }
 
     #[test]
     fn a_failing_build_is_named_and_stops_the_rest() {
         let fails = Step {
-            check: |_| bail!("because"),
+            action: Action::Call(|_| bail!("because")),
             ..BUILD
         };
         let never = Step {
             tools: &[],
             ..LACKS_A_TOOL
         };
-        let message = run_tests(&[PASSES, fails, never], Mode::Lenient)
+        let root = tempfile::tempdir().unwrap();
+        let message = run_with_build(root.path(), &[(Suite::Test, never)], fails, Mode::Lenient)
             .unwrap_err()
             .to_string();
         assert!(
@@ -242,7 +289,7 @@ mod tests {
     fn other_failures_stop_no_step() {
         let fails = |name| Step {
             name,
-            check: |_| bail!("because"),
+            action: Action::Call(|_| bail!("because")),
             ..PASSES
         };
         let steps = [fails("a"), fails("b"), fails("c"), PASSES];
@@ -256,21 +303,24 @@ mod tests {
     #[test]
     #[ignore = "needs git"]
     fn a_step_is_skipped_only_after_it_has_passed() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = inputs::tests::repository();
         let root = directory.path();
-        run_quietly(Command::new("git").arg("init").arg(root), &[0]).unwrap();
         // All checkouts share the records, so the inputs must be new.
         std::fs::write(root.join("input"), root.to_str().unwrap()).unwrap();
-        let resume = |step| run(root, &[(Suite::Test, step)], Mode::Resume);
+        let check = |step, mode| run_with_build(root, &[(Suite::Test, step)], PASSES, mode);
+        let resume = |step| check(step, Mode::Resume);
         let fails = Step {
-            check: |_| bail!("because"),
+            action: Action::Call(|_| bail!("because")),
             ..PASSES
         };
 
         assert!(resume(fails).is_err());
-        assert!(!resume(PASSES).unwrap().contains("skipped"));
-        assert!(resume(fails).unwrap().contains("skipped  one"));
-        inputs::pass_record(root, &PASSES).unwrap().forget();
+        assert!(!resume(PASSES).unwrap().contains("unchanged"));
+        assert!(resume(fails).unwrap().contains("since they passed: one"));
+
+        // CI trusts no earlier pass, and its failure cancels that pass.
+        assert!(check(fails, Mode::Record).is_err());
+        assert!(resume(fails).is_err());
     }
 
     #[test]

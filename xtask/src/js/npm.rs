@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-use super::{SharedBuild, wasm};
+use super::wasm;
 use crate::ci::QUIPU;
 use crate::command::{run, run_quietly};
 use crate::tools::toolchain::WASM;
@@ -30,6 +31,14 @@ const OPTIMIZE_FOR_SIZE: [&str; 2] = [
     "profile.release.package.quipu-crdt.opt-level='s'",
 ];
 
+/// The profile of `npm/Cargo.toml` with which the modules are compiled.
+#[derive(Clone, Copy, PartialEq)]
+enum Profile {
+    Release,
+    /// Compiles sooner, and makes larger modules.
+    Quick,
+}
+
 /// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
 pub(crate) fn build_tarball(root: &Path) -> Result<String> {
     build(root)?;
@@ -42,34 +51,54 @@ pub(crate) fn build_tarball(root: &Path) -> Result<String> {
 
 /// Step `npm`: checks the package against its generated types, and runs its tests and those of the client.
 pub(crate) fn check(root: &Path) -> Result<()> {
-    build(root)?;
-    run_script(root, "npm", "lint")?;
-    run_script(root, "npm", "test")
+    run_scripts(root, Profile::Quick, &["lint", "test"])
+}
+
+/// Step `shipped-npm`: runs these tests on the build that users get, and checks its sizes.
+pub(crate) fn check_shipped(root: &Path) -> Result<()> {
+    run_scripts(root, Profile::Release, &["test:sizes", "test"])
 }
 
 /// Step `bundlers`: installs the package in a fresh project of each bundler.
 pub(crate) fn check_bundlers(root: &Path) -> Result<()> {
-    build(root)?;
-    run_script(root, "npm", "test:bundlers")
+    run_scripts(root, Profile::Release, &["test:bundlers"])
 }
 
-/// Builds the package in `npm/dist`, once for all steps of a run.
+/// Builds the package in `npm/dist`.
 pub(crate) fn build(root: &Path) -> Result<()> {
-    static BUILD: SharedBuild = SharedBuild::new();
-    BUILD.run(|| build_uncached(root))
+    run_scripts(root, Profile::Release, &[])
 }
 
-fn build_uncached(root: &Path) -> Result<()> {
+/// Builds the package, and runs scripts of its `package.json`. Steps take turns, because they share `npm/dist`.
+fn run_scripts(root: &Path, profile: Profile, scripts: &[&str]) -> Result<()> {
+    static BUILT: Mutex<Option<Profile>> = Mutex::new(None);
+
+    let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    if built.take() != Some(profile) {
+        build_with(root, profile)?;
+    }
+    *built = Some(profile);
+
+    scripts
+        .iter()
+        .try_for_each(|script| run_script(root, "npm", script))
+}
+
+fn build_with(root: &Path, profile: Profile) -> Result<()> {
     tools::ensure(
         root,
         &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("npm")],
     )?;
 
     let directory = root.join("npm");
-    wasm::build(root, &directory, &[], &directory.join("dist"))?;
+    let profile_flag = match profile {
+        Profile::Release => "--profile=release",
+        Profile::Quick => "--profile=quick",
+    };
+    wasm::build(root, &directory, &[profile_flag], &directory.join("dist"))?;
     for family in FAMILIES {
-        let mut arguments = vec!["--no-default-features", "--features", family];
-        if family == "cart" {
+        let mut arguments = vec![profile_flag, "--no-default-features", "--features", family];
+        if family == "cart" && profile == Profile::Release {
             arguments.extend(OPTIMIZE_FOR_SIZE);
         }
         wasm::build(

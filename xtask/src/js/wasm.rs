@@ -7,12 +7,12 @@ use anyhow::{Context, Result};
 use crate::command::{cargo, compiled_files, run};
 use crate::tools::toolchain::{self, WASM};
 
-/// Builds the crate in `directory` with the release profile. Writes the module `NAME_bg.wasm`, its glue `NAME.js` and
+/// Builds the crate in `directory`. Writes the module `NAME_bg.wasm`, its glue `NAME.js` and
 /// its types `NAME.d.ts` into `out`.
 ///
-/// The crate must use the same version of `wasm-bindgen` as `web/bindgen`. `features` are arguments for cargo.
-pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path) -> Result<()> {
-    let module = compile(root, directory, features)?;
+/// The crate must use the same version of `wasm-bindgen` as `web/bindgen`. `options` select the profile and the features.
+pub(crate) fn build(root: &Path, directory: &Path, options: &[&str], out: &Path) -> Result<()> {
+    let module = compile(root, directory, options)?;
 
     let mut bindgen = cargo(&root.join("web/bindgen"));
     bindgen
@@ -22,11 +22,11 @@ pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path
 }
 
 /// Compiles the crate and returns the path of its module.
-pub(super) fn compile(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
+pub(super) fn compile(root: &Path, directory: &Path, options: &[&str]) -> Result<PathBuf> {
     let mut build = cargo(directory);
     build
-        .args(["build", "--release", "--lib", "--locked", "--target", WASM])
-        .args(features);
+        .args(["build", "--lib", "--locked", "--target", WASM])
+        .args(options);
     // The compiler may differ from the workspace's. In a shared directory, each would invalidate the other's build.
     build
         .arg("--target-dir")

@@ -9,10 +9,11 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::{SharedBuild, wasm};
+use super::wasm;
 use crate::ci::QUIPU;
 use crate::command::run;
 use crate::js::npm::run_script;
+use crate::shared_job::SharedJob;
 use crate::tools::toolchain::WASM;
 use crate::tools::{self, NODE, NPM, Tool};
 
@@ -41,6 +42,12 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run_script(root, "web", "test")
 }
 
+/// Step `firefox`: follows a learner through the course in Firefox.
+pub(crate) fn check_firefox(root: &Path) -> Result<()> {
+    build_simulator(root)?;
+    run_script(root, "web", "test:firefox")
+}
+
 /// Step `full-course`: builds the simulator, and runs all tests of the course, including the slow ones.
 pub(crate) fn check_all(root: &Path) -> Result<()> {
     build_simulator(root)?;
@@ -56,17 +63,22 @@ pub(crate) fn check_committed(root: &Path) -> Result<()> {
 
 /// Compiles the simulator, so that a later step finds it in cargo's cache.
 pub(crate) fn prebuild(root: &Path) -> Result<()> {
-    wasm::compile(root, &root.join(SIMULATOR), &[]).map(drop)
+    wasm::compile(root, &root.join(SIMULATOR), &["--release"]).map(drop)
 }
 
 /// Builds the simulator in `web/module`, once for all steps of a run.
 fn build_simulator(root: &Path) -> Result<()> {
-    static BUILD: SharedBuild = SharedBuild::new();
+    static BUILD: SharedJob = SharedJob::new();
     BUILD.run(|| {
         tools::ensure(
             root,
             &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("web")],
         )?;
-        wasm::build(root, &root.join(SIMULATOR), &[], &root.join("web/module"))
+        wasm::build(
+            root,
+            &root.join(SIMULATOR),
+            &["--release"],
+            &root.join("web/module"),
+        )
     })
 }

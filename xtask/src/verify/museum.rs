@@ -245,13 +245,13 @@ impl<'a> Checkout<'a> {
         let finished = self.run_finder(bug, &Case::default());
         self.git(&["checkout", "--quiet", "--force", "."])?;
 
-        let Finished { code, printed } = finished?;
+        let Finished { code, printed, .. } = finished?;
         Ok((code != 0).then(|| Case::parse(&printed)))
     }
 
     /// Checks that the case which has failed with the patch passes without it.
     fn confirm(&self, bug: &Bug, case: &Case) -> Result<()> {
-        let Finished { code, printed } = self.run_finder(bug, case)?;
+        let Finished { code, printed, .. } = self.run_finder(bug, case)?;
         if code != 0 {
             let finder = bug.found_by.join(" ");
             bail!("`cargo {finder}` also fails without the patch:\n{printed}");

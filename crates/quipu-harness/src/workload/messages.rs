@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_in_the_docs_has_every_section_and_links_to_it() {
+    fn the_page_in_the_manual_has_every_section_and_links_to_it() {
         let page = std::fs::read_to_string("../../docs/reference/messages.md").unwrap();
         assert!(
             page.contains(MANUAL),

@@ -2,7 +2,9 @@
 //!
 //! cargo-nextest runs them, with the timeouts of `.config/nextest.toml`. Without it, `cargo test` does.
 
+pub(crate) mod groups;
 pub(crate) mod ignored;
+pub(crate) mod times;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,8 +12,10 @@ use std::process::Command;
 use anyhow::{Context, Result, anyhow};
 
 use crate::command::{cargo, compiled_files, cores, run};
+use crate::shared_job::SharedJob;
 use crate::tools::{NEXTEST, path_with_tools};
 use crate::tree::{self, WORKSPACE};
+use groups::Group;
 
 /// The environment variable that optimizes the libraries under test. Every build of these tests must set it, or
 /// cargo compiles them again. Tests that call cargo inherit it.
@@ -21,12 +25,15 @@ pub(crate) const WRAPPER: (&str, &str) = (
 );
 
 /// Reduced sample sizes for the longest randomized tests, unless the environment sets them.
-/// `cargo xtask test --all` runs far more.
+/// The release suite runs more.
 const SAMPLES: [(&str, &str); 3] = [
     ("QUIPU_LAWS_EXECUTIONS", "10"),
-    ("QUIPU_SEEDS", "25"),
+    ("QUIPU_MAX_SEEDS", "25"),
     ("QUIPU_COMBINATIONS", "1"),
 ];
+
+/// The run of all tests without cargo-nextest.
+static ALL_GROUPS: SharedJob = SharedJob::new();
 
 /// Compiles all tests, and with them the programs that the later steps run.
 pub(crate) fn build(root: &Path) -> Result<()> {
@@ -50,24 +57,40 @@ pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf> {
         .with_context(|| format!("cargo has not built {name}"))
 }
 
-/// Runs all tests, except those that lack a tool or belong to another step of `cargo xtask test`.
-pub(crate) fn check(root: &Path) -> Result<()> {
-    run_tests(root, runner(root)?)
+/// Runs a group's tests, except those that lack a tool or belong to another step.
+pub(crate) fn check(root: &Path, group: Group) -> Result<()> {
+    if NEXTEST.is_present(root) {
+        let mut tests = nextest_for(root, group, "all()")?;
+        tests.args(["--", "--include-ignored"]);
+        return run_tests(root, tests);
+    }
+
+    // `cargo test` cannot select a group without compiling again, so it runs all tests, once for all groups.
+    ALL_GROUPS.run(|| run_tests(root, runner(root)?))
 }
 
 /// Like [`check`], without the tests that plain `cargo test` runs.
-pub(crate) fn check_slow(root: &Path) -> Result<()> {
-    let mut ignored = optimized_nextest(root)?;
+pub(crate) fn check_slow(root: &Path, group: Group) -> Result<()> {
+    let mut ignored = nextest_for(root, group, "all()")?;
     ignored.args(["--", "--ignored"]);
 
-    let mut of_tools = optimized_nextest(root)?;
-    for name in tree::development_packages(root)? {
-        of_tools.arg(format!("--filterset=package(={name})"));
-    }
-    of_tools.arg("--");
+    let tools = groups::packages(&tree::development_packages(root)?);
+    let mut of_tools = nextest_for(root, group, &tools)?;
+    of_tools.args(["--no-tests=pass", "--"]);
 
-    // The second group also runs if the first one has failed.
+    // The second part also runs if the first one has failed.
     run_tests(root, ignored).and(run_tests(root, of_tools))
+}
+
+/// Returns a command that runs those tests of a group which `filterset` selects.
+fn nextest_for(root: &Path, group: Group, filterset: &str) -> Result<Command> {
+    let threads_per_core = if group.mostly_waits() { 3 } else { 1 };
+    let mut command = nextest(root, threads_per_core)?;
+    command.arg(format!(
+        "--filterset=({}) & ({filterset})",
+        group.filterset()
+    ));
+    Ok(command)
 }
 
 /// Runs a command whose further arguments are filters, with the [`SAMPLES`] and without the tests that cannot run.
@@ -96,7 +119,7 @@ pub(crate) fn check_testkit_doctests(root: &Path) -> Result<()> {
 pub(crate) fn runner(root: &Path) -> Result<Command> {
     let mut command;
     if NEXTEST.is_present(root) {
-        command = optimized_nextest(root)?;
+        command = nextest(root, 3)?;
     } else {
         command = cargo_test(root);
         command.args(["--tests", "--quiet", "--no-fail-fast"]);
@@ -109,23 +132,20 @@ pub(crate) fn runner(root: &Path) -> Result<Command> {
 }
 
 /// Returns a command that runs the workspace's tests with cargo-nextest, on the build of [`cargo_test`].
-fn optimized_nextest(root: &Path) -> Result<Command> {
-    let mut command = nextest(root)?;
-    command
-        .args(WORKSPACE)
-        .arg("--cargo-profile=dev")
-        .env(WRAPPER.0, WRAPPER.1);
-    Ok(command)
-}
-
-/// Returns a command that runs tests with cargo-nextest, on the build of plain `cargo test`.
-pub(crate) fn nextest(root: &Path) -> Result<Command> {
+fn nextest(root: &Path, threads_per_core: usize) -> Result<Command> {
     let mut command = cargo(root);
     command
-        .args(["nextest", "run", "--show-progress=none"])
+        .args([
+            "nextest",
+            "run",
+            "--show-progress=none",
+            "--cargo-profile=dev",
+        ])
+        .args(WORKSPACE)
+        .arg(format!("--test-threads={}", threads_per_core * cores()))
+        .env(WRAPPER.0, WRAPPER.1)
         .env("PATH", path_with_tools(root)?);
-    // Many tests wait for other processes.
-    command.arg(format!("--test-threads={}", 3 * cores()));
+    times::log(root, &mut command);
     Ok(command)
 }
 

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::thread;
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow};
 
 use super::coq;
 use super::source::Source;
-use crate::command::run_quietly;
+use crate::command::{in_parallel, run_quietly};
 
 /// Compiles all files. The first error stops the compilation.
 pub(super) fn compile_all(directory: &Path, sources: &[Source], workers: usize) -> Result<()> {
@@ -22,10 +21,8 @@ pub(super) fn compile_all(directory: &Path, sources: &[Source], workers: usize) 
         sources.iter().map(|source| source.name().to_owned()),
         dependencies,
     );
-    thread::scope(|scope| {
-        for _ in 0..workers {
-            scope.spawn(|| while queue.compile_next(|name| compile_file(directory, name)) {});
-        }
+    in_parallel(&vec![(); workers], workers, |()| {
+        while queue.compile_next(|name| compile_file(directory, name)) {}
     });
     queue.into_result()
 }

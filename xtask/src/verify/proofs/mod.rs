@@ -17,7 +17,6 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::ci::passed::PassRecord;
 use crate::command::{cores, run_quietly};
 use crate::tools::{self, Tool};
 use crate::{dirs, tree};
@@ -60,21 +59,6 @@ pub(crate) fn check(root: &Path) -> Result<String> {
         sources.len(),
         listing::summary(&listed)
     ))
-}
-
-/// Checks all proofs, unless the same files have passed on this machine with the same Coq.
-pub(crate) fn check_if_changed(root: &Path) -> Result<()> {
-    let version = run_quietly(Command::new("coqc").arg("--version"), &[0])?.printed;
-    let passed = PassRecord::new(root, &["proofs"], &version)?;
-    if passed.is_recorded() {
-        println!(
-            "these proofs have passed on this machine; `cargo xtask proofs` checks them again"
-        );
-        return Ok(());
-    }
-
-    println!("{}", check(root)?);
-    passed.record()
 }
 
 /// Compiles the proofs and replaces the committed specification by the extracted one.

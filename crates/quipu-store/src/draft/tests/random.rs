@@ -252,7 +252,7 @@ impl Drop for Seed {
 fn a_draft_replies_as_a_store_with_all_keys_does() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     for seed in (number("QUIPU_SEED", 0)..)
-        .take(number("QUIPU_SEEDS", 16).try_into().unwrap())
+        .take(number("QUIPU_SEEDS", 25).try_into().unwrap())
         .map(Seed)
     {
         let mut workload = Workload::new(seed.0);

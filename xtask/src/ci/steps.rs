@@ -1,0 +1,428 @@
+//! The table of steps: their names, their order, their tools and their inputs.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::inputs::Inputs;
+use super::rust_tests::groups::{self, Group};
+use super::{
+    Action, QUIPU, Step, counting, determinism, end_to_end, lessons, macos, readme,
+    released_examples, runtimes, rust_tests, study, views,
+};
+use crate::command::{cargo, run};
+use crate::delegate::{check_interop, engines};
+use crate::js::{npm, web};
+use crate::release::{packages, previous};
+use crate::style::{format, lint, tidy};
+use crate::tools::toolchain::{MACOS, WASM};
+use crate::tools::{
+    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+};
+use crate::tree::WORKSPACE;
+use crate::verify::{museum, proofs};
+
+const fn step(
+    name: &'static str,
+    description: &'static str,
+    tools: &'static [Tool],
+    check: fn(&Path) -> Result<()>,
+) -> Step {
+    Step {
+        name,
+        description,
+        tools,
+        inputs: Inputs::ALL_FILES,
+        action: Action::Call(check),
+    }
+}
+
+const fn tests(name: &'static str, description: &'static str, group: Group) -> Step {
+    Step {
+        name,
+        description,
+        tools: &[],
+        inputs: Inputs::ALL_FILES,
+        action: Action::Test(group),
+    }
+}
+
+const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
+const NPM_MODULES: Tool = Tool::NodeModules("npm");
+const WEB_MODULES: Tool = Tool::NodeModules("web");
+const COURSE_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    CHROMIUM,
+    Tool::Debian("chromedriver", "chromium-driver"),
+    GO,
+    PYTHON,
+    REDIS_CLI,
+    WEB_MODULES,
+    Tool::RustTarget(WASM),
+];
+const BUNDLER_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    CHROMIUM,
+    REDIS_CLI,
+    NPM_MODULES,
+    Tool::RustTarget(WASM),
+];
+const FIREFOX_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    Tool::Debian("firefox", "firefox-esr"),
+    Tool::Conda("geckodriver"),
+    WEB_MODULES,
+    Tool::RustTarget(WASM),
+];
+const NPM_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    GIT,
+    CHROMIUM,
+    NATS,
+    NGINX,
+    REDIS_CLI,
+    NPM_MODULES,
+    Tool::RustTarget(WASM),
+];
+
+/// Every package of the workspace.
+const RUST: Inputs = Inputs::of(&[]).with(&["bench/programs", "crates", "tests"]);
+/// Everything but the manual.
+const CODE: Inputs = Inputs::of(&[]).with(&[
+    "bench/programs",
+    "crates",
+    "museum",
+    "npm",
+    "proofs",
+    "tests",
+    "web",
+]);
+const LIBRARY: Inputs = Inputs::of(groups::LIBRARY).with(&["proofs"]);
+const PROOFS: Inputs = Inputs::of(&[]).with(&["proofs"]);
+
+/// The program, for steps that start servers.
+const SERVER: Inputs = Inputs::of(&["quipu"]).without(&[
+    "crates/quipu-lessons",
+    "crates/quipu/src/commands/learn",
+    "crates/quipu/src/course",
+    "crates/quipu/tests",
+]);
+/// The program, for steps that start no server.
+const HARNESS: Inputs = Inputs::of(&["quipu", "quipu-web"]).without(&[
+    "crates/quipu-admin",
+    "crates/quipu-server",
+    "crates/quipu/src/server",
+    "tests/server",
+]);
+/// The tests in `web` also cover the dashboard.
+const COURSE: Inputs = HARNESS.with(&[
+    "web",
+    "npm/tests/watchdog.js",
+    "crates/quipu-admin/src/dashboard",
+]);
+const PACKAGE: Inputs = SERVER.with(&["npm", "docs/library/browser.md"]);
+
+/// The step that runs before all others but those of [`STYLE`].
+pub(super) const BUILD: Step = step(
+    "build",
+    "Compile all tests and programs",
+    &[],
+    rust_tests::build,
+);
+
+#[rustfmt::skip]
+pub(super) const STYLE: &[Step] = &[
+    step("format", "rustfmt, and gofmt on the course", &[GO], format::check).reading(CODE),
+    step("tidy", "Check file sizes, links between pages, and forbidden words", &[], |root| print(tidy::check(root))),
+    step("clippy", "Clippy on all targets, with all features", &[], clippy).reading(RUST),
+    step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check).reading(CODE),
+    step("workflows", "actionlint on .github/workflows", &[Tool::Conda("actionlint")], workflows)
+        .reading(Inputs::of(&[]).with(&[".github"])),
+    step("deny", "cargo-deny on the licences and sources of dependencies", &[Tool::Conda("cargo-deny")], deny)
+        .reading(CODE),
+];
+
+/// Steps run in parallel, and start in this order. Those that mostly wait alternate with those that compute.
+#[rustfmt::skip]
+pub(super) const TEST: &[Step] = &[
+    tests("server-tests", "Test the server's outer layer, and real servers", Group::Server).reading(SERVER),
+    tests("store-tests", "Test the store and its replication, also in the simulator", Group::Store)
+        .reading(Inputs::of(groups::STORE).with(&["docs/reference/compatibility.md"])),
+    tests("library-tests", "Test the data types and the checkers of histories", Group::Library).reading(LIBRARY),
+    tests("other-tests", "Test the command line and the remaining packages", Group::Other).reading(RUST),
+    step("end-to-end", "Test real processes: maelstrom-counter and examples/nodes",
+        &[CC, NODE, PYTHON], end_to_end::check).reading(HARNESS),
+    tests("harness-tests", "Test the nodes, their simulator and the harness", Group::Harness)
+        .reading(Inputs::of(groups::HARNESS)),
+    step("views", "Count the events of examples/views while its consumers are killed",
+        &[NATS, PYTHON, PYTHON_CLIENTS], views::check).reading(SERVER),
+    step("counting", "Run the manual's counting recipes against exact models, under faults",
+        &[NATS, PYTHON, PYTHON_CLIENTS, Tool::Debian("openssl", "openssl")], counting::check)
+        .reading(SERVER.with(&["docs/server/counting.md"])),
+    tests("lesson-tests", "Test the course's tasks and their grader", Group::Lessons)
+        .reading(Inputs::of(groups::LESSONS)),
+    tests("manual", "Compare the manual with the code, run its commands, and test xtask", Group::Manual),
+    step("doctests", "Run the examples in the documentation", &[], rust_tests::check_doctests).reading(RUST),
+    step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates).reading(HARNESS),
+    step("page", "Compare the committed page of the course with its sources and the program",
+        &[NODE], web::check_committed).reading(COURSE),
+    step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check)
+        .reading(HARNESS),
+    step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check)
+        .reading(HARNESS.with(&["README.md", "docs/library/rust.md"])),
+];
+
+#[rustfmt::skip]
+pub(super) const CHECK: &[Step] = &[
+    step("npm", "Build the npm package, and test it in Node and Chromium", NPM_TOOLS, npm::check).reading(PACKAGE),
+    step("course", "Build the course, and test it in Node and Chromium", COURSE_TOOLS, web::check).reading(COURSE),
+    step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
+        &[GO, NODE, PYTHON], runtimes::check).reading(HARNESS),
+    step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
+        &[GIT, NATS], previous::check_upgrades).reading(SERVER),
+    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility)
+        .reading(Inputs::of(&["quipu"]).with(&["crates", "npm"])),
+    step("old-examples", "Run the Rust programs of each release's manual", &[], released_examples::check)
+        .reading(LIBRARY),
+    step("proofs", "Check the proofs with Coq, if they differ from the latest release", &[], unreleased_proofs)
+        .reading(PROOFS),
+];
+
+#[rustfmt::skip]
+pub(super) const RELEASE: &[Step] = &[
+    step("samples", "Run the randomized tests with large samples", &[GO, NODE, PYTHON], samples).reading(RUST),
+    step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)
+        .reading(PACKAGE),
+    step("old-upgrades", "Upgrade clusters of the releases before the latest one",
+        &[GIT, NATS], previous::check_old_upgrades).reading(SERVER),
+    step("macos", "Compile the workspace and its tests for macOS",
+        &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST),
+    step("first-run", "Run the README's first command, which builds without the server",
+        &[], readme::check_first_run).reading(HARNESS.with(&["README.md"])),
+    step("features", "Clippy on the program and the library without their features", &[], clippy_without_features)
+        .reading(RUST),
+    step("firefox", "Follow a learner through the course in Firefox", FIREFOX_TOOLS, web::check_firefox)
+        .reading(COURSE),
+    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root)))
+        .reading(PROOFS),
+];
+
+#[rustfmt::skip]
+pub(super) const LONG: &[Step] = &[
+    step("release", "Build the optimized program, and compare its runs with those of `determinism`",
+        &[], determinism::check_release).reading(CODE),
+    step("lessons", "Run every lesson of `quipu learn`; check numbers, claims and site", &[], lessons::check),
+    step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
+        &[GO, NODE, PYTHON], projects).reading(CODE),
+    step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all)
+        .reading(CODE),
+    step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
+        npm::check_bundlers),
+    step("study", "Compare crates/quipu-study/report with the report of `quipu compare`", &[], study::check),
+    step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
+    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks).reading(CODE),
+    step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),
+    step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
+    step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git)
+        .reading(Inputs::ALL_FILES.with_commit()),
+    step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
+        &[], |root| with_both_homes(root, "clients")).reading(CODE),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, "jobs"))
+        .reading(CODE),
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| check_interop(root, &["sentinel"]))
+        .reading(CODE),
+    step("failover", "Run `quipu test` against an elected home under faults",
+        &[], |root| check_interop(root, &["failover"])).reading(CODE),
+    step("pairs", "Run every pair of the server's features through each operation",
+        &[NATS, Tool::Debian("openssl", "openssl")], pairs).reading(CODE),
+    step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time",
+        &[], |root| check_interop(root, &["soak"])).reading(CODE),
+    step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws)
+        .reading(LIBRARY),
+    step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds)
+        .reading(CODE),
+    step("ageing", "Restart a simulated cluster 10,000 times, and a real one 200 times", &[], ageing).reading(CODE),
+    step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[])))
+        .reading(CODE.with_commit()),
+];
+
+fn workflows(root: &Path) -> Result<()> {
+    // Without file names, actionlint needs a Git repository.
+    run(tools::command(root, "actionlint")?.args(crate::tree::files(root, ".github/workflows")?))
+}
+
+fn clippy(root: &Path) -> Result<()> {
+    clippy_on(
+        root,
+        &[&WORKSPACE[..], &["--all-targets", "--all-features"]].concat(),
+    )
+}
+
+fn clippy_without_features(root: &Path) -> Result<()> {
+    clippy_on(
+        root,
+        &["--package=quipu", "--all-targets", "--no-default-features"],
+    )?;
+    clippy_on(root, &["--package=quipu-crdt"])
+}
+
+fn clippy_on(root: &Path, selection: &[&str]) -> Result<()> {
+    // In the main target directory, it shares build scripts and macros with the tests.
+    run(cargo(root)
+        .args(["clippy", "--quiet", "--locked", "--keep-going"])
+        .args(selection)
+        .args(["--", "-D", "warnings"]))
+}
+
+/// Step `proofs`: checks the proofs, unless they and their checker are those of the latest release.
+fn unreleased_proofs(root: &Path) -> Result<()> {
+    let paths = ["proofs", ":(exclude)proofs/*.md", "xtask/src/verify/proofs"];
+    if previous::is_as_released(root, &paths) {
+        println!(
+            "the proofs are those of the latest release; `cargo xtask proofs` checks them again"
+        );
+        return Ok(());
+    }
+
+    tools::ensure(root, &[proofs::COQ])?;
+    print(proofs::check(root))
+}
+
+/// Checks the dependencies of what is shipped: the crates and the npm package.
+fn deny(root: &Path) -> Result<()> {
+    for manifest in ["Cargo.toml", "npm/Cargo.toml"] {
+        let mut deny = tools::command(root, "cargo-deny")?;
+        deny.args([
+            "--locked",
+            "--all-features",
+            "--manifest-path",
+            manifest,
+            "check",
+            "--config",
+            "deny.toml",
+        ]);
+        deny.args([
+            "--allow=license-not-encountered",
+            "--allow=license-exception-not-encountered",
+        ]);
+        run(deny.args(["licenses", "sources"]))?;
+    }
+    Ok(())
+}
+
+/// Step `promises`: compares the current API with that of each release.
+fn compatibility(root: &Path) -> Result<()> {
+    run(rust_tests::cargo_test(root).args([
+        "--quiet",
+        "--test",
+        "compatibility",
+        "--",
+        "--ignored",
+    ]))
+}
+
+fn docs(root: &Path) -> Result<()> {
+    run(cargo(root)
+        .args(["doc", "--workspace", "--no-deps", "--all-features"])
+        .env("RUSTDOCFLAGS", "-D warnings"))
+}
+
+fn benchmarks(root: &Path) -> Result<()> {
+    run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
+    run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
+}
+
+/// Runs the long checks of the data types. Output is not captured, because the numbers of executions and states are
+/// part of the result.
+fn laws(root: &Path) -> Result<()> {
+    let mut tests = cargo(root);
+    tests.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-crdt",
+        "--all-features",
+    ]);
+    tests.args(["--test", "laws", "--test", "cases"]);
+    tests.args(["--", "--include-ignored", "--nocapture"]);
+    run(tests
+        .env("QUIPU_LAWS_SEARCH", "long")
+        .env("QUIPU_LAWS_EXECUTIONS", "1000"))
+}
+
+/// Step `projects`: grades the starter and the solution of each exercise of the course.
+fn projects(root: &Path) -> Result<()> {
+    run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::exercises::"))
+}
+
+/// Step `pairs`: tests the server's features in pairwise combinations.
+fn pairs(root: &Path) -> Result<()> {
+    run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
+}
+
+/// Step `samples`: runs the randomized tests of which CI runs only a small sample.
+fn samples(root: &Path) -> Result<()> {
+    // No search of the simulator has a ceiling here, and the shortest ones get more seeds than they ask for.
+    run(rust_tests::runner_without_timeout(root, "faults")?.env("QUIPU_MIN_SEEDS", "25"))
+}
+
+/// Runs the randomized tests of the built-in nodes and of sites with more seeds.
+fn seeds(root: &Path) -> Result<()> {
+    let mut nodes = cargo(root);
+    nodes.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-harness",
+        "--test",
+        "integration",
+    ]);
+    nodes.args(["--", "--include-ignored", "exploring::", "searching::"]);
+    run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
+
+    let mut sites = cargo(root);
+    sites.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-simulation",
+        "--test",
+        "faults",
+    ]);
+    sites.args(["--", "--include-ignored"]);
+    run(sites.env("QUIPU_SEEDS", "1000"))
+}
+
+/// Runs the long versions of both ageing tests, which print their tables.
+fn ageing(root: &Path) -> Result<()> {
+    for (program, restarts) in [("faults", "10000"), ("serve", "200")] {
+        run(rust_tests::cargo_test(root)
+            .args(["--test", program])
+            .args(["--", "--include-ignored", "--nocapture", "ageing::"])
+            .env("QUIPU_RESTARTS", restarts))?;
+    }
+    Ok(())
+}
+
+/// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
+fn rates(root: &Path) -> Result<()> {
+    run(Command::new(root.join(QUIPU)).args(["rates", "--seeds", "40"]))
+}
+
+/// Runs a task on the program of the step `build`, with a fixed and with an elected home.
+fn with_both_homes(root: &Path, task: &str) -> Result<()> {
+    let program = root.join(QUIPU);
+    let program = program.to_string_lossy();
+    check_interop(root, &[task, "--program", &program])?;
+    check_interop(root, &[task, "--program", &program, "--failover"])
+}
+
+/// Prints a task's final message, or returns its error.
+fn print(outcome: Result<String>) -> Result<()> {
+    outcome.map(|text| println!("{text}"))
+}
