@@ -174,7 +174,7 @@ pub(super) const TEST: &[Step] = &[
     step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check)
         .reading(HARNESS),
     step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check)
-        .reading(HARNESS.with(&["README.md", "docs/library/rust.md"])),
+        .reading(HARNESS.with(&["README.md", "docs/library/rust.md", "crates/quipu-replica"])),
 ];
 
 #[rustfmt::skip]
@@ -195,7 +195,10 @@ pub(super) const CHECK: &[Step] = &[
 
 #[rustfmt::skip]
 pub(super) const RELEASE: &[Step] = &[
-    step("samples", "Run the randomized tests with large samples", &[GO, NODE, PYTHON], samples).reading(RUST),
+    step("verdicts", "Judge every algorithm with every habit, for challenge 4 and the CRDT tasks",
+        &[GO, NODE, PYTHON], verdicts).reading(HARNESS),
+    step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
+        .reading(Inputs::of(groups::STORE)),
     step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)
         .reading(PACKAGE),
     step("old-upgrades", "Upgrade clusters of the releases before the latest one",
@@ -334,6 +337,7 @@ fn docs(root: &Path) -> Result<()> {
 
 fn benchmarks(root: &Path) -> Result<()> {
     run(cargo(&root.join("bench")).args(["test", "--locked", "--all-features"]))?;
+    run(cargo(&root.join("bench/replica")).args(["check", "--locked"]))?;
     run(cargo(&root.join("bench/rivals")).args(["check", "--locked", "--all-targets"]))
 }
 
@@ -365,9 +369,15 @@ fn pairs(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
 }
 
-/// Step `samples`: runs the randomized tests of which CI runs only a small sample.
+/// Step `verdicts`: runs the whole matrix, of which the step `runtimes` runs a sample.
+fn verdicts(root: &Path) -> Result<()> {
+    run(rust_tests::runner_without_timeout(root, "cli")?
+        .arg("projects::verdicts::")
+        .env("QUIPU_EXHAUSTIVE", "1"))
+}
+
+/// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.
 fn samples(root: &Path) -> Result<()> {
-    // No search of the simulator has a ceiling here, and the shortest ones get more seeds than they ask for.
     run(rust_tests::runner_without_timeout(root, "faults")?.env("QUIPU_MIN_SEEDS", "25"))
 }
 

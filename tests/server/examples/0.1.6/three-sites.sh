@@ -29,7 +29,7 @@ quipu home --server 127.0.0.1:7001 --prefix cart:paid: --mode strong
 # server/counting.md
 quipu home --server 127.0.0.1:7001 --prefix tickets: --mode decisions
 redis-cli -p 7001 QUIPU.STOCK ADD tickets:42 300                # prints 300
-redis-cli -p 7001 QUIPU.STOCK GIVE tickets:42 100 tokyo         # prints OK
+redis-cli -p 7001 QUIPU.STOCK GIVE tickets:42 100 tokyo         # prints 200
 await 1 redis-cli -p 7002 EXISTS tickets:42
 redis-cli -p 7002 QUIPU.STOCK TAKE tickets:42 2 ID order:7      # prints 298
 

@@ -1,7 +1,12 @@
 //! Divides the tests of the workspace into groups. Each group is a step, so a change repeats only some of them.
 
 /// The packages that do not depend on the nodes or on the server.
-pub(crate) const LIBRARY: &[&str] = &["quipu-crdt", "quipu-histories", "quipu-laws"];
+pub(crate) const LIBRARY: &[&str] = &[
+    "quipu-crdt",
+    "quipu-histories",
+    "quipu-laws",
+    "quipu-replica",
+];
 
 /// The server's pure core, and its simulator.
 pub(crate) const STORE: &[&str] = &[
