@@ -13,8 +13,8 @@ const SEEDS = { javascript: 3, python: 1 };
 /** The tasks that are also searched in Python: one with a store, and one with gossip. `full/search.test.mjs` has all. */
 const SEARCHED_IN_PYTHON = ["lost-update", "one-per-node"];
 
-/** The tasks whose starters fail only a test run: by a stale final read, a missed deadline, or the rounding of certain amounts. */
-const BEYOND_THE_SEARCH = ["official", "tick-only", "floats"];
+/** The tasks whose starters fail only a test run: by a missed deadline, or by the rounding of certain amounts. */
+const BEYOND_THE_SEARCH = ["tick-only", "floats"];
 
 for (const task of /** @type {any[]} */ (readTasks())) {
   const options = { seed: 0, ...task.options };

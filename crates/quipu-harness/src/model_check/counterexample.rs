@@ -245,6 +245,8 @@ impl Failure {
                     )
                 } else if self.cluster.spec().is_counter() {
                     (workload, "every add counts exactly once")
+                } else if self.cluster.spec().is_log() {
+                    (workload, "no message is lost or reordered")
                 } else {
                     (workload, "every read is right")
                 };

@@ -79,10 +79,10 @@ impl Progress {
             Stage::Deepening
         } else if budget.total() > 1 || self.turns >= TURNS_PER_DEPTH {
             Stage::Required
-        } else if self.scenario.depth > 2 {
-            Stage::Broad
-        } else {
+        } else if self.scenario.is_short() {
             Stage::First
+        } else {
+            Stage::Broad
         }
     }
 
@@ -179,7 +179,9 @@ impl<'a> Search<'a> {
         let open = self.scenarios.iter().enumerate();
         open.filter_map(|(index, progress)| {
             let budget = progress.budget?;
-            Some((progress.stage(budget, self.limits), index, budget))
+            let stage = progress.stage(budget, self.limits);
+            let may_deepen = self.limits.deepens_all || progress.scenario.is_short();
+            (stage < Stage::Deepening || may_deepen).then_some((stage, index, budget))
         })
         .min_by_key(|(stage, index, budget)| {
             let Progress {

@@ -38,7 +38,7 @@ const MAX_SWEEPS: usize = 5;
 const MAX_ANSWERS: usize = 3;
 
 /// The starts and the states that this search may use, as a share of all.
-const SHARE: (u64, u64) = (3, 8);
+const SHARE_PERCENT: u64 = 30;
 
 /// The number of failures that fresh nodes do not repeat, after which the merged states count as misleading.
 const MAX_UNREPEATED: u64 = 3;
@@ -80,8 +80,8 @@ pub(super) fn search(
     remaining: &mut Vec<Scenario>,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
-    let share = |limit: u64| limit.saturating_mul(SHARE.0) / SHARE.1;
-    nodes.limit_starts(share(limits.starts));
+    let share = |limit: u64| limit.saturating_mul(SHARE_PERCENT) / 100;
+    nodes.limit_starts(share(limits.starts).max(limits.spare_starts));
     let result = start(nodes, spec).and_then(|graph| {
         let Some(graph) = graph else { return Ok(None) };
         *remaining = scenario::of_replicas(spec, limits);

@@ -27,6 +27,11 @@ impl Scenario {
         own.map(|(_, action)| action)
     }
 
+    /// True if no scenario has a lower depth.
+    pub(super) const fn is_short(&self) -> bool {
+        self.depth <= 2
+    }
+
     pub(super) fn updates(&self) -> impl Iterator<Item = &(u16, Action)> {
         let all = self.operations.iter();
         all.filter(|(_, action)| *action != Action::Read)
@@ -60,10 +65,11 @@ pub(super) fn of_interleavings(spec: &Spec, limits: Limits) -> Vec<Scenario> {
     let all = patterns.flat_map(|pattern| with_each_amount(&pattern, spec));
 
     let rank = |operations: Operations| {
-        // A read matters less than an add, unless its result is checked.
+        // A read matters less than an add, unless it must show the add of another node.
+        let has_one_node = operations.iter().all(|(node, _)| *node == 0);
         let depth = match (operations.len(), adds(&operations)) {
             (..=2, _) => 2,
-            (3, 1) if spec.current_reads => 2,
+            (3, 1) if spec.current_reads && !has_one_node => 2,
             (3, 3) => 3,
             (size, _) => size + 1,
         };

@@ -18,7 +18,7 @@ pub struct Spec {
     /// True if a read of a counter must include every add that any node has acknowledged. Otherwise only the final
     /// reads must.
     pub current_reads: bool,
-    /// True if a node that has not asked `seq-kv` during the quiet time may get stale answers in its final read.
+    /// True if a counter that has not asked `seq-kv` during the quiet time may get stale answers in its final read.
     /// Otherwise the final reads get the newest state.
     pub stale_final_reads: bool,
     /// True if a counter that passes also runs with answers that outlast its timeouts.
@@ -58,6 +58,8 @@ pub struct Limits {
     pub starts: u64,
     /// The number of starts up to which the search goes beyond `depth`.
     pub spare_starts: u64,
+    /// True if all scenarios may use the spare starts, and not only the shortest ones.
+    pub deepens_all: bool,
     /// The maximum number of states.
     pub states: u64,
 }
@@ -68,8 +70,9 @@ impl Limits {
         operations: 4,
         faults: 2,
         depth: 4,
-        starts: 1200,
+        starts: 1500,
         spare_starts: 300,
+        deepens_all: false,
         states: 100_000,
     };
 }
@@ -109,7 +112,7 @@ impl Spec {
             },
             faults,
             current_reads: false,
-            stale_final_reads: false,
+            stale_final_reads: true,
             tries_slow_store: false,
             untimed: None,
             // This is enough for a long lease to expire.
@@ -123,7 +126,6 @@ impl Spec {
         if official.challenge? == Challenge::Counter {
             spec.faults.kills = true;
             spec.faults.loss = true;
-            spec.stale_final_reads = true;
             spec.tries_slow_store = true;
         }
         Some(spec)

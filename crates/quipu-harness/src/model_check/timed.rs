@@ -471,8 +471,12 @@ impl StepRules<'_> {
             cluster.is_ready() && self.scenario.next(*node, cluster.calls_at(*node)).is_some()
         };
 
+        // The nodes take turns, so that another's update falls between the operations of each.
+        let mut receivers: Vec<_> = cluster.nodes().filter(can_begin).collect();
+        receivers.sort_by_key(|node| cluster.calls_at(*node));
+
         let mut steps: Vec<_> = arrivals(false).collect();
-        steps.extend(cluster.nodes().filter(can_begin).map(Step::Invoke));
+        steps.extend(receivers.into_iter().map(Step::Invoke));
         steps.extend(arrivals(true));
         if cluster.in_flight.is_empty() && (cluster.has_open_calls() || !cluster.is_ready()) {
             steps.push(Step::Wait);
@@ -523,7 +527,10 @@ impl StepRules<'_> {
                 steps.push(Step::Kill(cluster.nodes().collect()));
             }
         }
-        if self.spec.stale_final_reads && ordinary.is_empty() {
+        // Where all reads must be current, the scenarios have stale reads of their own.
+        let may_lag =
+            self.spec.stale_final_reads && self.spec.is_counter() && !self.spec.current_reads;
+        if may_lag && ordinary.is_empty() && cluster.stores.contains_key(&Service::SeqKv) {
             steps.push(Step::EndLagging);
         }
         steps

@@ -37,6 +37,19 @@ fn the_table_has_the_documented_verdict_for_each_counter() {
         assert_eq!(row(refuted).matches("| wrong: ").count(), 2, "{outcome:?}");
     }
 
+    // The model checker of 0.1.6 counted the same executions.
+    for (name, executions) in [
+        ("key per node, fresh", "327,716"),
+        ("lock in the store |", "13,016,843"),
+        ("(slots)", "430,804,904"),
+        ("(chain)", "276"),
+    ] {
+        assert!(
+            row(name).contains(&format!("all {executions} ")),
+            "{outcome:?}"
+        );
+    }
+
     for name in ["CAS loop, fresh value", "lock in the store |", "(slots)"] {
         assert!(
             row(name).contains("| wrong: 2 operations, ") && row(name).contains("| right: all "),
@@ -146,6 +159,91 @@ fn a_crash_in_one_execution_is_shown_with_the_way_to_it() {
         "{outcome:?}"
     );
     assert!(outcome.stdout.contains("ZeroDivisionError"), "{outcome:?}");
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn a_counter_gets_the_same_verdict_as_a_program_and_as_a_built_in_node() {
+    let dir = TempDir::new();
+    let quipu = env!("CARGO_BIN_EXE_quipu");
+    for (node, store, code) in [
+        ("cas", "", 1),
+        ("cas --fence fresh", "--store maelstrom", 0),
+        ("cas --fence fresh", "--store definition", 1),
+    ] {
+        for subject in [
+            format!("--node {node}"),
+            format!("--bin {quipu} -- node {node}"),
+        ] {
+            let outcome = dir.quipu(&format!("search --operations 2 {store} {subject}"));
+            assert_eq!(outcome.code, Some(code), "{outcome:?}");
+        }
+    }
+}
+
+/// A log with one key for each message. A poll skips an offset that is reserved, but not yet written.
+const SKIPPING_LOG: &str = r#"
+async def reserve(kv, key):
+    while True:
+        offset = await kv.read(key, 0)
+        try:
+            await kv.cas(key, offset, offset + 1, create=True)
+            return offset
+        except Exception:
+            pass
+
+async def messages(kv, key, first):
+    for offset in range(first, await kv.read(key, 0)):
+        message = await kv.read(f"{key}/{offset}", "unwritten")
+        if message == "unwritten":
+            continue
+        yield [offset, message]
+
+async def node(event, cx):
+    kv = cx.kv("lin-kv")
+    if event["type"] == "send":
+        offset = await reserve(kv, event["key"])
+        await kv.write(f"{event['key']}/{offset}", event["msg"])
+        cx.reply(event, {"type": "send_ok", "offset": offset})
+    elif event["type"] == "poll":
+        logs = {}
+        for key, first in event["offsets"].items():
+            logs[key] = [entry async for entry in messages(kv, key, first)]
+        cx.reply(event, {"type": "poll_ok", "msgs": logs})
+    elif event["type"] == "commit_offsets":
+        cx.reply(event, {"type": "commit_offsets_ok"})
+    elif event["type"] == "list_committed_offsets":
+        cx.reply(event, {"type": "list_committed_offsets_ok", "offsets": {}})
+"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn a_poll_must_stop_at_a_gap_and_may_take_many_hops() {
+    let dir = TempDir::new();
+    dir.quipu("new 5b --lang python log");
+    let program = "-w kafka --bin log/runtime/main.py";
+    let search = format!("search --nodes 2 --operations 3 --starts 300 {program}");
+
+    std::fs::write(dir.path("log/node.py"), SKIPPING_LOG).unwrap();
+    let wrong = dir.quipu(&search);
+    assert!(
+        wrong.line("Wrong:").contains("no poll returned it"),
+        "{wrong:?}"
+    );
+
+    std::fs::write(
+        dir.path("log/node.py"),
+        SKIPPING_LOG.replace("continue", "break"),
+    )
+    .unwrap();
+    let right = dir.quipu(&search);
+    assert_eq!(right.code, Some(0), "{right:?}");
+
+    // The final poll fetches over a hundred messages, at 60 ms each.
+    let slow = dir.quipu(&format!(
+        "test --virtual --seed 1 --node-count 1 --time-limit 100 --hop 30 {program}"
+    ));
+    assert_eq!(slow.code, Some(0), "{slow:?}");
 }
 
 #[test]

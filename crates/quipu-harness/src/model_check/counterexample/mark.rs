@@ -319,14 +319,15 @@ impl Failure {
     }
 }
 
-/// The index of the first bad item, provided that all later ones are bad too.
+/// The index of the first bad item, provided that all later ones are bad too. It tries early items first, because
+/// a rerun from a late state has to repeat the whole quiet time.
 fn bisect<T>(
     items: &[T],
     mut is_bad: impl FnMut(&T) -> Result<bool, Halt>,
 ) -> Result<Option<usize>, Halt> {
     let (mut low, mut high) = (0, items.len());
     while low < high {
-        let middle = low.midpoint(high);
+        let middle = low.midpoint(high).min(2 * low);
         if is_bad(&items[middle])? {
             high = middle;
         } else {

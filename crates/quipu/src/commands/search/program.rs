@@ -30,7 +30,7 @@ pub(super) struct ProgramSearchFlags {
     /// Its workload: g-counter, pn-counter, or-set, mv-register, text, cart or kafka [default: g-counter]
     #[arg(long, short, requires = "bin", value_parser = name_parser::<Workload>(), hide_possible_values = true)]
     workload: Option<Workload>,
-    /// Faults to inject besides stale answers, separated by commas [default: loss,duplicate,reorder; none for kafka]
+    /// Faults to inject besides stale answers, separated by commas; kafka gets none unless they are listed [default: loss,duplicate,reorder]
     #[arg(long, requires = "bin", value_delimiter = ',')]
     faults: Vec<FaultKind>,
     /// Maximum number of faults in one execution [default: 2, or 1 in the largest scenarios]
@@ -93,6 +93,7 @@ impl ProgramSearchFlags {
             depth: Limits::QUICK.depth.max(2 + usize::from(faults)),
             starts,
             spare_starts: starts / 2,
+            deepens_all: true,
             states: common.states,
         };
 
@@ -174,7 +175,6 @@ impl ProgramSearchFlags {
             ));
         }
         spec.current_reads = self.current_reads;
-        spec.stale_final_reads = is_counter && !self.current_reads;
         spec.tries_slow_store = is_counter;
         Ok(spec)
     }

@@ -40,7 +40,7 @@ fn expected_reason(exercise: Exercise) -> Reason {
             "`status` is not associative",
         ]),
         // The maximum undoes decrements.
-        "pn-counter" => Phrases(&["changes n0's value from -3 to 0"]),
+        "pn-counter" => Phrases(&["changes n1's value from -2 to 0"]),
         // An update stops at the next of six nodes.
         "gossip" => WrongReads(|reads, _| reads.len() < 6 || !all_equal(reads)),
         "or-set" => Phrases(&["although removes had seen every add"]),
