@@ -9,6 +9,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | [`challenge`] | the time until the verdict on a counter |
 //! | [`harness`] | the simulator, the harness and the counter |
 //! | [`server`] | `quipu serve` beside Redis and Valkey |
 //! | [`pauses`] | the wait of a client beside long commands of others |
@@ -21,6 +22,7 @@
     reason = "a command-line program prints its results"
 )]
 
+mod challenge;
 mod harness;
 mod measurement;
 mod pauses;
@@ -33,6 +35,7 @@ use anyhow::{Result, anyhow, bail};
 
 /// A benchmark with its options.
 enum Benchmark<'a> {
+    Challenge,
     Harness,
     /// The field is a part of the names of the selected rows.
     Pauses(Option<&'a str>),
@@ -43,6 +46,7 @@ enum Benchmark<'a> {
 impl<'a> Benchmark<'a> {
     fn parse(root: &Path, args: &[&'a str]) -> Result<Self> {
         Ok(match args {
+            ["challenge"] => Self::Challenge,
             ["harness"] => Self::Harness,
             ["pauses"] => Self::Pauses(None),
             ["pauses", part] => Self::Pauses(Some(part)),
@@ -64,6 +68,7 @@ impl<'a> Benchmark<'a> {
     /// Returns the tools and builds that the benchmark needs, by their names in `xtask/src/delegate/needs.rs`.
     fn needs(&self) -> Vec<&'static str> {
         match self {
+            Self::Challenge => vec!["go", "javascript", "python", "release-build"],
             Self::Harness => vec!["release-build", "checkers-build"],
             Self::Pauses(_) => vec!["redis", "taskset", "release-build"],
             Self::Server(options) => options.needs(),
@@ -74,6 +79,7 @@ impl<'a> Benchmark<'a> {
     /// Prints the results, and returns the last line.
     fn run(&self, root: &Path) -> Result<String> {
         match self {
+            Self::Challenge => challenge::measure(root),
             Self::Harness => harness::measure(root),
             Self::Pauses(part) => pauses::measure(root, *part),
             Self::Server(options) => server::run(options),

@@ -27,7 +27,9 @@
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
+//! | [`challenge`] | the grader of the Gossip Glomers challenges |
 
+pub mod challenge;
 mod deadline;
 mod edges;
 mod error;

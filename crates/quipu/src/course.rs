@@ -10,5 +10,6 @@ mod maelstrom;
 pub(crate) mod page;
 pub(crate) mod progress;
 pub(crate) mod project;
+pub(crate) mod suggestion;
 pub(crate) mod toolchain;
 pub(crate) mod watch;

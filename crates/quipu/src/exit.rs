@@ -10,8 +10,14 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use quipu_harness::check::Validity;
+use quipu_harness::history::Workload;
+use quipu_lessons::grade::challenge::Outcome;
 
-use crate::terminal::eprint_line;
+use crate::help;
+use crate::terminal::eprint_text;
+
+/// The exit code of [`Exit::Usage`].
+pub(crate) const USAGE_CODE: u8 = 254;
 
 /// The result of a command or of one of its runs, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,11 +41,6 @@ impl Status {
         } else {
             Self::Failed
         }
-    }
-
-    /// True if the runs have come to their end, so that the checks decide the status.
-    pub(crate) const fn is_finished(self) -> bool {
-        matches!(self, Self::Passed | Self::Unknown | Self::Failed)
     }
 
     /// The exit code. That of a signal is 128 plus its number, as in shells.
@@ -72,6 +73,18 @@ impl From<Validity> for Status {
             Validity::Valid => Self::Passed,
             Validity::Unknown => Self::Unknown,
             Validity::Invalid => Self::Failed,
+        }
+    }
+}
+
+impl From<Outcome> for Status {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Passed => Self::Passed,
+            Outcome::Unknown => Self::Unknown,
+            Outcome::Failed => Self::Failed,
+            Outcome::Interrupted => Self::Interrupted,
+            Outcome::Crashed => Self::Crashed,
         }
     }
 }
@@ -112,10 +125,17 @@ impl Exit {
         }
     }
 
+    pub(crate) fn message(&self) -> &str {
+        match self {
+            Self::Usage(message) | Self::Crash(message) => message,
+            Self::BrokenPipe => "stdout is closed",
+        }
+    }
+
     /// Prints the message as a warning, after its consequence for a command that continues.
     pub(crate) fn warn(self, consequence: &str) {
         if let Self::Usage(message) | Self::Crash(message) = self {
-            eprint_line(format!("warning: {consequence}: {message}"));
+            eprint_text(format!("warning: {consequence}: {message}"));
         }
     }
 
@@ -123,11 +143,11 @@ impl Exit {
     fn report(self) -> ExitCode {
         match self {
             Self::Usage(message) => {
-                eprint_line(format!("error: {message}"));
-                ExitCode::from(254)
+                eprint_text(format!("error: {message}"));
+                ExitCode::from(USAGE_CODE)
             }
             Self::Crash(message) => {
-                eprint_line(format!("error: {message}"));
+                eprint_text(format!("error: {message}"));
                 Status::Crashed.into()
             }
             Self::BrokenPipe => ExitCode::from(141),
@@ -145,7 +165,7 @@ pub fn main_from<P: Parser>(
     arguments: Vec<OsString>,
     run: fn(P) -> Result<ExitCode, Exit>,
 ) -> ExitCode {
-    let parsed = match P::try_parse_from(arguments) {
+    let parsed = match parse(&arguments) {
         Ok(parsed) => parsed,
         Err(error) => return report_parse_error(error),
     };
@@ -158,6 +178,45 @@ pub fn main_from<P: Parser>(
             .downcast()
             .map_or(Status::Crashed.into(), |exit: Box<Exit>| exit.report()),
     }
+}
+
+fn parse<P: Parser>(arguments: &[OsString]) -> Result<P, clap::Error> {
+    let mut command = help::fit_examples(P::command(), help::width());
+    let mut error = match command.try_get_matches_from_mut(arguments) {
+        Ok(mut matches) => {
+            return P::from_arg_matches_mut(&mut matches)
+                .map_err(|error| error.format(&mut command));
+        }
+        Err(error) => error,
+    };
+
+    let subcommand = arguments
+        .get(1)
+        .and_then(|name| command.find_subcommand(name));
+    if let Some(tip) = subcommand.and_then(|subcommand| tip(subcommand, &error)) {
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    Err(error)
+}
+
+/// Names the right flag for a workload or a fault in the wrong place.
+fn tip(command: &clap::Command, error: &clap::Error) -> Option<String> {
+    let has_flag = |long: &str| {
+        command
+            .get_arguments()
+            .any(|flag| flag.get_long() == Some(long))
+    };
+    let argument = error.get(ContextKind::InvalidArg)?.to_string();
+    if argument.parse::<Workload>().is_ok() && has_flag("workload") {
+        return Some(format!("select the workload with `-w {argument}`"));
+    }
+
+    let value = error.get(ContextKind::InvalidValue)?.to_string();
+    let is_rate = matches!(value.as_str(), "loss" | "duplicate") && has_flag(&value);
+    is_rate.then(|| format!("give this fault a probability, as in `--{value} 0.05`"))
 }
 
 /// Returns the first line of clap's error, without its prefix.
@@ -183,7 +242,7 @@ fn report_parse_error(mut error: clap::Error) -> ExitCode {
     match (error.print(), error.kind()) {
         (Err(write_error), _) => Exit::from_stdout_error(&write_error).report(),
         (Ok(()), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => ExitCode::SUCCESS,
-        (Ok(()), _) => ExitCode::from(254),
+        (Ok(()), _) => ExitCode::from(USAGE_CODE),
     }
 }
 

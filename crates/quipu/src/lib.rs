@@ -21,20 +21,24 @@
 //!   build without it.
 //! - `exit.rs`: exit codes. `interrupt.rs`: Ctrl-C. `terminal.rs`: colour and progress. `browser.rs`: opens pages.
 //!   `version.rs`: the text of `--version`. `record_directory.rs`: the place of a durable node's records.
+//!   `wrap.rs`, `help.rs`: line breaks in output and in the help. `scratch.rs`: temporary directories.
 
 mod browser;
 mod commands;
 mod course;
 mod exit;
+mod help;
 mod interrupt;
 mod node_flags;
 mod record_directory;
+mod scratch;
 #[cfg_attr(not(feature = "server"), path = "without_server.rs")]
 mod server;
 mod server_flags;
 mod terminal;
 mod test_flags;
 mod version;
+mod wrap;
 
 pub use commands::{Cli, Command};
 pub use exit::{Exit, main_from, main_with};

@@ -1,6 +1,8 @@
 //! Output to stdout and stderr: lines, colour, and progress indicators.
 
+use std::fmt::Display;
 use std::io::{IsTerminal, Write, stderr, stdout};
+use std::os::fd::AsFd;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -8,6 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quipu_harness::check::Validity;
 
 use crate::exit::Exit;
+use crate::wrap;
 
 /// Colours the text on stdout, if stdout is a terminal and `NO_COLOR` is not set.
 #[derive(Clone, Copy, Debug)]
@@ -105,6 +108,39 @@ pub(crate) fn print_line(line: impl AsRef<str>) {
     }
 }
 
+/// Prints sentences to stdout. On a terminal they wrap at words, and a pipe gets them unchanged.
+pub(crate) fn print_text(text: impl AsRef<str>) {
+    print_line(wrapped_for(stdout(), text.as_ref()));
+}
+
+/// Like [`print_text`], for stderr.
+pub(crate) fn eprint_text(text: impl AsRef<str>) {
+    eprint_line(wrapped_for(stderr(), text.as_ref()));
+}
+
+/// Prints a line of a summary. With an empty label, it continues the line above.
+pub(crate) fn print_field(label: &str, text: impl Display) {
+    print_text(format!("{label:<12} {text}"));
+}
+
+/// False if stdout is a terminal that would break this line.
+pub(crate) fn fits_terminal(line: &str) -> bool {
+    width_of(stdout()).is_none_or(|width| wrap::columns(line) <= width)
+}
+
+fn wrapped_for(stream: impl AsFd, text: &str) -> String {
+    width_of(stream).map_or_else(|| text.to_owned(), |width| wrap::sentences(text, width))
+}
+
+/// The number of columns of a stream, if it is a terminal.
+fn width_of(stream: impl AsFd) -> Option<usize> {
+    let width = terminal_size::terminal_size_of(&stream).map(|(width, _)| usize::from(width.0));
+    stream
+        .as_fd()
+        .is_terminal()
+        .then(|| width.unwrap_or(MAX_TEXT_WIDTH))
+}
+
 /// Returns the width for text, in columns: that of the terminal, clamped to 40..=80. Without a terminal, 80.
 pub(crate) fn text_width() -> usize {
     let columns = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
@@ -131,7 +167,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 impl ProgressLine {
     pub(crate) fn new() -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid");
+        let style =
+            ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is valid");
         Self {
             bar: bar.with_style(style),
             is_terminal: stderr().is_terminal(),

@@ -63,7 +63,7 @@ pub(crate) struct TestFlags {
     /// Distribution of the latency
     #[arg(long, default_value = "constant", value_parser = name_parser::<LatencyDistribution>())]
     pub latency_dist: LatencyDistribution,
-    /// Faults to inject, separated by commas
+    /// Faults to inject, separated by commas; also spelled --faults
     #[arg(long, value_delimiter = ',', value_parser = name_parser::<NemesisKind>())]
     pub nemesis: Vec<NemesisKind>,
     /// Mean time between two fault events, in seconds

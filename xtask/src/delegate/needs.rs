@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use crate::ci::{build_quipu, build_release};
 use crate::command::{cargo, run};
-use crate::tools::{self, NODE, NPM, PYTHON, Tool};
+use crate::tools::{self, GO, NODE, NPM, PYTHON, Tool};
 
 const RUBY_PACKAGES: &str =
     "ruby ruby-activesupport ruby-rack-attack ruby-redis ruby-sidekiq ruby-sidekiq-cron";
@@ -20,6 +20,7 @@ pub(super) fn provide(root: &Path, names: &str) -> Result<()> {
     let mut builds: Vec<fn(&Path) -> Result<()>> = Vec::new();
     for name in names.split_whitespace() {
         match name {
+            "go" => needed.push(GO),
             "python" => needed.extend([PYTHON, Tool::DebianLibrary("python3-venv")]),
             "javascript" => needed.extend([NODE, NPM]),
             "ruby" => needed.extend(RUBY_PACKAGES.split(' ').map(Tool::DebianLibrary)),

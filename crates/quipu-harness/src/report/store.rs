@@ -70,6 +70,11 @@ impl RunDirectory {
         Ok(directory)
     }
 
+    /// Makes a directory acceptable to [`RunDirectory::create`], whatever it contains by then.
+    pub fn claim(path: &Path) -> Result<(), StoreError> {
+        fs::create_dir_all(path.join(NODE_LOGS)).map_err(|error| StoreError::new(path, error))
+    }
+
     /// Copies the files of the run in `from`, with the logs of its nodes, to a directory that [`RunDirectory::create`]
     /// accepts. Does nothing if both are the same.
     pub fn copy(from: &Path, to: &Path) -> Result<(), StoreError> {

@@ -351,7 +351,11 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
     let passed = names(|check| check.checked > 0);
     let unrecorded = names(|check| !check.is_recorded);
     if lines.is_empty() && !passed.is_empty() {
-        lines.push(format!("every read   passed: {passed}"));
+        let result = match checked.workload().validity {
+            Validity::Invalid => "passed only these weaker checks",
+            Validity::Valid | Validity::Unknown => "passed",
+        };
+        lines.push(format!("every read   {result}: {passed}"));
     }
     if !unrecorded.is_empty() {
         lines.push(format!("not recorded {unrecorded}"));

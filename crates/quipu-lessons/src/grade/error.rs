@@ -32,6 +32,18 @@ pub enum SubjectError {
     Escape(Box<Escape>),
 }
 
+#[cfg(not(target_family = "wasm"))]
+impl SubjectError {
+    /// True if the machine is at fault, so that the error says nothing about the node.
+    pub fn is_in_environment(&self) -> bool {
+        match self {
+            Self::TempDir(_) => true,
+            Self::Start(error) => error.is_usage(),
+            _ => false,
+        }
+    }
+}
+
 impl fmt::Display for SubjectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

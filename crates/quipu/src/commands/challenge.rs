@@ -1,33 +1,34 @@
 //! `quipu challenge`: runs a challenge of Gossip Glomers with its official options, and checks its goals.
+//!
+//! [`quipu_lessons::grade::challenge`] decides the verdict. `session` executes its runs, and `text` and `json` show it.
 
-mod attempt;
-mod outcome;
-mod placement;
+mod json;
 mod progress;
-mod reliance;
-mod search;
-mod seeds;
+mod session;
 mod shrink;
-mod story;
+mod text;
 
+use std::cell::OnceCell;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
 use quipu_harness::history::{Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology};
-use quipu_lessons::grade::Found;
+use quipu_harness::model_check::Spec;
+use quipu_harness::text::counted;
+use quipu_lessons::grade::challenge::{Clock, Clocks, Grade, Plan, grade};
 use quipu_node::nodes::BuiltIn;
 
-use super::test::{NodeUnderTest, ProgramFlags, Repeat};
+use super::test::{NodeUnderTest, ProgramFlags};
+use crate::course::checker::is_inside_check;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::{Paint, print_line};
-use crate::test_flags::{name_parser, program_name, push_option, shell_command};
-use attempt::{Attempt, Output};
-use outcome::Outcome;
-use seeds::Tally;
+use crate::terminal::{Paint, eprint_text, print_line, print_text};
+use crate::test_flags::{name_parser, program_name, push_option};
+use session::{Session, note_real_time};
+use text::Text;
 
 /// The seed without `--seed`. It is fixed, so that a program gets the same verdict each time.
 const DEFAULT_SEED: u64 = 1;
@@ -39,12 +40,12 @@ const DEFAULT_SEED: u64 = 1;
 /// measured value. A challenge with partitions always gets one under load, and short runs that inject each of its
 /// faults at each message in turn.
 ///
-/// Challenge 4 begins with a search of every short execution, as in `quipu search`, if it runs in virtual
-/// time. It has two more runs: one restarts the nodes, and one provokes overlapping requests and stale reads. It ends
-/// by saying what the counter relies on.
+/// Challenge 4 begins in virtual time: it searches short executions as `quipu search` does, restarts the nodes, and
+/// provokes overlapping requests and stale reads. The official test follows in real time, where data races show. A
+/// program that cannot be simulated is tested in real time only.
 ///
-/// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
-/// results.
+/// Without --bin, it runs the project in the current directory, or else Quipu's own solution. Without a number, it lists
+/// the challenges with their last results.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, after_long_help = format!("{EXAMPLES}\n{MORE_HELP}"), mut_args(shorten_help))]
 pub struct ChallengeCommand {
@@ -107,9 +108,10 @@ Exit codes: 0 passed, 1 failed, 2 unknown, 130 interrupted, 254 usage error, 255
 /// Hides all but the common flags from `-h`, so that it fits one screen. `--help` still shows them.
 fn shorten_help(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
-        "challenge" | "seed" | "seeds" | "strict" | "json" => flag,
+        "challenge" | "seed" | "seeds" | "json" => flag,
         "bin" => flag.help("Your program; it starts once per node"),
-        "is_virtual" => flag.help("Run it in virtual time: faster, and a seed repeats"),
+        "is_virtual" => flag.help("Use only virtual time: faster, and a seed repeats"),
+        "is_real_time" => flag.help("Use only real time"),
         // `ChallengeCommand::check_stray_args` explains arguments without a program.
         "args" => flag.requires(Resettable::Reset),
         "node" => {
@@ -124,6 +126,16 @@ fn shorten_help(flag: Arg) -> Arg {
     }
 }
 
+/// The form of the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Output {
+    /// For a terminal: the parts that have failed, or else an overview.
+    Brief,
+    /// For a pipe, and with `--verbose`: all parts.
+    Full,
+    Json,
+}
+
 impl ChallengeCommand {
     /// Runs the challenge and saves its result for the list, or prints that list.
     pub(crate) fn run(self) -> Result<Status, Exit> {
@@ -133,93 +145,170 @@ impl ChallengeCommand {
         };
 
         let seed = self.seed.unwrap_or(DEFAULT_SEED);
-        let workload = challenge.runs(seed)[0].workload;
+        let runs = self.runs(challenge, seed);
+        let official = &runs[0];
         let node = self.node_or_solution(challenge);
         let subject = NodeUnderTest {
             node: &node,
             program: &self.program,
         };
-        subject.check(workload)?;
+        subject.check(official.workload)?;
+        self.print_heading(challenge, subject, official);
 
-        interrupt::listen();
-        let (attempt, mut outcome, tally) = self.grade(challenge, seed, subject)?;
-        // The class of a counter that has failed at once would only delay that news.
-        let reliance = outcome
-            .maelstrom
-            .and_then(|_| reliance::find(&attempt, &outcome));
-        if interrupt::is_requested() && outcome.status == Status::Passed {
-            outcome.status = Status::Interrupted;
+        let simulated = self.simulated_program(subject, official);
+        let clocks = match &simulated {
+            Some(_) => Clocks::Both,
+            None if subject.is_real_time() => Clocks::Only(Clock::Real),
+            None => Clocks::Only(Clock::Virtual),
+        };
+        let failed_before = (self.stops_early() && self.seed.is_none())
+            .then(|| progress::failed_run(challenge, &subject.label(official.workload)));
+
+        let session = Session {
+            challenge,
+            subject,
+            simulated: NodeUnderTest {
+                program: simulated.as_ref().unwrap_or(&self.program),
+                ..subject
+            },
+            flags: [self.to_args(), subject.to_args(official.workload)].concat(),
+            plan: Plan {
+                runs,
+                clocks,
+                seeds: self.seeds,
+                failed_before: failed_before.flatten(),
+                stops_early: self.stops_early(),
+                is_program: self.program.bin.is_some(),
+            },
+            out: self.out.as_deref(),
+            output: self.output(),
+            progress: OnceCell::new(),
+        };
+
+        // `quipu check --watch` ends an outdated check with SIGTERM, and does not want its results.
+        if is_inside_check() {
+            interrupt::listen();
+        } else {
+            interrupt::listen_with_sigterm();
+        }
+        match self.show(&session, &grade(&session, &session.plan))? {
+            Status::Interrupted => Ok(interrupt::status_or(Status::Interrupted)),
+            status => Ok(status),
+        }
+    }
+
+    /// Says whose program runs.
+    fn print_heading(&self, challenge: Challenge, subject: NodeUnderTest<'_>, official: &Options) {
+        let whose = if self.uses_built_in_solution() {
+            format!(
+                "Quipu's own solution `{}`",
+                subject.label(official.workload)
+            )
+        } else {
+            subject.describe(official.workload)
+        };
+        let heading = format!("Challenge {challenge}: {}, with {whose}", challenge.title());
+        if self.json {
+            eprint_text(heading);
+        } else {
+            print_text(Paint::of_stdout().bold(&heading));
         }
 
-        let mut report = attempt.report(&outcome);
-        if challenge == Challenge::Counter {
-            reliance::add_to_report(reliance.as_ref(), &mut report);
+        let count = official.node_count;
+        let nodes = &self.program.nodes;
+        if !nodes.is_empty()
+            && *nodes != [count.to_string()]
+            && self.program.ignores_names(official)
+        {
+            eprint_text(format!(
+                "warning: --nodes has no effect, because challenge {challenge} has {}",
+                counted(count, "node")
+            ));
         }
-        if let Some(tally) = &tally {
-            report["seeds"] = tally.to_json();
+    }
+
+    /// Returns the program in virtual time, if the challenge has a search and the user has not chosen a clock. Prints a
+    /// note if the program cannot be simulated.
+    fn simulated_program(
+        &self,
+        subject: NodeUnderTest<'_>,
+        official: &Options,
+    ) -> Option<ProgramFlags> {
+        if !subject.is_real_time()
+            || self.program.is_real_time
+            || Spec::of_challenge(official).is_none()
+        {
+            return None;
+        }
+        let simulated = self.program.to_virtual();
+        simulated
+            .inspect_err(|error| note_real_time(error.message()))
+            .ok()
+    }
+
+    /// Saves and prints a grade, and returns its status.
+    fn show<'a>(
+        &self,
+        session: &'a Session<'a>,
+        grade: &'a Grade<Session<'a>>,
+    ) -> Result<Status, Exit> {
+        let challenge = session.challenge;
+        let status = Status::from(grade.outcome());
+        let error = grade.attempt.error.as_ref().map(|(_, error)| error);
+        let report = json::report(session, grade);
+        session.write(grade)?;
+
+        let has_default_seed = self.seed.is_none() && self.seeds.is_none() && !is_inside_check();
+        if status == Status::Passed
+            && has_default_seed
+            && progress::has_passed_before(challenge, &report)
+        {
+            eprint_text(format!(
+                "note: this was seed {DEFAULT_SEED} again; --seeds 20 tries others"
+            ));
         }
         // Save a crash too, so that the list does not keep showing an earlier success.
-        if outcome.status != Status::Interrupted
-            && matches!(outcome.error, None | Some(Exit::Crash(_)))
-        {
+        if status != Status::Interrupted && matches!(error, None | Some(Exit::Crash(_))) {
             progress::save(challenge, &report);
         }
-        if let Some(error) = outcome.error {
-            return Err(error);
-        }
 
-        if self.json {
+        let text = Text { session, grade };
+        if session.output != Output::Json {
+            text.print_parts();
+        }
+        if let Some(error) = error {
+            return Err(error.clone());
+        }
+        if session.output == Output::Json {
             print_line(format!("{report:#}"));
-            return Ok(outcome.status);
+            return Ok(status);
         }
 
-        let is_overview = self.output() == Output::Failures && outcome.status == Status::Passed;
-        if is_overview {
-            let heading = format!(
-                "Challenge {challenge}: {}, seed {}",
-                challenge.title(),
-                attempt.seed
-            );
-            print_line(format!("{}\n", Paint::of_stdout().bold(&heading)));
-            outcome.overview().into_iter().for_each(print_line);
-        } else if outcome.maelstrom.is_some() || outcome.search.is_null() {
-            print_line("");
+        text.print_summary();
+        match (session.output, status) {
+            // `quipu check` has its own verdict and next step.
+            (Output::Brief, Status::Passed | Status::Failed) if is_inside_check() => {}
+            (Output::Brief, Status::Passed) => {
+                text.print_verdict();
+                self.print_next_step(challenge);
+            }
+            _ => text.print_verdict(),
         }
-        if self.uses_built_in_solution() {
-            print_line(format!(
-                "{}This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
-                if is_overview { "\n" } else { "" },
-                attempt.label(),
-                program_name()
-            ));
-        }
-        if let Some(tally) = tally {
-            tally.lines().into_iter().for_each(print_line);
-            let directory = report["runs"]
-                .as_array()
-                .and_then(|runs| runs.last()?["directory"].as_str());
-            print_line(format!(
-                "{:13}the rest is about seed {}, in {}/",
-                "",
-                attempt.seed,
-                directory.unwrap_or(".")
-            ));
-        }
-        let mut remarks: Vec<_> = reliance.iter().flat_map(reliance::Finding::lines).collect();
-        // The summary of a run names its page. The overview and a counterexample have no summary.
-        if is_overview || outcome.search["counterexample"].is_object() {
-            remarks.extend(
-                outcome
-                    .page
-                    .iter()
-                    .map(|page| format!("page         {}", page.display())),
-            );
-        }
-        outcome
-            .conclusion(challenge, remarks)
-            .into_iter()
-            .for_each(print_line);
-        Ok(outcome.status)
+        Ok(status)
+    }
+
+    fn print_next_step(&self, challenge: Challenge) {
+        let quipu = program_name();
+        let next = Challenge::all().skip_while(|it| *it != challenge).nth(1);
+        print_text(match (&self.program.bin, next) {
+            (None, _) => format!(
+                "Next, write your own: `{quipu} new {challenge} --lang go` (or rust, python, js)"
+            ),
+            (Some(_), Some(next)) => format!(
+                "Next, start challenge {next}: `{quipu} new {next} --lang go` (or rust, python, js)"
+            ),
+            (Some(_), None) => format!("Next, take the course: `{quipu} learn`"),
+        });
     }
 
     /// Rejects a program or a node that was given without its flag.
@@ -273,125 +362,19 @@ impl ChallengeCommand {
 
     fn output(&self) -> Output {
         if self.json {
-            Output::Files
+            Output::Json
         } else if self.verbose || !stdout().is_terminal() {
-            Output::Summary
+            Output::Full
         } else {
-            Output::Failures
+            Output::Brief
         }
     }
 
-    /// Grades the subject: first the search, then the run that failed last time, and then all runs.
-    ///
-    /// Returns the attempt that decides the result, its outcome, and with `--seeds` the counts over all seeds.
-    fn grade<'a>(
-        &self,
-        challenge: Challenge,
-        seed: u64,
-        subject: NodeUnderTest<'a>,
-    ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
-        let first = self.new_attempt(challenge, seed, subject);
-        let Some(mut searched) = search::run(&first, self.output())? else {
-            return self.attempt_seeds(seed, &|seed| self.new_attempt(challenge, seed, subject));
-        };
-
-        let mut found = searched.take_urgent();
-        if let Some(found) = &found {
-            search::print(&first, found, self.output());
-        }
-        let new_attempt = |seed| Attempt {
-            is_searched: true,
-            shrinks: found.is_none(),
-            ..self.new_attempt(challenge, seed, subject)
-        };
-
-        // A node that never answers would only make the long runs very slow.
-        let hangs = |found: &Found| found.counterexample.hangs && subject.program.bin.is_some();
-        let (attempt, mut outcome, tally) = match &found {
-            Some(found) if self.stops_early() || hangs(found) => {
-                (new_attempt(seed), first.begin(self.out.as_deref()), None)
-            }
-            _ => self.attempt_seeds(seed, &new_attempt)?,
-        };
-
-        if let Some(crash) = searched
-            .found
-            .take()
-            .filter(|_| outcome.status == Status::Passed)
-        {
-            search::print(&first, &crash, self.output());
-            found = Some(crash);
-        }
-        if outcome.status.is_finished() {
-            attempt.add_search(&searched, found.as_ref(), &mut outcome)?;
-        }
-        Ok((attempt, outcome, tally))
-    }
-
-    /// Repeats the run that failed in the last attempt of this program. Returns it if it fails again.
-    fn repeat_failure<'a>(
-        &self,
-        new_attempt: &dyn Fn(u64) -> Attempt<'a>,
-    ) -> Option<(Attempt<'a>, Outcome)> {
-        let usual = new_attempt(DEFAULT_SEED);
-        if !self.stops_early() || self.seed.is_some() || usual.subject.is_real_time() {
-            return None;
-        }
-        let (seed, index) = progress::failed_run(usual.challenge, &usual.label())?;
-        // The attempt begins with that run anyway.
-        if (seed, index) == (DEFAULT_SEED, 0) || index >= usual.runs.len() {
-            return None;
-        }
-
-        let attempt = new_attempt(seed);
-        let outcome = attempt.run_alone(index, self.out.as_deref());
-        (outcome.status != Status::Passed).then_some((attempt, outcome))
-    }
-
-    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
-    /// in virtual time, the deciding seed then runs again to write its files. A failure in either run counts.
-    fn attempt_seeds<'a>(
-        &self,
-        first: u64,
-        new_attempt: &dyn Fn(u64) -> Attempt<'a>,
-    ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
-        if let Some((attempt, outcome)) = self.repeat_failure(new_attempt) {
-            return Ok((attempt, outcome, None));
-        }
-
-        let out = self.out.as_deref();
-        let output = self.output();
-        let Some(count) = self.seeds else {
-            let attempt = new_attempt(first);
-            let outcome = attempt.run(out, output, Repeat::Twice);
-            return Ok((attempt, outcome, None));
-        };
-
-        let attempts = (0..count).map(|index| new_attempt(first.wrapping_add(index)));
-        let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
-        if !attempt.subject.is_real_time() && outcome.status != Status::Interrupted {
-            // Run the seed again to write its files. If the program passes this time, the first failure still counts.
-            let repeated = attempt.run(out, output, Repeat::Twice);
-            if repeated.status != Status::Passed || outcome.status == Status::Passed {
-                outcome = repeated;
-            }
-        }
-        Ok((attempt, outcome, Some(tally)))
-    }
-
-    /// Prepares an *attempt*, the challenge's runs with one seed, without running it.
-    fn new_attempt<'a>(
-        &self,
-        challenge: Challenge,
-        seed: u64,
-        subject: NodeUnderTest<'a>,
-    ) -> Attempt<'a> {
-        let runs = self.runs(challenge, seed);
-
-        let mut args = vec!["quipu".into(), "challenge".into(), challenge.to_string()];
+    /// The command-line arguments that change the challenge's runs in the same way.
+    fn to_args(&self) -> Vec<String> {
+        let mut args = Vec::new();
         let mut add = |name, value| push_option(&mut args, name, value);
         let faults: Vec<_> = self.nemesis.iter().map(ToString::to_string).collect();
-        add("seed", Some(seed.to_string()));
         if !faults.is_empty() {
             add("nemesis", Some(faults.join(",")));
         }
@@ -403,18 +386,7 @@ impl ChallengeCommand {
         if self.strict {
             args.push("--strict".into());
         }
-        args.extend(subject.to_args(runs[0].workload));
-
-        Attempt {
-            challenge,
-            seed,
-            subject,
-            command: shell_command(&args),
-            runs,
-            stops_early: self.stops_early(),
-            is_searched: false,
-            shrinks: true,
-        }
+        args
     }
 
     /// The options of the challenge's runs, with the changes that the flags ask for.

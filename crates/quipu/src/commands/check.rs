@@ -1,10 +1,11 @@
 //! `quipu check`: builds and grades a project of `quipu new`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use quipu_harness::world::lockstep::Program;
+use quipu_lessons::task::{Exercise, Language};
 
 use crate::course::checker::Settings;
 use crate::course::project::Project;
@@ -12,6 +13,7 @@ use crate::course::{checker, page, watch};
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::print_line;
+use crate::test_flags::program_name;
 
 /// Build and check your solution of a task or challenge.
 ///
@@ -65,11 +67,12 @@ Examples:
   # Look harder for a rare failure
   quipu check --seeds 500
 
-Exit codes: 0 solved, 1 not solved, 2 too few seeds, 130 interrupted, 254 usage error, 255 crash.";
+Exit codes: 0 solved, 1 not solved, 2 too few seeds, 130 interrupted, 254 usage error or unusable \
+environment, 255 crash.";
 
 impl CheckCommand {
     pub(crate) fn run(self) -> Result<Status, Exit> {
-        let project = Project::find(&self.directory)?;
+        let project = find_project(&self.directory)?;
         if self.hint {
             page::print_hints(&project)?;
         } else if self.solution {
@@ -107,6 +110,30 @@ impl CheckCommand {
         }
         Ok(Status::Passed)
     }
+}
+
+/// Finds the project that contains `path`. For the name of an exercise, the error suggests a command.
+fn find_project(path: &Path) -> Result<Project, Exit> {
+    let exercise = path.to_str().and_then(Exercise::find);
+    let Some(exercise) = exercise.filter(|_| !path.exists()) else {
+        return Project::find(path);
+    };
+
+    let usual = Language::ALL.map(|language| Project::in_parent(Path::new(""), exercise, language));
+    let mut candidates = Project::current().into_iter().chain(usual);
+    let hint = match candidates.find(|it| it.exists() && it.exercise.id() == exercise.id()) {
+        Some(project) => format!("did you mean `{}`?", project.check_command(&[])),
+        None => format!(
+            "name the directory of your project, or start {} with `{} new {} --lang go`",
+            exercise.label(),
+            program_name(),
+            exercise.id()
+        ),
+    };
+    Err(Exit::usage(format!(
+        "there is no directory `{}`; {hint}",
+        path.display()
+    )))
 }
 
 /// Checks the project, prints the result, and returns its status.

@@ -26,7 +26,7 @@ use super::test::{
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
-use crate::terminal::{Paint, StepProgress, now, print_line};
+use crate::terminal::{Paint, StepProgress, now, print_line, print_text};
 use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 
 /// Run a test with many seeds, and shrink the worst failure.
@@ -39,12 +39,6 @@ use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 pub struct ExploreCommand {
     #[command(flatten)]
     given: GivenFlags,
-    #[command(flatten)]
-    test: TestFlags,
-    #[command(flatten)]
-    node: NodeFlags,
-    #[command(flatten)]
-    program: ProgramFlags,
     /// Number of seeds to run, starting at --seed [default: 1000; with --bin: 10; with --bin --virtual: 100]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     seeds: Option<u64>,
@@ -60,6 +54,12 @@ pub struct ExploreCommand {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    test: TestFlags,
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    program: ProgramFlags,
 }
 
 const EXAMPLES: &str = "\
@@ -89,6 +89,7 @@ impl ExploreCommand {
             RunDirectory::check(&self.first_dir(&options)).map_err(Exit::usage)?;
         }
 
+        self.subject().announce(options.workload);
         self.warn_about_unused_flags(&options);
 
         interrupt::listen();
@@ -169,12 +170,12 @@ impl ExploreCommand {
     fn print_summary(&self, options: &Options, exploration: &Exploration, wall_seconds: f64) {
         let label = self.label(options);
         let (low, high) = wilson_interval(exploration.failures, exploration.seeds);
-        print_line(Paint::of_stdout().bold(&format!(
+        print_text(Paint::of_stdout().bold(&format!(
             "Test of `{label}` with the {} workload: {}",
             options.workload,
             counted(exploration.seeds, "seed")
         )));
-        print_line(format!(
+        print_text(format!(
             "failed       {} of {} = {:.2} %  (95 % interval: {:.2} to {:.2} %)",
             exploration.failures,
             exploration.seeds,
@@ -183,18 +184,18 @@ impl ExploreCommand {
             100.0 * high
         ));
         for (kind, runs, seed) in exploration.ranked_kinds() {
-            print_line(format!("  {runs:>8}   {kind} (first: seed {seed})"));
+            print_text(format!("  {runs:>8}   {kind} (first: seed {seed})"));
         }
 
         if exploration.unknown > 0 {
-            print_line(format!(
+            print_text(format!(
                 "unknown      {} neither passed nor failed, because the answers were too few for a verdict",
                 counted(exploration.unknown, "run")
             ));
         }
         if let Some((seed, why)) = &exploration.first_unknown {
-            print_line(format!("             seed {seed}: {why}"));
-            print_line(format!(
+            print_text(format!("             seed {seed}: {why}"));
+            print_text(format!(
                 "             {}",
                 self.command(&Options {
                     seed: *seed,
@@ -204,14 +205,14 @@ impl ExploreCommand {
         }
 
         for (kind, runs) in &exploration.mistakes {
-            print_line(format!(
+            print_text(format!(
                 "mistake      in {} a node {} (first: seed {})",
                 counted(runs, "run"),
                 kind.description(),
                 exploration.first_of_mistake[kind]
             ));
         }
-        print_line(format!(
+        print_text(format!(
             "faults       {}",
             describe_faults(options, exploration)
         ));
@@ -224,19 +225,19 @@ impl ExploreCommand {
             .first_read_violation
             .map(|seed| format!("; first: seed {seed}"))
             .unwrap_or_default();
-        print_line(format!(
+        print_text(format!(
             "every read   {} with a wrong or missing read ({counts}{first})",
             counted(exploration.read_violations, "run")
         ));
 
         let seeds = exploration.seeds.max(1) as f64;
-        print_line(format!(
+        print_text(format!(
             "mean         {:.0} operations, {:.2} messages per operation, {:.3} % available",
             exploration.operations as f64 / seeds,
             exploration.messages_per_operation(),
             100.0 * exploration.availability()
         ));
-        print_line(format!(
+        print_text(format!(
             "wall         {wall_seconds:.1} s, {:.1} ms per seed",
             1000.0 * wall_seconds / seeds
         ));
@@ -250,16 +251,16 @@ impl ExploreCommand {
         ] {
             if let Some(seed) = seed {
                 let command = self.command_of_seed(options, seed);
-                print_line(format!("{label:<12} seed {seed}: {command}"));
+                print_text(format!("{label:<12} seed {seed}: {command}"));
             }
         }
         if let Some(shortest) = &exploration.shortest {
-            print_line(format!(
+            print_text(format!(
                 "shortest     failing run: seed {}, {}",
                 shortest.seed,
                 counted(shortest.operations, "operation")
             ));
-            cause::lines(&shortest.causes).iter().for_each(print_line);
+            cause::lines(&shortest.causes).iter().for_each(print_text);
         }
         if self.subject().is_real_time() {
             let seed = worst.unwrap_or(options.seed);
@@ -267,7 +268,7 @@ impl ExploreCommand {
                 seed,
                 ..options.clone()
             });
-            print_line(format!(
+            print_text(format!(
                 "page         of seed {seed}: {}/index.html; the others beside it",
                 path.display()
             ));
@@ -475,13 +476,13 @@ impl ExploreCommand {
         }
 
         print_line("");
-        print_line(Paint::of_stdout().bold(&format!("The shortest failing run found ({kind})")));
+        print_text(Paint::of_stdout().bold(&format!("The shortest failing run found ({kind})")));
         let budget = match effort.exhausted {
             true if interrupt::is_requested() => ", interrupted",
             true => ", the maximum",
             false => "",
         };
-        print_line(format!(
+        print_text(format!(
             "seed {}, shrunk to {}, {}, {} ({}{budget})",
             options.seed,
             counted(operations, "operation"),

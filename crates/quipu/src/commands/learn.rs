@@ -16,6 +16,7 @@ use quipu_lessons::{Lab, Report, find, plain};
 use crate::course::page;
 use crate::course::progress::Progress;
 use crate::course::project::{Project, ensure_absent};
+use crate::course::suggestion::did_you_mean;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::terminal::{Paint, ProgressLine, print_line, text_width};
@@ -72,14 +73,22 @@ All results are measured when a lesson is shown. Each lesson ends with a list of
 and states whether this run confirms them. With few seeds, a correct claim may remain unconfirmed.
 
 Examples:
-  quipu learn --open                open the course in the browser
-  quipu learn                       list all topics
-  quipu learn stale-reads           show one topic
-  quipu learn or-set --seeds 500    show a lesson with more seeds
-  quipu new or-set --lang go        solve its exercise in your own editor
-  quipu learn --pages lessons       write all lessons as pages; open lessons/index.html
-  quipu learn --html site           write the course for a web server
-  quipu learn --open or-set         open one page of the course, or a shared link
+  # Open the course in the browser
+  quipu learn --open
+  # List all topics
+  quipu learn
+  # Show one topic
+  quipu learn stale-reads
+  # Show a lesson with more seeds
+  quipu learn or-set --seeds 500
+  # Solve its exercise in your own editor
+  quipu new or-set --lang go
+  # Write all lessons as pages; open lessons/index.html
+  quipu learn --pages lessons
+  # Write the course for a web server
+  quipu learn --html site
+  # Open one page of the course, or a shared link
+  quipu learn --open or-set
 
 Exit codes: 0 all claims confirmed, 1 at least one not, 130 interrupted, 254 usage error, 255 crash.";
 
@@ -232,7 +241,10 @@ fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
                 exercise.id(),
                 exercise.label()
             ),
-            None => format!("there is no topic `{name}`; `{quipu} learn` lists them"),
+            None => {
+                let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
+                format!("there is no topic `{name}`;{suggestion} `{quipu} learn` lists them")
+            }
         })
     })
 }

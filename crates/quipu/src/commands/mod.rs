@@ -6,6 +6,7 @@ mod check;
 mod compare;
 mod demo;
 mod explore;
+mod in_project;
 mod learn;
 mod new;
 mod node;
@@ -17,6 +18,7 @@ mod saved_results;
 mod search;
 mod search_rows;
 mod spelling;
+mod synonyms;
 mod test;
 
 use std::ffi::OsString;
@@ -81,13 +83,15 @@ pub enum Command {
 
 impl Cli {
     /// Returns the arguments of this process, with `redis-server`'s flag syntax converted for `quipu serve`, and
-    /// Maelstrom's for `quipu test` and `quipu explore`. Warns about repeated options.
+    /// Maelstrom's for `quipu test` and `quipu explore`. Resolves synonyms, adds the current project, and warns about
+    /// repeated options.
     pub fn arguments() -> Vec<OsString> {
-        let (arguments, warnings) = spelling::respell(std::env::args_os().collect());
+        let arguments = synonyms::resolve(std::env::args_os().collect());
+        let (arguments, warnings) = spelling::respell(arguments);
         for warning in warnings {
             eprint_line(format!("warning: {warning}"));
         }
-        server::respell(arguments)
+        server::respell(in_project::complete(arguments))
     }
 
     /// Runs the command. Returns its exit code, or the reason why there is no verdict.

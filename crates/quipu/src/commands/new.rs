@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use crate::course::progress::Progress;
 use crate::course::project::Project;
-use crate::course::{page, toolchain};
+use crate::course::{page, suggestion, toolchain};
 use crate::exit::{Exit, Status};
 use crate::terminal::{eprint_line, print_line};
 use crate::test_flags::program_name;
@@ -116,18 +116,7 @@ fn language_parser() -> impl TypedValueParser<Value = Language> {
 
 /// The usage error for an unknown exercise. It suggests the most similar name.
 fn unknown_exercise(name: &str) -> Exit {
-    const MIN_SIMILARITY: f64 = 0.7;
-    let typed = name.to_lowercase();
-    let rated = Exercise::all()
-        .map(Exercise::id)
-        .map(|id| (strsim::jaro(&typed, &id), id));
-    let best = rated
-        .filter(|(similarity, _)| *similarity > MIN_SIMILARITY)
-        .max_by(|a, b| a.0.total_cmp(&b.0));
-
-    let suggestion = best
-        .map(|(_, id)| format!(" did you mean `{id}`?"))
-        .unwrap_or_default();
+    let suggestion = suggestion::did_you_mean(name, Exercise::all().map(Exercise::id));
     Exit::usage(format!(
         "there is no task or challenge `{name}`;{suggestion} `{} new` lists them",
         program_name()

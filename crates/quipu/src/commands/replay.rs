@@ -28,12 +28,6 @@ pub struct ReplayCommand {
     /// Directory of a saved run, or its run.json; without it, give the options of the test and --seed
     #[arg(conflicts_with_all = TEST_OPTIONS)]
     run: Option<PathBuf>,
-    #[command(flatten)]
-    test: TestFlags,
-    #[command(flatten)]
-    node: NodeFlags,
-    #[command(flatten)]
-    program: ProgramFlags,
     /// Print the run as a list of numbered steps
     #[arg(long)]
     story: bool,
@@ -43,6 +37,12 @@ pub struct ReplayCommand {
     /// Print the results as JSON instead of a summary
     #[arg(long, conflicts_with = "story")]
     json: bool,
+    #[command(flatten)]
+    test: TestFlags,
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    program: ProgramFlags,
 }
 
 /// The options that a saved run contains. They are listed one by one, so that an error names only the given ones.
@@ -119,7 +119,11 @@ impl ReplayCommand {
             return saved_results::show(dir, self.out.as_deref(), self.style());
         }
 
-        // Only virtual time can repeat a run.
+        if self.program.is_real_time {
+            return Err(Exit::usage(
+                "--real-time: only virtual time can repeat a run; use `quipu test`",
+            ));
+        }
         self.program.is_virtual = true;
         let Replay { saved, command } = match self.run.clone() {
             Some(path) => self.load(&path)?,
@@ -129,6 +133,7 @@ impl ReplayCommand {
         let label = self.subject().label(options.workload);
         let dir = create_run_dir(self.out.as_deref(), &options, &format!("{label}-replay"))?;
 
+        self.subject().announce(options.workload);
         interrupt::listen();
         let tested = self.subject().run_saved(
             saved,

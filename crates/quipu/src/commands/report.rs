@@ -10,10 +10,11 @@ use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::report::{edn, results, summary};
 use quipu_harness::run::saved::{self, SavedRun};
+use quipu_lessons::grade::challenge::Outcome;
 use serde_json::json;
 
 use crate::exit::{Exit, Status};
-use crate::terminal::{Paint, print_line};
+use crate::terminal::{Paint, fits_terminal, print_field, print_line, print_text};
 
 /// The names of a run in its report.
 pub(crate) struct Labels {
@@ -67,9 +68,6 @@ impl Labels {
 pub(crate) enum Style {
     /// A summary for people.
     Summary,
-    /// The summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs. Only
-    /// a failure that the goals do not show adds the run's own verdict.
-    Goals,
     /// The run as a list of steps, then the summary.
     Story,
     /// The results as one JSON document.
@@ -129,7 +127,7 @@ impl RunReport<'_> {
         match style {
             Style::Json => print_line(results.trim_end()),
             Style::Story => {
-                story::lines(&sentences).iter().for_each(print_line);
+                story::lines(&sentences).iter().for_each(print_text);
                 print_line("");
                 self.print_summary();
                 self.print_verdict();
@@ -138,36 +136,32 @@ impl RunReport<'_> {
                 self.print_summary();
                 self.print_verdict();
             }
-            Style::Goals => {
-                self.print_summary();
-                // The conclusion of a challenge lists only unmet goals, so any other failure needs the verdict here.
-                let has_unmet_goal = self
-                    .checked
-                    .goals
-                    .iter()
-                    .any(|goal| goal.validity > Some(Validity::Valid));
-                let needs_verdict = match self.status() {
-                    Status::Passed => false,
-                    Status::Failed => !has_unmet_goal,
-                    _ => true,
-                };
-                if needs_verdict || self.checked.broken_protocol().is_some() {
-                    self.print_verdict();
-                }
-            }
         }
         Ok(self.status())
     }
 
+    /// Prints the summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs.
+    pub(crate) fn print_with_goals(&self) {
+        self.print_summary();
+        // The conclusion of a challenge lists only unmet goals, so any other failure needs the verdict here.
+        let has_unmet_goal = self
+            .checked
+            .goals
+            .iter()
+            .any(|goal| goal.validity > Some(Validity::Valid));
+        let needs_verdict = match self.status() {
+            Status::Passed => false,
+            Status::Failed => !has_unmet_goal,
+            _ => true,
+        };
+        if needs_verdict || self.checked.broken_protocol().is_some() {
+            self.print_verdict();
+        }
+    }
+
     /// The status of the run: its verdict, unless it was interrupted or a node has crashed.
     pub(crate) fn status(&self) -> Status {
-        if self.run.interrupted {
-            Status::Interrupted
-        } else if self.exited_nodes().is_empty() {
-            self.checked.verdict.into()
-        } else {
-            Status::Crashed
-        }
+        Outcome::of(self.run, self.checked).into()
     }
 
     /// Writes the run's files. Inside `store/`, it also updates the list of runs and the links `latest`.
@@ -258,28 +252,42 @@ impl RunReport<'_> {
             .map(|seed| format!(", seed {seed}"))
             .unwrap_or_default();
 
-        print_line(paint.bold(&format!(
+        print_text(paint.bold(&format!(
             "Test of `{}` with the {} workload{seed}",
             labels.node, options.workload
         )));
         for line in summary::lines(options, run, checked) {
-            print_line(line);
+            print_text(line);
         }
         if let Some(legend) = labels.legend() {
-            print_line(format!("nodes        {legend}"));
+            print_text(format!("nodes        {legend}"));
         }
 
         let path = dir.path().display();
-        print_line(format!(
+        print_text(format!(
             "files        {path}/ ({})",
             self.file_names().join(", ")
         ));
-        print_line(format!("page         {path}/index.html"));
-        print_line(format!("again        {}", labels.command));
+        print_text(format!("page         {path}/index.html"));
+        print_text(format!("again        {}", labels.command));
 
         if !checked.goals.is_empty() {
             print_line("");
-            summary::goals(checked).iter().for_each(print_line);
+            self.print_goals();
+        }
+    }
+
+    /// Prints the goals as a table, or as a list if the terminal is too narrow.
+    fn print_goals(&self) {
+        let table = summary::goals(self.checked);
+        if table.iter().all(|row| fits_terminal(row)) {
+            return table.iter().for_each(print_line);
+        }
+        for goal in &self.checked.goals {
+            print_field(
+                goal.status(),
+                format!("{} ({})", goal.demand, goal.measured),
+            );
         }
     }
 
@@ -288,7 +296,7 @@ impl RunReport<'_> {
         let paint = Paint::of_stdout();
         print_line("");
         match &self.exited_nodes()[..] {
-            _ if run.interrupted => print_line(interrupted_message(checked.verdict)),
+            _ if run.interrupted => print_text(interrupted_message(checked.verdict)),
             [] => {
                 let verdict = match checked.strict_only_remark() {
                     Some(remark) => {
@@ -297,11 +305,11 @@ impl RunReport<'_> {
                     None => paint.verdict(checked.verdict),
                 };
                 match checked.broken_protocol() {
-                    Some(why) => print_line(format!("{verdict} {why}.")),
-                    None => print_line(verdict),
+                    Some(why) => print_text(format!("{verdict} {why}.")),
+                    None => print_text(verdict),
                 }
             }
-            exited => print_line(format!(
+            exited => print_text(format!(
                 "Crashed: {} exited before the end, so the run has no verdict.",
                 exited.join(", ")
             )),

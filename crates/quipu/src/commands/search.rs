@@ -23,7 +23,7 @@ use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::{NodeFlags, SettingFlags, node_parser};
 use crate::server::build_node;
-use crate::terminal::{Paint, ProgressLine, now, print_line};
+use crate::terminal::{Paint, ProgressLine, now, print_line, print_text};
 use program::{CommonFlags, ProgramSearchFlags};
 
 /// Model-check your program or a built-in counter: try its short executions.
@@ -357,7 +357,7 @@ impl SearchCommand {
             seconds,
         } = outcome;
 
-        print_line(Paint::of_stdout().bold(&format!(
+        print_text(Paint::of_stdout().bold(&format!(
             "{} over seq-kv, {}",
             case.label,
             describe_rule(case.rule)
@@ -366,19 +366,19 @@ impl SearchCommand {
         let retries = self
             .node
             .map(|_| format!("; up to {attempts} per retry loop"));
-        print_line(format!(
+        print_text(format!(
             "bounds       {}{}",
             case.bounds,
             retries.unwrap_or_default()
         ));
-        print_line(format!("required     {}", requirement(case.property)));
+        print_text(format!("required     {}", requirement(case.property)));
 
         match verdict {
-            Verdict::Right => print_line(format!(
+            Verdict::Right => print_text(format!(
                 "right        all {} executions",
                 with_commas(stats.count.executions)
             )),
-            Verdict::Wrong(found) => print_line(format!(
+            Verdict::Wrong(found) => print_text(format!(
                 "wrong        after {}, in {}; {}\n\n{found}",
                 counted(found.operations, "client operation"),
                 counted(found.steps, "step"),
@@ -389,26 +389,26 @@ impl SearchCommand {
                 }
             )),
             Verdict::GivenUp if interrupt::is_requested() => {
-                print_line("unknown      interrupted; no error in the executions searched so far");
+                print_text("unknown      interrupted; no error in the executions searched so far");
             }
             Verdict::GivenUp => {
-                print_line("unknown      there are more states than --states allows");
+                print_text("unknown      there are more states than --states allows");
             }
         }
 
         if stats.count.unanswered > 0 {
-            print_line(format!(
+            print_text(format!(
                 "UNANSWERED   {} executions end with an unanswered request",
                 with_commas(stats.count.unanswered)
             ));
         }
         if stats.count.cut > 0 {
-            print_line(format!(
+            print_text(format!(
                 "truncated    {} executions ended at the limit of timers or steps",
                 with_commas(stats.count.cut)
             ));
         }
-        print_line(format!(
+        print_text(format!(
             "searched     {} programs, {} states, {} sums read; {seconds:.1} s\n",
             with_commas(stats.scenarios.into()),
             with_commas(stats.states.into()),

@@ -33,12 +33,12 @@ pub(super) fn respell(arguments: Vec<OsString>) -> (Vec<OsString>, Vec<String>) 
 
 /// The arguments of a command, by their roles.
 #[derive(Default)]
-struct CommandLine<'a> {
+pub(super) struct CommandLine<'a> {
     options: Vec<GivenOption<'a>>,
     /// Unknown options, and those without their value. Clap reports them.
     unknown: Vec<OsString>,
     /// The words between the options.
-    words: Vec<OsString>,
+    pub words: Vec<OsString>,
     /// The words after `--`.
     trailing: Vec<OsString>,
     warnings: Vec<String>,
@@ -51,7 +51,7 @@ struct GivenOption<'a> {
 }
 
 impl<'a> CommandLine<'a> {
-    fn split(command: &'a Command, arguments: &[OsString]) -> Self {
+    pub(super) fn split(command: &'a Command, arguments: &[OsString]) -> Self {
         let mut line = Self::default();
         let mut rest = arguments.iter().cloned().peekable();
         while let Some(argument) = rest.next() {
@@ -158,8 +158,27 @@ impl<'a> CommandLine<'a> {
         self.warnings.dedup();
     }
 
+    /// True if the option with this long name is given.
+    pub(super) fn has(&self, long: &str) -> bool {
+        self.options.iter().any(|option| option.is(long))
+    }
+
+    /// The last value of the option with this long name.
+    pub(super) fn value(&self, long: &str) -> Option<&OsStr> {
+        let option = self.options.iter().rfind(|option| option.is(long))?;
+        option.value.as_deref()
+    }
+
+    /// True if an option sets the number of nodes, or names them.
+    pub(super) fn counts_nodes(&self) -> bool {
+        ["node-count", "nodes", "nodes-file"]
+            .iter()
+            .any(|long| self.has(long))
+            || self.options.iter().any(|option| option.name() == "-n")
+    }
+
     fn has_program(&self) -> bool {
-        self.options.iter().any(|option| option.is("bin"))
+        self.has("bin")
     }
 
     fn to_args(&self) -> Vec<OsString> {

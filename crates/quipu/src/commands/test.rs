@@ -24,7 +24,7 @@ use crate::server_flags::ServerFlags;
 use crate::terminal::{ProgressLine, eprint_line};
 use crate::test_flags::{TestDefaults, TestFlags, option_args, shell_command};
 pub(crate) use program::ProgramFlags;
-pub(crate) use subject::{CompletedTest, NodeUnderTest, add_rerun_command};
+pub(crate) use subject::{CompletedTest, NodeUnderTest, add_rerun_command, prepare_for_search};
 pub(crate) use unused::{GivenFlags, allow_without_program, jepsen_flags};
 pub(crate) use virtual_program::Repeat;
 
@@ -33,19 +33,14 @@ pub(crate) use virtual_program::Repeat;
 /// Clients send requests to the nodes while faults are injected. The replies are then checked. Built-in nodes run in a
 /// deterministic simulation, in virtual time. Programs run in real time, or with --virtual in the simulation.
 /// Redis-compatible servers run in real time.
+///
+/// In a project of `quipu new`, this tests the project, unless --node or --bin names something else. Without -w, it uses
+/// the options of the project's task or challenge.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, args = jepsen_flags(), mut_args(allow_without_program))]
 pub struct TestCommand {
     #[command(flatten)]
     given: GivenFlags,
-    #[command(flatten)]
-    test: TestFlags,
-    #[command(flatten)]
-    node: NodeFlags,
-    #[command(flatten)]
-    program: ProgramFlags,
-    #[command(flatten)]
-    servers: ServerFlags,
     /// Number of tests to run, each with the next seed; stops at the first one that is not valid
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     test_count: u64,
@@ -61,6 +56,14 @@ pub struct TestCommand {
     /// Print the results as JSON instead of a summary
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    test: TestFlags,
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    program: ProgramFlags,
+    #[command(flatten)]
+    servers: ServerFlags,
 }
 
 const EXAMPLES: &str = "\
@@ -100,6 +103,7 @@ impl TestCommand {
             self.given.warn_for_servers();
         } else {
             self.subject().check(options.workload)?;
+            self.subject().announce(options.workload);
             self.given.warn_for_node(&options, self.subject());
         }
         self.given.warn_for_options(&options);

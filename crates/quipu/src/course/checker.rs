@@ -17,9 +17,18 @@ use serde_json::{Value as Json, json};
 use super::progress::Progress;
 use super::project::{Project, file_error};
 use super::{child, page, toolchain};
-use crate::exit::{Exit, Status};
+use crate::exit::{Exit, Status, USAGE_CODE};
 use crate::interrupt;
-use crate::terminal::{Paint, ProgressLine, print_line};
+use crate::scratch;
+use crate::terminal::{Paint, ProgressLine, print_line, print_text};
+
+/// The variable that tells `quipu challenge` that `quipu check` has started it.
+const INSIDE_CHECK: &str = "QUIPU_INSIDE_CHECK";
+
+/// True if `quipu check` has started this process.
+pub(crate) fn is_inside_check() -> bool {
+    env::var_os(INSIDE_CHECK).is_some()
+}
 
 /// The settings of a check.
 #[derive(Clone, Copy, Debug)]
@@ -64,9 +73,12 @@ pub(crate) fn check(
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
     toolchain::check_installed(project.language).map_err(Exit::usage)?;
+    // Without temporary files no node starts, which would look like a mistake of the learner.
+    let scratch = scratch::create()?;
 
     let outcome = match (toolchain::build(project), project.exercise) {
         _ if interrupt::is_requested() => Outcome::new(CheckStatus::Interrupted, Vec::new()),
+        (Err(error), _) if !error.is_in_solution() => return Err(Exit::usage(error)),
         (Err(error), _) => Outcome::new(
             CheckStatus::DoesNotBuild,
             error.to_string().lines().map(str::to_owned).collect(),
@@ -75,7 +87,7 @@ pub(crate) fn check(
             check_task(project, task, runtime, settings, stop)?
         }
         (Ok((program, _)), Exercise::Challenge(challenge)) => {
-            check_challenge(challenge, &program, settings, stop)?
+            check_challenge(challenge, &program, scratch.path(), settings, stop)?
         }
     };
 
@@ -102,7 +114,7 @@ fn check_task(
     let on_failure = |sentence: &str| {
         if !settings.as_json {
             line.replace(ProgressLine::new()).finish();
-            print_line(format!("{sentence}\n"));
+            print_text(format!("{sentence}\n"));
         }
     };
     let mut watch = |progress| {
@@ -134,6 +146,11 @@ fn check_task(
     if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
         return Ok(Outcome::new(CheckStatus::Interrupted, Vec::new()));
     }
+    if let Verdict::Broken(error) = &grade.verdict
+        && error.is_in_environment()
+    {
+        return Err(Exit::usage(error));
+    }
     if grade.is_solved() {
         let _ = fs::remove_file(&failed_seed);
     }
@@ -164,10 +181,12 @@ fn check_task(
     ))
 }
 
-/// Runs `quipu challenge`, which prints its own verdict unless JSON is wanted.
+/// Runs `quipu challenge`, which prints its own verdict unless JSON is wanted. Its temporary files go to `scratch`,
+/// because it cannot remove them when it is stopped.
 fn check_challenge(
     challenge: Challenge,
     program: &Path,
+    scratch: &Path,
     settings: Settings,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
@@ -175,7 +194,9 @@ fn check_challenge(
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command
         .args(["challenge", &challenge.to_string(), "--virtual", "--bin"])
-        .arg(program);
+        .arg(program)
+        .env(INSIDE_CHECK, "1")
+        .env("TMPDIR", scratch);
     command.args(settings.seeds.map(|seeds| format!("--seeds={seeds}")));
     if settings.step_timeout != Program::STEP_TIMEOUT {
         command.arg(format!(
@@ -196,6 +217,12 @@ fn check_challenge(
         Some(output) if !interrupt::is_requested() => output,
         _ => return Ok(Outcome::new(CheckStatus::Interrupted, Vec::new())),
     };
+    if output.status.code() == Some(USAGE_CODE.into()) {
+        return Err(Exit::usage(
+            "the check could not run, so your solution has no verdict",
+        ));
+    }
+
     Ok(Outcome {
         status: if output.status.success() {
             CheckStatus::Solved
@@ -279,7 +306,11 @@ impl Outcome {
             CheckStatus::Solved | CheckStatus::Failed => "",
         };
 
-        self.lines.iter().for_each(print_line);
+        if self.status == CheckStatus::DoesNotBuild {
+            self.lines.iter().for_each(print_line);
+        } else {
+            self.lines.iter().for_each(print_text);
+        }
         print_line("");
         if !self.is_solved() {
             return print_line(paint.coloured(

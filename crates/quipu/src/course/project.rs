@@ -92,6 +92,26 @@ impl Project {
         })
     }
 
+    /// Returns the project around the current directory. A marker that cannot be read gets a warning.
+    pub(crate) fn current() -> Option<Self> {
+        let current = std::env::current_dir().ok()?;
+        let root = current.ancestors().find(|it| it.join(MARKER).is_file())?;
+        Self::find(root)
+            .map_err(|error| error.warn("the project is ignored"))
+            .ok()
+    }
+
+    /// Returns the project whose directory or node file is `path`. A file that reads stdin itself is a program of its
+    /// own, because a project leaves that to its runtime.
+    pub(crate) fn named_by(path: &Path) -> Option<Self> {
+        let project = Self::find(path).ok()?;
+        let is_same = |other: &Path| fs::canonicalize(other).ok() == fs::canonicalize(path).ok();
+        let reads_stdin = || fs::read_to_string(path).is_ok_and(|text| text.contains(".stdin"));
+
+        let is_named = is_same(&project.directory) || is_same(&project.source()) && !reads_stdin();
+        is_named.then_some(project)
+    }
+
     /// Returns the project if `path` lies directly in a directory `runtime` or `.quipu` of it, as its generated entry
     /// points do, such as `runtime/main.py`.
     pub(crate) fn of_entry_point(path: &Path) -> Option<Self> {

@@ -1,17 +1,19 @@
 //! Finds a language's tools, and builds a project with them.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quipu_harness::world::lockstep::{Runtime, RuntimeError};
+use quipu_lessons::grade::challenge::Clock;
 use quipu_lessons::task::Language;
 
 use super::project::Project;
 use super::{cargo, child};
+use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{ProgressLine, eprint_line, now};
 use crate::test_flags::program_name;
@@ -131,6 +133,41 @@ pub(super) enum BuildError {
     Interrupted,
 }
 
+impl BuildError {
+    /// True if the learner's code is at fault. Any other error says nothing about the solution.
+    pub(super) fn is_in_solution(&self) -> bool {
+        match self {
+            Self::Compiler { .. } | Self::Runtime(RuntimeError::GoBuild { .. }) => {
+                !self.to_string().lines().any(blames_environment)
+            }
+            Self::MissingSource { .. }
+            | Self::NoExecutable
+            | Self::Runtime(
+                RuntimeError::NoGoProgram(_)
+                | RuntimeError::SeveralGoPrograms { .. }
+                | RuntimeError::Unsupported { .. },
+            ) => true,
+            _ => false,
+        }
+    }
+}
+
+/// True if a line of a compiler's output ends with an error of the file system. Its exit code does not tell.
+fn blames_environment(line: &str) -> bool {
+    const ERRORS: [&str; 4] = [
+        "permission denied",
+        "read-only file system",
+        "no space left on device",
+        "not a directory",
+    ];
+    let message = line
+        .split(" (os error ")
+        .next()
+        .unwrap_or(line)
+        .to_lowercase();
+    ERRORS.iter().any(|error| message.ends_with(error))
+}
+
 /// Checks that the tools of a language are installed, and are recent enough.
 pub(crate) fn check_installed(language: Language) -> Result<(), ToolError> {
     let tools: &[Tool] = match language {
@@ -176,11 +213,53 @@ fn parse_version(printed: &[u8]) -> Option<[u32; 2]> {
     Some([numbers.next()?, numbers.next()?])
 }
 
-/// The result of a build: the program's path for `--bin`, and the runtime that runs it in virtual time.
-pub(super) type BuildResult = Result<(PathBuf, Runtime), BuildError>;
+/// Returns the program and the arguments that `--bin PROGRAM -- ARGS` stands for. A project is built for `clock`, and its
+/// entry point takes its place.
+pub(crate) fn resolve(
+    program: &Path,
+    args: &[String],
+    clock: Clock,
+) -> Result<(PathBuf, Vec<String>), Exit> {
+    let compile = |project: &Project| {
+        with_progress(project, move |build| build.compile(clock)).map_err(|error| {
+            Exit::usage(format!(
+                "{} does not build:\n{error}",
+                project.source().display()
+            ))
+        })
+    };
+    if let Some(project) = Project::named_by(program) {
+        return Ok((compile(&project)?, args.to_vec()));
+    }
 
-/// Builds a project, and shows the progress.
-pub(super) fn build(project: &Project) -> BuildResult {
+    // In `--bin python3 -- node.py`, the node file needs its runtime too.
+    let mut args = args.to_vec();
+    if let Some(script) = args.last_mut().filter(|last| Path::new(last).is_file())
+        && let Some(project) = Project::named_by(Path::new(script))
+        && matches!(project.language, Language::Python | Language::JavaScript)
+        && program
+            .file_name()
+            .is_some_and(|name| name == "node" || name.to_string_lossy().starts_with("python"))
+    {
+        *script = compile(&project)?.display().to_string();
+    }
+    Ok((program.to_owned(), args))
+}
+
+/// Builds a project for virtual time. Returns the program's path for `--bin`, and its runtime.
+pub(super) fn build(project: &Project) -> Result<(PathBuf, Runtime), BuildError> {
+    with_progress(project, |build| {
+        let program = build.compile(Clock::Virtual)?;
+        let runtime = Runtime::prepare(&program, &[], &mut |activity| build.set_activity(activity));
+        Ok((program, runtime.map_err(BuildError::Runtime)?))
+    })
+}
+
+/// Runs the steps of a build, and shows the progress.
+fn with_progress<T: Send + 'static>(
+    project: &Project,
+    steps: impl FnOnce(&Build) -> Result<T, BuildError> + Send + 'static,
+) -> Result<T, BuildError> {
     let (events, received) = mpsc::channel();
     let started = now();
     let build = Build {
@@ -189,11 +268,7 @@ pub(super) fn build(project: &Project) -> BuildResult {
         events,
     };
     // The build has its own thread, because the harness waits for Go, and `cargo` for a lock, without a timeout.
-    thread::spawn(move || {
-        build
-            .events
-            .send(BuildEvent::Ended(Box::new(build.prepare())))
-    });
+    let builder = thread::spawn(move || steps(&build));
 
     let mut line = ProgressLine::new();
     let mut activity = format!("building {}", project.source().display());
@@ -207,8 +282,9 @@ pub(super) fn build(project: &Project) -> BuildResult {
                 eprint_line(text);
                 line = ProgressLine::new();
             }
-            Ok(BuildEvent::Ended(outcome)) => break *outcome,
-            Err(RecvTimeoutError::Disconnected) => break Err(BuildError::Panicked),
+            Err(RecvTimeoutError::Disconnected) => {
+                break builder.join().unwrap_or(Err(BuildError::Panicked));
+            }
             Err(RecvTimeoutError::Timeout) => {
                 // The thread gets time to stop its compiler, which would otherwise outlive this process.
                 if must_stop(started)
@@ -241,7 +317,6 @@ fn stop_reason() -> BuildError {
 enum BuildEvent {
     Activity(String),
     Warnings(String),
-    Ended(Box<BuildResult>),
 }
 
 /// A running build.
@@ -289,8 +364,8 @@ impl Build {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Compiles the project, or checks its syntax, and prepares it for virtual time.
-    fn prepare(&self) -> BuildResult {
+    /// Compiles the project, or checks its syntax. Returns the program for `--bin` on this clock.
+    fn compile(&self, clock: Clock) -> Result<PathBuf, BuildError> {
         let project = &self.project;
         let source = project.language.source_path();
         if !project.source().is_file() {
@@ -300,8 +375,15 @@ impl Build {
             });
         }
 
-        let program = match project.language {
-            Language::Go => project.directory.clone(),
+        Ok(match project.language {
+            Language::Go if clock == Clock::Virtual => project.directory.clone(),
+            Language::Go => {
+                // The paths in the binary lead the simulation to its source.
+                let binary = ".quipu/solution";
+                let arguments = ["build", "-buildvcs=false", "-trimpath=false", "-o", binary];
+                self.run(self.command("go").args(arguments))?;
+                project.path(binary)
+            }
             Language::Rust => cargo::build(self)?,
             Language::Python => {
                 let arguments = ["-c", PYTHON_SYNTAX_CHECK, source];
@@ -315,11 +397,7 @@ impl Build {
                 )?;
                 project.path("runtime/main.js")
             }
-        };
-
-        let runtime = Runtime::prepare(&program, &[], &mut |activity| self.set_activity(activity))
-            .map_err(BuildError::Runtime)?;
-        Ok((program, runtime))
+        })
     }
 }
 

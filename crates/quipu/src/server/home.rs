@@ -13,16 +13,26 @@ use crate::terminal::{eprint_line, print_line};
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu home                                  Show the home, its voters and the modes
-  quipu home --auto                           Elect the home, and replace it if it fails
-  quipu home tokyo                            Move the home to tokyo; an elected one hands over to it
-  quipu home tokyo --fixed                    End elections, and keep the home at tokyo
-  quipu home tokyo --force                    Take over from a lost home, or without a majority of the voters
-  quipu home --for celery,sidekiq,django      Set the modes that these packages need
-  quipu home --mode strong                    Behave as one Redis
-  quipu home --prefix cart: --mode local      ... except for carts, which never wait for another site
-  quipu home tokyo --prefix ids:              Run all commands on these keys at tokyo
-  quipu home --auto --prefix ids:             Run all commands on these keys at the elected home";
+  # Show the home, its voters and the modes
+  quipu home
+  # Elect the home, and replace it if it fails
+  quipu home --auto
+  # Move the home to tokyo; an elected one hands over to it
+  quipu home tokyo
+  # End elections, and keep the home at tokyo
+  quipu home tokyo --fixed
+  # Take over from a lost home, or without a majority of the voters
+  quipu home tokyo --force
+  # Set the modes that these packages need
+  quipu home --for celery,sidekiq,django
+  # Behave as one Redis
+  quipu home --mode strong
+  # ... except for carts, which never wait for another site
+  quipu home --prefix cart: --mode local
+  # Run all commands on these keys at tokyo
+  quipu home tokyo --prefix ids:
+  # Run all commands on these keys at the elected home
+  quipu home --auto --prefix ids:";
 
 /// Show, move or elect the home (the leader), and choose which commands run there.
 ///

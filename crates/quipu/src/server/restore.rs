@@ -61,11 +61,16 @@ pub struct RestoreCommand {
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu restore backups/today --data paris                  Replace a site's lost directory
-  quipu restore backups/today --data copy --new-cluster     Go back to the backup, or inspect it
-  quipu restore backups/today --data lima --new-site lima   Add a site without sending all data
-  quipu restore /old/paris --data /new/paris --moved        Move a site to another disk
-  quipu restore --data paris --rename lima                  Rename a site";
+  # Replace a site's lost directory
+  quipu restore backups/today --data paris
+  # Go back to the backup, or inspect it
+  quipu restore backups/today --data copy --new-cluster
+  # Add a site without sending all data
+  quipu restore backups/today --data lima --new-site lima
+  # Move a site to another disk
+  quipu restore /old/paris --data /new/paris --moved
+  # Rename a site
+  quipu restore --data paris --rename lima";
 
 impl RestoreCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {

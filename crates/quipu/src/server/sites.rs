@@ -75,8 +75,10 @@ pub struct MoveCommand {
 /// The command first checks the majority of voters, and the memory and disk of the targets. A refusal changes nothing.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  quipu drain --server 10.0.0.3:6379                       Remove a machine
-  quipu drain --server 10.0.0.3:6379 --to 10.0.0.9:6379    Replace it with another one")]
+  # Remove a machine
+  quipu drain --server 10.0.0.3:6379
+  # Replace it with another one
+  quipu drain --server 10.0.0.3:6379 --to 10.0.0.9:6379")]
 #[command(mut_arg("server", require_machine))]
 pub struct DrainCommand {
     /// Machine that receives the ranges; can be repeated [default: all others in its region]

@@ -63,9 +63,13 @@ pub struct SplitCommand {
 
 const EXAMPLES: &str = "\
 Examples:
-  quipu split --ranges 4                                 One server
-  quipu split --ranges 4 --data paris --data tokyo       Two servers on this machine
-  quipu split --ranges 8 --shared-log nats://nats:4222   At each machine of a cluster
+  # One server
+  quipu split --ranges 4
+  # Two servers on this machine
+  quipu split --ranges 4 --data paris --data tokyo
+  # At each machine of a cluster
+  quipu split --ranges 8 --shared-log nats://nats:4222
+  # With the settings of a configuration file
   quipu split --ranges 8 --config /etc/quipu.conf";
 
 impl SplitCommand {

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{TempDir, run};
 
-/// This takes about a minute, but mostly waits. Tests start in the order of their names, so the others run meanwhile.
+/// This takes half a minute, but mostly waits. Tests start in the order of their names, so the others run meanwhile.
 #[test]
 fn a_counter_of_real_processes_passes_challenge_4() {
     let dir = TempDir::new();
@@ -15,6 +15,10 @@ fn a_counter_of_real_processes_passes_challenge_4() {
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(
         outcome.line("faults").contains("dropped by partitions"),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome.line("searched").starts_with("no failure"),
         "{outcome:?}"
     );
     assert!(
@@ -245,10 +249,33 @@ fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
 }
 
 #[test]
+fn a_lost_update_is_found_by_the_search_before_the_official_run() {
+    let node = format!("--bin {} -- lossy", env!("CARGO_BIN_EXE_maelstrom-counter"));
+    let outcome = TempDir::new().quipu(&format!("challenge 4 {node}"));
+
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(
+        outcome.line("Challenge 4").contains("with your program"),
+        "{outcome:?}"
+    );
+    assert!(
+        outcome.line("Maelstrom").starts_with("not run"),
+        "{outcome:?}"
+    );
+}
+
+#[test]
+fn a_second_pass_with_the_default_seed_says_that_it_is_the_same() {
+    let dir = TempDir::new();
+    let notes = [(); 2].map(|()| dir.quipu("challenge 1").stderr.contains("seed 1 again"));
+    assert_eq!(notes, [false, true]);
+}
+
+#[test]
 #[ignore = "slow: waits in real time"]
 fn a_lost_update_is_found_in_real_time() {
     let node = format!("--bin {} -- node lossy", env!("CARGO_BIN_EXE_quipu"));
-    let outcome = TempDir::new().quipu(&format!("challenge 4 {node}"));
+    let outcome = TempDir::new().quipu(&format!("challenge 4 --real-time {node}"));
 
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
@@ -276,12 +303,17 @@ fn on_a_terminal_a_passing_challenge_fits_one_screen() {
     };
 
     let overview = on_terminal(&[]);
-    // A progress line is overwritten after a carriage return.
+    // A progress line is overwritten after a carriage return, and escape sequences take no room.
     let visible = overview.lines().filter_map(|line| line.rsplit('\r').next());
-    let rows = visible.map(|line| line.len().div_ceil(80).max(1));
-    assert!(rows.sum::<usize>() <= 24, "{overview}");
+    let rows = visible.map(|line| {
+        line.len()
+            .saturating_sub(4 * line.matches('\u{1b}').count())
+            .div_ceil(80)
+            .max(1)
+    });
+    assert!(rows.sum::<usize>() <= 15, "{overview}");
     for part in [
-        "met  final reads",
+        "met          final reads",
         "searched",
         "relies on",
         "index.html",
@@ -289,7 +321,9 @@ fn on_a_terminal_a_passing_challenge_fits_one_screen() {
     ] {
         assert!(overview.contains(part), "{part}: {overview}");
     }
-    assert!(on_terminal(&["--verbose"]).contains("run 3 of 3"));
+
+    let verbose = on_terminal(&["--verbose"]).replace("\r\n", " ");
+    assert!(verbose.contains("run 3 of 3"), "{verbose}");
 }
 
 #[test]

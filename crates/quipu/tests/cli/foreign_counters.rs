@@ -5,12 +5,12 @@
 use std::fs::{self, File};
 use std::process::{Child, Command};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::{TempDir, run};
 
-/// The time for all verdicts. On an idle machine, they take less than a minute.
-const TIMEOUT: Duration = Duration::from_mins(6);
+/// The time for all verdicts. On an idle machine, they take about two minutes.
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The constant in each source that selects the variant.
 const NO_MISTAKE: &str = "\"no mistake\"";
@@ -39,6 +39,8 @@ struct Counter {
     dir: TempDir,
     program: &'static str,
     expected_code: i32,
+    /// The reason why it is tested in real time only.
+    obstacle: Option<&'static str>,
 }
 
 impl Counter {
@@ -56,6 +58,7 @@ impl Counter {
             dir,
             program,
             expected_code,
+            obstacle: None,
         }
     }
 
@@ -85,15 +88,45 @@ fn exit_codes(children: Vec<Child>) -> Vec<Option<i32>> {
     children.into_iter().map(wait).collect()
 }
 
+/// A correct binary whose source has become wrong since its build.
+fn outdated_binary() -> Counter {
+    let (name, source, mistake) = SOURCES[0];
+    let counter = Counter::build(name, source, 0);
+    fs::write(counter.dir.path(name), with_mistake(source, mistake)).unwrap();
+
+    let binary = File::open(counter.dir.path(counter.program)).unwrap();
+    binary.set_modified(UNIX_EPOCH).unwrap();
+    Counter {
+        obstacle: Some("is newer than"),
+        ..counter
+    }
+}
+
+/// A correct counter that leaves the simulation.
+fn counter_with_a_child_process() -> Counter {
+    let (name, source, _) = SOURCES[1];
+    let source = format!("import subprocess\nsubprocess.run('true')\n{source}");
+    Counter {
+        obstacle: Some("process"),
+        ..Counter::build(name, &source, 0)
+    }
+}
+
+fn with_mistake(source: &str, mistake: &str) -> String {
+    source.replace(NO_MISTAKE, &format!("{mistake:?}"))
+}
+
 #[test]
 #[ignore = "needs go, node and python3"]
 fn counters_that_log_tick_and_gossip_get_the_right_verdict() {
     let mut counters = Vec::new();
     for (name, source, mistake) in SOURCES {
-        let wrong = source.replace(NO_MISTAKE, &format!("{mistake:?}"));
+        let wrong = with_mistake(source, mistake);
         counters.push(Counter::build(name, source, 0));
         counters.push(Counter::build(name, &wrong, 1));
     }
+
+    counters.extend([outdated_binary(), counter_with_a_child_process()]);
 
     // The commands mostly wait, so they run side by side.
     let codes = exit_codes(counters.iter().map(Counter::start_challenge).collect());
@@ -110,5 +143,13 @@ fn counters_that_log_tick_and_gossip_get_the_right_verdict() {
             "{}:\n{output}",
             counter.program
         );
+
+        let note = output
+            .lines()
+            .find(|line| line.contains("in real time only"));
+        match counter.obstacle {
+            Some(reason) => assert!(note.is_some_and(|note| note.contains(reason)), "{output}"),
+            None => assert_eq!(note, None),
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! `quipu new` and `quipu check`: the course in the terminal.
 
+mod commands;
 mod exercises;
 
 use std::fs;

@@ -142,6 +142,20 @@ fn options_that_cannot_work_with_servers_are_refused() {
 }
 
 #[test]
+fn a_name_in_the_wrong_place_gets_a_suggestion() {
+    let dir = TempDir::new();
+    for (args, error) in [
+        ("learn rga", "did you mean `text`?"),
+        ("learn cas", "did you mean `compare-and-swap`?"),
+        ("check 4", "`quipu new 4 --lang go`"),
+        ("test g-counter", "`-w g-counter`"),
+        ("test --faults loss", "`--loss 0.05`"),
+    ] {
+        expect_usage_error(&dir, args, error);
+    }
+}
+
+#[test]
 fn nodes_that_do_not_fit_are_refused() {
     let dir = TempDir::new();
     for (args, error) in [
@@ -344,10 +358,10 @@ fn the_overview_groups_the_commands_at_any_width() {
             .unwrap();
         let page = String::from_utf8(output.stdout).unwrap();
         for group in [
-            "Learn:\n  learn",
-            "systems:\n  test",
-            "server:\n  serve",
-            "cluster:\n  members",
+            "Start here:\n  learn",
+            "More commands:\n  Testing",
+            "Server     import",
+            "Cluster    members",
         ] {
             assert!(page.contains(group), "{page}");
         }

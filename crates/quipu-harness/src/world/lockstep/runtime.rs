@@ -90,13 +90,44 @@ impl Runtime {
         Self::prepare_in(&Cache::of_user(), program, arguments, report)
     }
 
+    /// Like [`Self::prepare`], for a program that also runs in real time, and must be the same in both.
+    ///
+    /// # Errors
+    /// Also if the source of a Go binary has changed since its build.
+    pub fn prepare_same(
+        program: &Path,
+        arguments: &[String],
+        report: &mut dyn FnMut(&str),
+    ) -> Result<Self, RuntimeError> {
+        let kind = detect::detect(program, arguments, &mut |_| {})?;
+        if let Kind::Go { source, .. } = &kind
+            && let Some(file) = &source.newer_file
+        {
+            return Err(RuntimeError::OutdatedBinary {
+                binary: program.to_owned(),
+                file: file.clone(),
+            });
+        }
+        Self::of_kind(&Cache::of_user(), kind, arguments, report)
+    }
+
     fn prepare_in(
         cache: &Cache,
         program: &Path,
         arguments: &[String],
         report: &mut dyn FnMut(&str),
     ) -> Result<Self, RuntimeError> {
-        match detect::detect(program, arguments, report)? {
+        let kind = detect::detect(program, arguments, report)?;
+        Self::of_kind(cache, kind, arguments, report)
+    }
+
+    fn of_kind(
+        cache: &Cache,
+        kind: Kind,
+        arguments: &[String],
+        report: &mut dyn FnMut(&str),
+    ) -> Result<Self, RuntimeError> {
+        match kind {
             Kind::Go { source, arguments } => Self::go(cache, &source, arguments, report),
             Kind::Wasi(module) => Self::wasi(cache, &module, arguments.to_vec(), "WASI"),
             Kind::Script {

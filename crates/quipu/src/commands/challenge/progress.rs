@@ -50,6 +50,13 @@ pub(super) fn failed_run(challenge: Challenge, node: &str) -> Option<(u64, usize
     ))
 }
 
+/// True if the last attempt has passed with the same command as the one in `report`.
+pub(super) fn has_passed_before(challenge: Challenge, report: &Json) -> bool {
+    load(challenge).is_some_and(|last| {
+        last["command"] == report["command"] && last["result"] == Status::Passed.name()
+    })
+}
+
 /// Prints all challenges with their last results.
 pub(super) fn print_list(as_json: bool) {
     if as_json {
@@ -89,7 +96,7 @@ pub(super) fn print_list(as_json: bool) {
         "Test any program with `{} challenge NUMBER --bin PROGRAM`.",
         program_name()
     ));
-    print_line("Without --bin, Quipu's own solution runs.");
+    print_line("Without --bin, your project runs, or else Quipu's own solution.");
 }
 
 /// A result with its node and seed: `passed   my-counter, seed 7`.

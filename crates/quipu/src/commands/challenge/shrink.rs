@@ -4,16 +4,17 @@ use std::path::Path;
 
 use quipu_harness::check::Validity;
 use quipu_harness::history::{Options, Plan};
+use quipu_harness::report::abridged_story;
 use quipu_harness::run::shrink::{Budget, ScriptedRun, shrink_program};
 use quipu_harness::run::simulate;
 use quipu_harness::text::counted;
 
-use super::story;
-use crate::commands::report::create_run_dir;
-use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
+use super::session::replay_command;
+use crate::commands::report::{RunReport, create_run_dir};
+use crate::commands::test::{NodeUnderTest, Repeat};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::{Paint, print_line};
+use crate::terminal::{Paint, print_field, print_line, print_text};
 use crate::test_flags::shell_command;
 
 /// The number of operations up to which a run is worth reading.
@@ -21,7 +22,7 @@ const MAX_OPERATIONS: usize = 20;
 
 /// Prints a short run that fails like `tested`, if one is found, and saves it in `directory`. An error is only a
 /// warning, because the verdict stands.
-pub(super) fn print_shortest(subject: NodeUnderTest<'_>, tested: &CompletedTest, directory: &Path) {
+pub(super) fn print_shortest(subject: NodeUnderTest<'_>, tested: RunReport<'_>, directory: &Path) {
     if let Some(shortest) = shrink(subject, tested)
         && let Err(error) = print(subject, shortest, directory)
     {
@@ -29,9 +30,17 @@ pub(super) fn print_shortest(subject: NodeUnderTest<'_>, tested: &CompletedTest,
     }
 }
 
+/// Prints the steps of a short run, and the command that shows it again.
+pub(super) fn print_story(report: RunReport<'_>) {
+    abridged_story(report.run, report.checked)
+        .into_iter()
+        .for_each(print_text);
+    print_field("replay", replay_command(report.dir.path()));
+}
+
 /// Returns `None` unless the run is an official one that can be repeated, has a wrong history, and becomes short.
-fn shrink(subject: NodeUnderTest<'_>, tested: &CompletedTest) -> Option<ScriptedRun> {
-    let saved = tested.saved.as_ref()?;
+fn shrink(subject: NodeUnderTest<'_>, tested: RunReport<'_>) -> Option<ScriptedRun> {
+    let saved = tested.saved?;
     let finding = tested.checked.workload();
     if saved.options.extra_run.is_some() || finding.validity != Validity::Invalid {
         return None;
@@ -88,7 +97,7 @@ fn print(subject: NodeUnderTest<'_>, shortest: ScriptedRun, directory: &Path) ->
         let operations = counted(tested.run.history.len(), "operation");
         let heading = format!("The same kind of failure in {operations}");
         print_line(format!("\n{}", Paint::of_stdout().bold(&heading)));
-        story::print(&tested);
+        print_story(tested.report(&options));
     }
     Ok(())
 }

@@ -2,21 +2,21 @@
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use quipu_harness::check::Validity;
 use quipu_harness::history::{Options, Workload};
 use quipu_harness::model_check::{Effort, Faults, Limit, Limits, SearchError, Spec};
 use quipu_harness::text::with_commas;
-use quipu_harness::world::lockstep::{Program, Runtime};
+use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::stepped::Launcher;
 use quipu_lessons::grade::{self, Found, Searched};
 use serde_json::{Value as Json, json};
 
+use crate::commands::test::prepare_for_search;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
-use crate::terminal::{Paint, ProgressLine, eprint_line, print_line};
+use crate::terminal::{Paint, ProgressLine, print_line, print_text};
 use crate::test_flags::name_parser;
 
 /// The flags of a search of a program.
@@ -59,7 +59,8 @@ enum FaultKind {
     None,
     /// A node restarts without its memory and its files (counters)
     Kill,
-    /// A message between nodes is lost
+    /// A message between nodes is lost, as in a partition
+    #[value(alias = "partition")]
     Loss,
     /// A message between nodes arrives twice
     Duplicate,
@@ -124,12 +125,7 @@ impl ProgramSearchFlags {
 
     /// Prepares the program for virtual time.
     pub(super) fn prepare(&self, bin: &Path) -> Result<Program, Exit> {
-        let runtime = Runtime::prepare(bin, &self.args, &mut |note| eprint_line(note))
-            .map_err(Exit::usage)?;
-        let step_timeout = self
-            .step_timeout
-            .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
-        Ok(Program::new(runtime, step_timeout))
+        prepare_for_search(bin, &self.args, self.step_timeout)
     }
 
     fn spec(&self, node_count: u16) -> Result<Spec, Exit> {
@@ -235,40 +231,40 @@ fn print(searched: &Searched) {
     } = searched;
     for level in &coverage.levels {
         let executions = with_commas(level.executions.into());
-        print_line(format!("{executions:>13}  {}", level.describe()));
+        print_text(format!("{executions:>13}  {}", level.describe()));
     }
     if !coverage.levels.is_empty() {
         let executions = with_commas(coverage.executions().into());
-        print_line(format!("{executions:>13}  executions are right\n"));
+        print_text(format!("{executions:>13}  executions are right\n"));
     }
 
     let paint = Paint::of_stdout();
     let Some(found) = found else {
         if let Some(slow) = slow_store {
-            slow.failure.lines().into_iter().for_each(print_line);
-            print_line(format!("\n{}\n", slow.slow_store_sentence()));
+            slow.failure.lines().into_iter().for_each(print_text);
+            print_text(format!("\n{}\n", slow.slow_store_sentence()));
         }
         match coverage.limit {
             Some(Limit::Starts(_) | Limit::Steps(_)) => {
-                print_line("To search further, raise --starts.")
+                print_text("To search further, raise --starts.")
             }
-            Some(Limit::States(_)) => print_line("To search further, raise --states."),
+            Some(Limit::States(_)) => print_text("To search further, raise --states."),
             Some(Limit::Unrepeatable) | None => {}
         }
         let (validity, verdict) = match coverage.limit {
             Some(_) => (Validity::Unknown, "Unknown"),
             None => (Validity::Valid, "Right"),
         };
-        return print_line(format!(
+        return print_text(format!(
             "{}: {}.",
             paint.coloured(validity, verdict),
             coverage.clauses().join("; ")
         ));
     };
-    found.failure.lines().into_iter().for_each(print_line);
+    found.failure.lines().into_iter().for_each(print_text);
     let mut lines = found.counterexample.symptom().lines();
     let symptom = lines.next().unwrap_or_default().trim_end_matches('.');
-    print_line(format!(
+    print_text(format!(
         "\n{}: {symptom}.",
         paint.coloured(Validity::Invalid, "Wrong")
     ));

@@ -13,10 +13,12 @@ use quipu_harness::run::world_seed;
 use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::process::{Launch, NodeNames, ProcessConfig, ProcessWorld};
 use quipu_harness::world::{network_config, seq_kv_model};
+use quipu_lessons::grade::challenge::Clock;
 
 use super::run_in_real_time;
 use crate::commands::read_text;
 use crate::course::project::Project;
+use crate::course::toolchain;
 use crate::exit::Exit;
 use crate::node_flags::check_node_workload;
 use crate::test_flags::TestDefaults;
@@ -25,12 +27,14 @@ use crate::test_flags::TestDefaults;
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An external program as the node.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Your own program")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct ProgramFlags {
     /// Program to start once per node; must implement Maelstrom's protocol on stdin and stdout
     ///
     /// A name without a slash is looked up in the current directory, then on the PATH: `--bin python3 -- node.py`.
+    /// The directory or the node file of a project of `quipu new` is built first. Inside a project, that is the default.
     ///
     /// Each node runs in its own directory, which is empty at the first start: `node-files/n0` and so on, next to the
     /// results. A node that `--nemesis kill` restarts keeps its directory.
@@ -43,6 +47,9 @@ pub(crate) struct ProgramFlags {
     /// never preempted, so data races need a test in real time.
     #[arg(long = "virtual")]
     pub is_virtual: bool,
+    /// Run the program only in real time; without this flag, `quipu challenge` also searches in virtual time
+    #[arg(long = "real-time", requires = "bin", conflicts_with = "is_virtual")]
+    pub is_real_time: bool,
     /// Real time in seconds for which a node may compute without waiting, before it counts as an endless loop [default: 10]
     #[arg(long, value_name = "SECONDS", requires = "is_virtual", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub step_timeout: Option<u64>,
@@ -52,7 +59,7 @@ pub(crate) struct ProgramFlags {
     /// invalid.
     #[arg(long, requires = "bin")]
     pub like_maelstrom: bool,
-    /// Names of the nodes in messages, separated by commas [default: n0,n1,...]
+    /// Number of nodes, or their names in messages, separated by commas [default: n0,n1,...]
     ///
     /// Reports, logs and directories call the nodes n0, n1 and so on, in this order. If --node-count differs from the
     /// number of names, the names are ignored.
@@ -75,6 +82,9 @@ pub(crate) struct ProgramFlags {
     /// passed as an absolute path. Other arguments are passed unchanged.
     #[arg(last = true, value_name = "ARGS", requires = "bin")]
     pub args: Vec<String>,
+    /// The program to start and its arguments, after any project is built.
+    #[arg(skip)]
+    pub(super) resolved: OnceLock<(PathBuf, Vec<String>)>,
     /// The program for virtual time. A command builds it only once.
     #[arg(skip)]
     pub(super) prepared: OnceLock<Program>,
@@ -87,7 +97,7 @@ impl ProgramFlags {
         check_node_workload(workload)?;
         match &self.bin {
             Some(_) if self.is_virtual => self.prepare().map(drop),
-            Some(bin) => self.launch(bin).map(drop),
+            Some(_) => self.launch().map(drop),
             None => Ok(()),
         }
     }
@@ -129,7 +139,7 @@ impl ProgramFlags {
     }
 
     /// True if the nodes of a test are called n0, n1, and so on, whatever names were given.
-    pub(super) fn ignores_names(&self, options: &Options) -> bool {
+    pub(crate) fn ignores_names(&self, options: &Options) -> bool {
         self.names_for(options)
             .is_ok_and(|names| names.given().is_empty())
     }
@@ -145,8 +155,24 @@ impl ProgramFlags {
         })
     }
 
-    pub(super) fn launch(&self, bin: &Path) -> Result<Launch, Exit> {
-        Launch::new(bin, self.args.clone()).map_err(Exit::usage)
+    fn launch(&self) -> Result<Launch, Exit> {
+        let (program, args) = self.resolve()?;
+        Launch::new(program, args.clone()).map_err(Exit::usage)
+    }
+
+    /// Returns the program to start and its arguments. If `--bin` names a project, the first call builds it.
+    pub(super) fn resolve(&self) -> Result<&(PathBuf, Vec<String>), Exit> {
+        if let Some(resolved) = self.resolved.get() {
+            return Ok(resolved);
+        }
+
+        let clock = if self.is_virtual {
+            Clock::Virtual
+        } else {
+            Clock::Real
+        };
+        let resolved = toolchain::resolve(self.path()?, &self.args, clock)?;
+        Ok(self.resolved.get_or_init(|| resolved))
     }
 
     /// The program's file name and arguments, if there is a program. For the generated entry point of a course
@@ -175,8 +201,14 @@ impl ProgramFlags {
             args.push("--like-maelstrom".to_owned());
         }
         let names = self.names().unwrap_or_default();
-        if !names.given().is_empty() {
-            args.extend(["--nodes".into(), names.given().join(",")]);
+        match names.given() {
+            [] => {}
+            // After `--nodes`, a single number would be a count.
+            [name] => args.extend(["-n".into(), name.clone()]),
+            names => args.extend(["--nodes".into(), names.join(",")]),
+        }
+        if self.is_real_time {
+            args.push("--real-time".to_owned());
         }
         if self.is_virtual {
             args.push("--virtual".to_owned());
@@ -198,7 +230,7 @@ impl ProgramFlags {
         options: &Options,
         dir: &RunDirectory,
     ) -> Result<(Run, Checked), Exit> {
-        let launch = self.launch(self.path()?)?;
+        let launch = self.launch()?;
         let directories = (dir.node_logs(), dir.node_files());
         let config = self.config(launch, options, world_seed(options.seed), directories)?;
         let mut world = ProcessWorld::start(config).map_err(|error| {
@@ -260,7 +292,7 @@ impl ProgramFlags {
     }
 
     /// Returns the value of `--bin`, or a usage error.
-    pub(super) fn path(&self) -> Result<&Path, Exit> {
+    fn path(&self) -> Result<&Path, Exit> {
         self.bin
             .as_deref()
             .ok_or_else(|| Exit::usage("--bin is missing"))

@@ -1,5 +1,6 @@
 //! The subject of a test: a built-in node, or the user's program in real or virtual time.
 
+use std::io::{IsTerminal, stderr};
 use std::path::Path;
 
 use quipu_harness::check::Checked;
@@ -7,13 +8,16 @@ use quipu_harness::history::{Options, Plan, Run, Script, Workload};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::saved::{SavedRun, VERSION};
 use quipu_harness::run::{confirm, simulate_watched, world_seed};
+use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::stepped::{Launcher, Simulated};
 
 use super::{ProgramFlags, Repeat, Stop, with_progress};
 use crate::commands::report::{Labels, RunReport, create_run_dir};
+use crate::course::project::Project;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
+use crate::terminal::eprint_text;
 use crate::test_flags::{TestDefaults, option_args, shell_command};
 
 /// The flags that select the nodes of a test: a program if `--bin` is given, and otherwise a built-in node.
@@ -188,6 +192,32 @@ impl NodeUnderTest<'_> {
             .unwrap_or_else(|| self.node.label(workload))
     }
 
+    /// The node with its owner, for a sentence: ``your program `node.py` ``.
+    pub(crate) fn describe(self, workload: Workload) -> String {
+        let label = self.label(workload);
+        match self.program.bin.as_deref().map(Project::named_by) {
+            Some(Some(project)) => format!("your project's `{}`", project.source().display()),
+            Some(None) => format!("your program `{label}`"),
+            None => format!("Quipu's built-in node `{label}`"),
+        }
+    }
+
+    /// Says on stderr whose program runs, and on which clock. A pipe gets this only for a project or a simulated
+    /// program, whose command line does not say all.
+    pub(crate) fn announce(self, workload: Workload) {
+        let simulated = self.program.prepared.get();
+        let project = self.program.bin.as_deref().and_then(Project::named_by);
+        let clock = match simulated {
+            Some(program) => format!("virtual time ({})", program.runtime().description()),
+            None if self.is_real_time() => "real time".to_owned(),
+            None => "virtual time".to_owned(),
+        };
+
+        if stderr().is_terminal() || simulated.is_some() || project.is_some() {
+            eprint_text(format!("Running {} in {clock}", self.describe(workload)));
+        }
+    }
+
     /// The shell command that runs this subject with the options: `quipu SUBCOMMAND ...`.
     pub(crate) fn command(self, subcommand: &str, options: &Options) -> String {
         let mut args = vec!["quipu".to_owned(), subcommand.into()];
@@ -228,6 +258,30 @@ impl NodeUnderTest<'_> {
         labels.has_logs = self.program.bin.is_some();
         Ok(labels)
     }
+}
+
+/// Prepares a program or a project for a search, and says whose it is.
+pub(crate) fn prepare_for_search(
+    bin: &Path,
+    args: &[String],
+    step_timeout: Option<u64>,
+) -> Result<Program, Exit> {
+    let flags = ProgramFlags {
+        bin: Some(bin.to_owned()),
+        args: args.to_vec(),
+        is_virtual: true,
+        step_timeout,
+        ..ProgramFlags::default()
+    };
+    let program = flags.prepare()?.clone();
+
+    // The workload only selects among the built-in nodes.
+    let subject = NodeUnderTest {
+        node: &NodeFlags::default(),
+        program: &flags,
+    };
+    subject.announce(Workload::GCounter);
+    Ok(program)
 }
 
 /// Adds the command that reproduces a crash to its message.

@@ -8,7 +8,7 @@ use clap::Parser;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Plan, Progress, Run};
 use quipu_harness::report::store::RunDirectory;
-use quipu_harness::run::program::{ProgramError, Scratch, run_once, run_twice};
+use quipu_harness::run::program::{ProgramError, run_once, run_twice};
 use quipu_harness::run::saved::{SavedProgram, SavedRun};
 use quipu_harness::world::HashSeeds;
 use quipu_harness::world::lockstep::{Program, Runtime};
@@ -18,7 +18,8 @@ use super::program::{ProgramFlags, crash_with_logs};
 use super::{Stop, with_progress};
 use crate::exit::Exit;
 use crate::interrupt;
-use crate::terminal::eprint_line;
+use crate::scratch;
+use crate::terminal::eprint_text;
 
 /// The number of times that a seed runs.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +72,18 @@ impl ProgramFlags {
             }
         }
         Ok(flags)
+    }
+
+    /// Returns the same program in virtual time, ready to run. Fails if the simulation would run other code.
+    pub(crate) fn to_virtual(&self) -> Result<Self, Exit> {
+        let (path, args) = self.resolve()?;
+        let runtime = Runtime::prepare_same(path, args, &mut |note| eprint_text(note))
+            .map_err(Exit::usage)?;
+        Ok(Self {
+            is_virtual: true,
+            prepared: Program::new(runtime, Program::STEP_TIMEOUT).into(),
+            ..self.clone()
+        })
     }
 
     /// Returns the working directory and the program's fingerprint, for a saved run. Builds the program if necessary.
@@ -126,12 +139,7 @@ impl ProgramFlags {
         world_seed: u64,
         repeat: Repeat,
     ) -> Result<(Run, Checked), Exit> {
-        let scratch = Scratch::create().map_err(|error| {
-            Exit::usage(format!(
-                "cannot write to {}: {error}; set TMPDIR",
-                std::env::temp_dir().display()
-            ))
-        })?;
+        let scratch = scratch::create()?;
         let directories = (scratch.path().to_owned(), scratch.path().join("files"));
         let config = self.config(self.prepare()?.clone(), options, world_seed, directories)?;
         let config = ProcessConfig {
@@ -150,20 +158,15 @@ impl ProgramFlags {
         Ok((run, checked))
     }
 
-    /// Returns the program for virtual time. The first call detects its language, builds it, and prints a note.
+    /// Returns the program for virtual time. The first call detects its language, and builds it.
     pub(super) fn prepare(&self) -> Result<&Program, Exit> {
         if let Some(program) = self.prepared.get() {
             return Ok(program);
         }
 
-        let path = self.path()?;
-        let runtime = Runtime::prepare(path, &self.args, &mut |note| eprint_line(note))
-            .map_err(Exit::usage)?;
-        eprint_line(format!(
-            "Running {} in virtual time ({})",
-            path.display(),
-            runtime.description()
-        ));
+        let (path, args) = self.resolve()?;
+        let runtime =
+            Runtime::prepare(path, args, &mut |note| eprint_text(note)).map_err(Exit::usage)?;
 
         let step_timeout = self
             .step_timeout

@@ -39,7 +39,7 @@ pub(super) enum Kind {
 }
 
 /// Recognizes a program with its arguments. For a binary built by Go, it returns the source, and fails if that is not
-/// found. `report` gets a warning if the main file is newer than the binary.
+/// found. `report` gets a warning if a source file is newer than the binary.
 pub(super) fn detect(
     program: &Path,
     arguments: &[String],

@@ -83,6 +83,14 @@ pub enum RuntimeError {
         .0.display()
     )]
     GoSourceNotFound(PathBuf),
+    /// The source of a Go binary has changed since its build.
+    #[error("`{}` is newer than `{}`; build it again", file.display(), binary.display())]
+    OutdatedBinary {
+        /// The binary as the user named it.
+        binary: PathBuf,
+        /// A source file that has changed.
+        file: PathBuf,
+    },
     /// `go env` failed.
     #[error("`go env` failed:\n{0}")]
     GoEnv(CommandError),

@@ -35,6 +35,8 @@ const UNUSED_BUILD_LIFETIME: Duration = Duration::from_hours(24);
 pub(super) struct Source {
     /// The full path of the file with `func main`.
     pub(super) main: PathBuf,
+    /// A file that has changed since the binary was built, if the source was found through a binary.
+    pub(super) newer_file: Option<PathBuf>,
     /// Build tags, separated by commas.
     tags: String,
 }
@@ -59,6 +61,7 @@ impl Source {
         match &mains[..] {
             [main] => Ok(Self {
                 main: main.clone(),
+                newer_file: None,
                 tags: String::new(),
             }),
             [] => Err(RuntimeError::NoGoProgram(path.to_path_buf())),
@@ -85,25 +88,31 @@ impl Source {
         let names = bytes
             .split(|byte| *byte == 0)
             .filter(|name| name.starts_with(b"/") && name.ends_with(b".go"));
-        let Some(main) = names
+        let files: Vec<_> = names
             .filter_map(|name| str::from_utf8(name).ok())
             .map(Path::new)
-            .find(|file| is_main(file))
-        else {
+            .collect();
+        let Some(main) = files.iter().find(|file| is_main(file)) else {
             return Some(Err(RuntimeError::GoSourceNotFound(path.to_path_buf())));
         };
 
-        if modified(main) > modified(path) {
-            let main = main.display();
+        let module = main.ancestors().find(|it| it.join("go.mod").is_file());
+        let root = module.unwrap_or(parent(main));
+        let newer_file = files
+            .iter()
+            .find(|file| file.starts_with(root) && modified(file) > modified(path));
+        if let Some(file) = newer_file {
+            let file = file.display();
             let path = path.display();
             report(&format!(
-                "warning: {main} is newer than {path}; virtual time runs the source"
+                "warning: {file} is newer than {path}; virtual time runs the source"
             ));
         }
 
         let tags = build_setting(build_info, b"\nbuild\t-tags=").unwrap_or_default();
         Some(Ok(Self {
             main: main.to_path_buf(),
+            newer_file: newer_file.map(|file| file.to_path_buf()),
             tags: tags.to_owned(),
         }))
     }
