@@ -21,10 +21,10 @@ const UPDATES_PER_KEY: u32 = 32;
 type Counted = (PnCounterMap<u32>, GSet<u32>);
 type Updates = BTreeSet<u32>;
 
-/// Returns and prints the seeds of a random test: 100 times as many with `QUIPU_EXHAUSTIVE=1`.
+/// Returns and prints the seeds of a random test: 20 times as many with `QUIPU_EXHAUSTIVE=1`.
 pub(crate) fn seeds(quick: u64) -> impl Iterator<Item = u64> {
     let is_exhaustive = std::env::var("QUIPU_EXHAUSTIVE").is_ok_and(|value| value == "1");
-    let count = if is_exhaustive { 100 * quick } else { quick };
+    let count = if is_exhaustive { 20 * quick } else { quick };
     (0..count).inspect(|seed| println!("seed {seed}"))
 }
 

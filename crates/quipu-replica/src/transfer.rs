@@ -315,3 +315,23 @@ impl Responder {
             .insert(buffer.id, buffer.clone(), buffer.bytes.len());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abandoned_response_is_freed() {
+        let response = vec![7; 100];
+        let id = Buffer::whole(response.clone()).unwrap().id;
+        let mut responder = Responder::new(10);
+        responder.reply(&[], response).unwrap();
+
+        let other_request = Call::new(vec![1], 10).unwrap().request();
+        for _ in 0..IDLE_REQUESTS {
+            assert!(responder.buffers.get(id).is_some());
+            responder.accept(&other_request).unwrap();
+        }
+        assert!(responder.buffers.get(id).is_none());
+    }
+}

@@ -160,3 +160,20 @@ fn a_wrong_peer_is_reported() {
         Err(CallError::Replica(Error::UnstablePeer))
     ));
 }
+
+#[test]
+fn an_old_reply_does_not_pass_for_a_new_one() {
+    let root = tempdir().unwrap();
+    let (paris, tokyo) = (open::<Likes>(&root, "paris"), open(&root, "tokyo"));
+    sync(&paris, &tokyo);
+
+    let mut first = None;
+    let mut cached = |request: &[u8]| {
+        tokyo
+            .answer(request)
+            .map(|reply| first.get_or_insert(reply).clone())
+    };
+    paris.sync_with("tokyo", &mut cached).unwrap();
+    let result = paris.sync_with("tokyo", &mut cached);
+    assert!(matches!(result, Err(CallError::Replica(Error::Malformed))));
+}
