@@ -41,7 +41,7 @@ tests! {
     rdb: 4,
     lua: 65,
     history: 55,
-    replica: 4,
+    replica: 5,
 }
 
 #[test]

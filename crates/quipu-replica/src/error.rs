@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use quipu_crdt::wire::DecodeError;
+use quipu_crdt::wire::{DecodeError, EncodeError};
 
 /// The reason why a replica cannot be opened, or a call has failed.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +47,10 @@ pub enum Error {
     /// The log or the packet is intact, but holds a state that this program cannot read.
     #[error("the data has another type than this replica's state: {0}")]
     WrongType(DecodeError),
+
+    /// The update was undone, because one of its values cannot be encoded.
+    #[error(transparent)]
+    Unwritable(EncodeError),
 
     /// The update was undone, because it has written a value that cannot be read back.
     #[error(

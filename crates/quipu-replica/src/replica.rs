@@ -143,8 +143,8 @@ impl<T: State> Replica<T> {
     ///
     /// # Errors
     /// An error or a panic of the closure undoes all its changes, which reads the whole state. So do
-    /// [`Error::Unreadable`] and [`Error::IncompleteDelta`]. Deltas are checked for completeness in the first
-    /// update from each place in the program, and in a sample of the later ones.
+    /// [`Error::Unwritable`], [`Error::Unreadable`] and [`Error::IncompleteDelta`]. Deltas are checked for completeness
+    /// in the first update from each place in the program, and in a sample of the later ones.
     ///
     /// After any other error, the replica has [stopped](Error::Stopped), and the change may or may not be stored.
     #[track_caller]

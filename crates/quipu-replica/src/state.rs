@@ -20,7 +20,7 @@ pub(crate) struct Delta<T> {
 impl<T: State> Delta<T> {
     /// Encodes a delta, and reads it back. One unreadable value in the log would prevent the next start.
     pub(crate) fn new(delta: &T) -> Result<Self, Error> {
-        let bytes = wire::encode(delta);
+        let bytes = wire::try_encode(delta).map_err(Error::Unwritable)?;
         let value = wire::decode(&bytes).map_err(Error::Unreadable)?;
         Ok(Self { value, bytes })
     }

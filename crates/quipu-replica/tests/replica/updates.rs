@@ -7,10 +7,11 @@ use std::thread;
 use quipu_crdt::text::Offset;
 use quipu_crdt::{
     BoundedCounter, CartState, DocumentState, GSet, MvRegisterState, Overflow, ReplicaId, Text,
-    path,
+    Versioned, lattice, path,
 };
 use quipu_replica::{CallError, Error, State};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use crate::{Likes, like, likes, open, sync};
@@ -58,6 +59,45 @@ fn states_of_each_family_replicate() {
             )
         };
         Ok::<_, Box<dyn std::error::Error>>(delta)
+    });
+}
+
+#[test]
+fn values_of_every_serde_form_replicate_in_a_struct() {
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Event {
+        Paid {
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            coupon: Option<String>,
+            price: Price,
+            #[serde(flatten)]
+            details: Value,
+        },
+    }
+
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Price {
+        Text(String),
+        Cents(usize),
+    }
+
+    lattice! {
+        #[derive(Debug)]
+        struct Shop { last: MvRegisterState<Event>, likes: Likes, .. }
+    }
+
+    check_replication(|shop: &mut Shop, me, step| {
+        let event = Event::Paid {
+            coupon: (step % 2 == 0).then(|| "spring".into()),
+            price: Price::Cents(step),
+            details: json!({ "items": [1, -2.5, null, "tea"] }),
+        };
+        shop.transact(me, |shop, me| {
+            shop.last.set(me, event)?;
+            shop.likes.add(me, "tea".into(), 1)
+        })
     });
 }
 
@@ -114,12 +154,18 @@ fn only_values_that_cannot_be_read_back_are_refused() -> Result<(), Box<dyn std:
         Number(f64),
         #[serde(skip_deserializing)]
         Unreadable,
+        #[serde(skip)]
+        Unwritable,
     }
 
     let root = tempdir()?;
     let paris = open::<MvRegisterState<Reading>>(&root, "paris");
     let set = |value| paris.update(|register, me| register.set(me, value));
     set(Reading::Number(f64::NAN))?;
+    assert!(matches!(
+        set(Reading::Unwritable),
+        Err(CallError::Replica(Error::Unwritable(_)))
+    ));
     assert!(matches!(
         set(Reading::Unreadable),
         Err(CallError::Replica(Error::Unreadable(_)))
