@@ -347,16 +347,12 @@ impl ReceivedNumbers {
             return self.message_lost(timeline, *lost, count(missing));
         }
 
-        let mut in_surplus = expected.keys().filter(|key| surplus(key) > 0);
-        let twice = in_surplus
-            .clone()
-            .filter_map(|key| first_duplicate(timeline, self.arrived.get(key)?, expected[key]));
-        match twice.min_by_key(|(_, second)| *second) {
-            Some(twice) => self.counted_twice(timeline, twice, count(extra)),
-            None => in_surplus
-                .next()
-                .and_then(|key| self.received_too_often(timeline, *key, expected[key])),
-        }
+        let twice = expected
+            .keys()
+            .filter(|key| surplus(key) > 0)
+            .filter_map(|key| first_duplicate(timeline, self.arrived.get(key)?, expected[key]))
+            .min_by_key(|(_, second)| *second)?;
+        self.counted_twice(timeline, twice, count(extra))
     }
 
     /// Builds the cause for a lost `message`. `count` is the number of missing deltas.
@@ -402,33 +398,6 @@ impl ReceivedNumbers {
             delivered_at: delivery.map(|at| timeline.run.trace[*at].at),
             ..self.build_cause(timeline, CauseKind::DoneTwice, sentence, &[first, second])
         })
-    }
-
-    /// Builds the cause for a delta that arrived more than `expected` times, if its duplicates cannot be told from
-    /// other messages.
-    fn received_too_often(
-        &self,
-        timeline: &Timeline<'_>,
-        key: (u16, i128),
-        expected: i128,
-    ) -> Option<Cause> {
-        let messages = self.arrived.get(&key)?;
-        let first = timeline.transmissions.get(messages.first()?)?;
-        let sentence = format!(
-            "{} counted `{}` from {} {} times, but {} acknowledged only {}",
-            first.to,
-            timeline.run.trace[first.sent].label,
-            first.from,
-            messages.len(),
-            first.from,
-            counted(usize::try_from(expected).unwrap_or_default(), "such add")
-        );
-        Some(self.build_cause(
-            timeline,
-            CauseKind::DoneTwice,
-            sentence,
-            &messages[..messages.len().min(4)],
-        ))
     }
 
     /// Builds a verified cause whose decisive message is the last of `messages`.

@@ -52,19 +52,6 @@ impl Extractor {
     }
 }
 
-/// True if `element` occurs anywhere in a value, as a number or as text.
-pub(super) fn mentions(value: &Value, element: u64) -> bool {
-    match value {
-        Value::Int(int) => *int == i128::from(element),
-        Value::Text(text) => text.parse() == Ok(element),
-        Value::List(items) => items.iter().any(|item| mentions(item, element)),
-        Value::Map(fields) => fields
-            .iter()
-            .any(|(key, value)| key.parse() == Ok(element) || mentions(value, element)),
-        Value::Null | Value::Bool(_) | Value::Float(_) | Value::BigInt(_) => false,
-    }
-}
-
 /// True if the name of a key suggests a lock.
 pub(super) fn is_lock_name(key: &Value) -> bool {
     let name = key.to_string().to_lowercase();

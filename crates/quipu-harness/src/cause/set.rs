@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_node::Value;
 use quipu_sim::Endpoint;
 
 use super::flow::{AckedChange, MAX_SENT, explain, loss_reason, unreached};
-use super::reading::mentions;
-use super::stale::{describe_stale_read, key_of};
-use super::timeline::{ServedRpc, Timeline, Transmission};
+use super::timeline::{Timeline, Transmission};
 use super::{Cause, CauseKind, Support, Suspect};
 use crate::history::Operation;
 use crate::text::counted;
@@ -40,16 +37,9 @@ pub(super) fn explain_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
     };
 
     let mut found: BTreeMap<CauseKind, (usize, Cause)> = BTreeMap::new();
-    let has_plain_elements = sends_plain_elements(timeline, first.read);
-    for one in missing.iter().take(MAX_ELEMENTS) {
-        let cause = explain_in_store(timeline, one).or_else(|| {
-            if has_plain_elements {
-                explain_among_peers(timeline, one)
-            } else {
-                None
-            }
-        });
-        if let Some(cause) = cause {
+    if sends_plain_elements(timeline, first.read) {
+        let sample = missing.iter().take(MAX_ELEMENTS);
+        for cause in sample.filter_map(|one| explain_among_peers(timeline, one)) {
             found.entry(cause.kind).or_insert((0, cause)).0 += 1;
         }
     }
@@ -99,79 +89,6 @@ fn missing_elements(timeline: &Timeline<'_>, read: usize) -> Vec<MissingElement>
             read,
         })
         .collect()
-}
-
-/// Explains a missing element that a service stored, but that was overwritten, or left out of a stale answer to the
-/// reader's last RPC. Returns `None` if no RPC of the reader was served before its reply.
-fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option<Cause> {
-    let MissingElement { element, read, .. } = *missing;
-    let node = timeline.run.history[read].node;
-    let (_, replied) = timeline.operations[read].reply?;
-    // A plain number may be a length or a version.
-    let has_element = |value: Option<&Value>| {
-        value.is_some_and(|value| value.as_int().is_none() && mentions(value, element))
-    };
-    let before = &timeline.rpcs[..timeline.rpcs.partition_point(|it| it.served_at < replied)];
-    let build_cause = |kind, lesson, sentence, rpc: &ServedRpc<'_>, message| Cause {
-        kind,
-        sentence,
-        support: Support::Trace,
-        lesson,
-        operation: Some(read),
-        message,
-        evidence: rpc
-            .messages()
-            .chain(timeline.operations[read].reply.map(|(id, _)| id))
-            .collect(),
-        requests: Vec::new(),
-        delivered_at: None,
-    };
-
-    let last = before.iter().rev().find(|it| it.node == node)?;
-    if has_element(last.observation.latest.as_ref()) && !has_element(last.observation.held.as_ref())
-    {
-        let sentence = format!(
-            "{}, so n{node}'s read lacks element {element}",
-            describe_stale_read(last)?
-        );
-        return Some(build_cause(
-            CauseKind::StaleAnswer,
-            "stale-reads",
-            sentence,
-            last,
-            last.answer,
-        ));
-    }
-
-    let overwritten = before.iter().rev().find(|it| {
-        has_element(it.observation.held.as_ref())
-            && it
-                .written_value()
-                .is_some_and(|put| !has_element(Some(put)))
-    })?;
-
-    // The element may have moved to another key, or have been written again.
-    let stored: BTreeMap<_, _> = before
-        .iter()
-        .filter_map(|it| Some(((it.service, key_of(it)?), it.written_value()?)))
-        .collect();
-    if stored.into_values().any(|value| has_element(Some(value))) {
-        return None;
-    }
-
-    let sentence = format!(
-        "element {element} is lost: {} held it under key {}, and n{} overwrote it with a value that does not contain it",
-        overwritten.service,
-        key_of(overwritten)?,
-        overwritten.node
-    );
-    Some(build_cause(
-        CauseKind::LostUpdate,
-        "lost-update",
-        sentence,
-        overwritten,
-        Some(overwritten.request_id),
-    ))
 }
 
 /// Explains a missing element by the messages between nodes that mention it: the reader had it and crashed, such a

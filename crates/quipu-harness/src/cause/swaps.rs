@@ -13,7 +13,6 @@ use super::stale::key_of;
 use super::timeline::{ServedRpc, Timeline, quoted};
 use super::{Cause, CauseKind, Support, first_of_suffix};
 use crate::history::Operation;
-use crate::workload::acceptable_sums;
 
 /// Number of the latest client requests of a node, or of the latest RPCs of all nodes, that are searched for one that
 /// is concurrent with a swap. Completed ones count towards the limit.
@@ -118,13 +117,7 @@ pub(super) fn explain_missing_adds(
     let ignored: Vec<_> = unapplied()
         .filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty())
         .collect();
-    let Some(first) = ignored.first() else {
-        return explain_dropped_swaps(timeline, fits);
-    };
-
-    if let Some(cause) = explain_wrong_retry(timeline, &attempts, *first, &fits) {
-        return Some(cause);
-    }
+    let first = ignored.first()?;
 
     // If two concurrent adds have the same delta, the rejected swaps of both may have been attributed to one.
     let request = |operation: usize| (history[operation].node, delta(operation));
@@ -141,46 +134,6 @@ pub(super) fn explain_missing_adds(
     Some(Cause {
         support: Support::Sum.provided(is_exact),
         ..cause
-    })
-}
-
-/// Finds a retry of an add that was accepted but has another amount, if that difference explains the wrong read.
-fn explain_wrong_retry(
-    timeline: &Timeline<'_>,
-    attempts: &[Attempts<'_>],
-    operation: usize,
-    fits: impl Fn(i128) -> bool,
-) -> Option<Cause> {
-    let op = &timeline.run.history[operation];
-    let refused = attempts[operation].refused.last()?;
-    let (_, replied) = timeline.operations[operation].reply?;
-    let attributed: BTreeSet<_> = attempts
-        .iter()
-        .filter_map(|it| Some(it.success?.request_id))
-        .collect();
-    let retry = timeline.rpcs.iter().find(|rpc| {
-        (rpc.node, key_of(rpc)) == (op.node, key_of(refused))
-            && (refused.served_at..replied).contains(&rpc.served_at)
-            && rpc.observation.changed
-            && !attributed.contains(&rpc.request_id)
-    })?;
-
-    let delta = i128::from(op.delta()?);
-    let amount = increase(retry)?;
-    let sentence = format!(
-        "Wrong retry: after {} had refused {}, n{} sent {}, which adds {amount} instead of {delta}. A retry must \
-         compute its new value from the value that it has just read",
-        refused.service,
-        quoted(&refused.observation.request),
-        op.node,
-        quoted(&retry.observation.request),
-    );
-    fits(delta.checked_sub(amount)?).then(|| Cause {
-        support: Support::Sum,
-        operation: Some(operation),
-        message: Some(retry.request_id),
-        evidence: refused.messages().chain(retry.messages()).collect(),
-        ..Cause::possible(CauseKind::WrongAmount, "compare-and-swap", sentence)
     })
 }
 
@@ -267,58 +220,6 @@ fn acknowledged_anyway_cause(
         message: reply,
         evidence: shown.chain([op_messages.request]).chain(reply).collect(),
         ..Cause::possible(kind, "compare-and-swap", sentence + &first_of_suffix(count))
-    })
-}
-
-/// Explains a counter that lacks exactly what all rejected swaps would have added. This happens if nodes acknowledge
-/// first and swap later.
-fn explain_dropped_swaps(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
-    let refused = timeline.rpcs.iter().filter(|rpc| rpc.is_rejected());
-    let refused: Vec<_> = refused
-        .filter(|rpc| increase(rpc).is_some_and(|by| by != 0))
-        .collect();
-    let first = *refused.first()?;
-    let amount = refused
-        .iter()
-        .filter_map(|rpc| increase(rpc))
-        .try_fold(0, i128::checked_add)?;
-
-    let own = own_winning_swap(timeline, first);
-    let (kind, what) = match own {
-        Some(own) => (CauseKind::OverlappingSwaps, describe_overlap(own, first)),
-        None => (
-            CauseKind::RefusalIgnored,
-            format!(
-                "Failed compare-and-swap ignored: {} refused n{}'s {}",
-                first.service,
-                first.node,
-                quoted(&first.observation.request)
-            ),
-        ),
-    };
-    let sentence = format!(
-        "{what}, and n{} never added that amount again{}",
-        first.node,
-        first_of_suffix(refused.len())
-    );
-
-    // If the accepted swaps leave no room for the refused ones, the nodes did retry.
-    let accepted = timeline.rpcs.iter().filter(|rpc| !rpc.is_rejected());
-    let attempted = accepted
-        .filter_map(increase)
-        .try_fold(amount, i128::checked_add)?;
-    if !fits(amount) || !acceptable_sums(&timeline.run.history).contains(attempted) {
-        return None;
-    }
-    Some(Cause {
-        support: Support::Sum,
-        message: first.answer,
-        evidence: own
-            .into_iter()
-            .chain([first])
-            .flat_map(ServedRpc::messages)
-            .collect(),
-        ..Cause::possible(kind, "compare-and-swap", sentence)
     })
 }
 
