@@ -130,7 +130,11 @@ fn exchanges(trace: &[TraceEvent]) -> Vec<Exchange<'_>> {
 
 /// The ids of the exchanges that a story needs.
 fn needed(exchanges: &[Exchange<'_>], history: &[Operation], marked: Time) -> BTreeSet<u64> {
-    let informative = informative(exchanges);
+    let mut informative = informative(exchanges);
+    // Gossip from before the first request has only the initial state.
+    let began = history.first().map_or(Time::ZERO, |op| op.invoked);
+    informative.retain(|it| !is_between_nodes(it.sent) || it.sent.at >= began);
+
     let foreground = exchanges.iter().filter(|it| it.is_foreground);
     let subjects: BTreeSet<_> = foreground.map(Exchange::subject).collect();
 
