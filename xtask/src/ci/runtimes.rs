@@ -43,7 +43,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     tests
         .env("QUIPU_PROJECTS", "lost-update")
         .env("QUIPU_PROJECT_SEEDS", "2");
-    run(tests.arg("projects::exercises::"))
+    run(tests.args(["projects::exercises::", "projects::verdicts::"]))
 }
 
 /// Checks that a Go program's log depends only on the seed, and that each of the [`ESCAPES`] is reported.

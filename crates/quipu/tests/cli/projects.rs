@@ -1,7 +1,11 @@
 //! `quipu new` and `quipu check`: the course in the terminal.
 
+mod algorithms;
 mod commands;
 mod exercises;
+mod habits;
+mod stories;
+mod verdicts;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -125,6 +129,19 @@ fn a_swap_that_cannot_create_its_key_is_not_told_to_retry() {
         outcome.line("Cause:").starts_with("Missing key: "),
         "{outcome:?}"
     );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_python_project_finds_its_runtime_with_a_safe_path() {
+    let dir = TempDir::new();
+    quipu(&dir, "new lost-update --lang python p");
+    let output = command(&dir, "check p")
+        .env("PYTHONSAFEPATH", "1")
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("Cause: Lost update"), "{output:?}");
 }
 
 #[test]

@@ -1,0 +1,114 @@
+//! The story of a wrong program has only the steps that matter, marks the right one, and guesses no cause.
+
+use std::fs;
+
+use super::algorithms::{Algorithm, replace};
+use super::habits::Habit;
+use super::quipu;
+use crate::{Outcome, TempDir};
+
+fn refusal(dir: &TempDir) -> Outcome {
+    let outcome = quipu(dir, "check p");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    outcome
+}
+
+fn story(counter: &'static str, habit: Habit) -> Outcome {
+    refusal(&Algorithm::counter(counter).project(habit))
+}
+
+#[track_caller]
+fn assert_explains(story: &Outcome, marked: &str, cause: Option<&str>) {
+    let text = &story.stdout;
+    assert!(story.line(">").contains(marked), "{text}");
+    match cause {
+        Some(cause) => assert!(story.line("Cause:").starts_with(cause), "{text}"),
+        None => assert!(
+            !text.contains("Cause:") && !text.contains("Seen:"),
+            "{text}"
+        ),
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn the_acknowledgement_of_an_add_that_was_never_stored_is_marked() {
+    for (counter, marked) in [
+        (
+            "batch acknowledges too much",
+            "n0 tells c9 that the add is done",
+        ),
+        ("10 swaps at most", "n0 tells c6 that the add is done"),
+    ] {
+        assert_explains(&story(counter, Habit::None), marked, None);
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_write_at_the_start_is_marked_instead_of_the_kill() {
+    let story = story("start writes 0", Habit::None);
+    assert_explains(&story, "writes 0 to key sum", Some("Lost update"));
+    assert!(story.stdout.contains("n0 restarts"), "{story:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_missing_key_is_named_without_its_terminal_escapes() {
+    let dir = Algorithm::counter("read fails on a missing key").project(Habit::None);
+    let source = replace(&dir.read("p/node.py"), "\"sum\"", r#""\x1b[2J""#);
+    fs::write(dir.path("p/node.py"), source).unwrap();
+
+    let story = refusal(&dir);
+    let cause = r"Missing key: seq-kv finds no key \u{1b}[2J";
+    assert_explains(&story, "reads key", Some(cause));
+    assert!(!story.stdout.contains('\x1b'), "{story:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn background_work_adds_no_step_to_a_story() {
+    for habit in [Habit::Heartbeats, Habit::Polls] {
+        let story = story("reply before the swap", habit);
+        assert_explains(&story, "n0 crashes", None);
+
+        let text = &story.stdout;
+        assert!(
+            !text.contains("alive") && !text.contains("other-"),
+            "{text}"
+        );
+        assert!(text.contains("n1 reads key sum"), "{text}");
+    }
+}
+
+/// A counter that repeats its total until any acknowledgement arrives, even that of an older total.
+const ACKNOWLEDGED_TOTALS: &str = r#"
+totals, unsent = {}, set()
+
+async def node(event, cx):
+    match event["type"]:
+        case "start" | "timer":
+            for peer in sorted(unsent):
+                cx.send(peer, {"type": "total", "total": totals[cx.me]})
+            cx.after(200, "tell")
+        case "total":
+            totals[event["from"]] = max(totals.get(event["from"], 0), event["total"])
+            cx.send(event["from"], {"type": "ack"})
+        case "ack":
+            unsent.discard(event["from"])
+        case "add":
+            totals[cx.me] = totals.get(cx.me, 0) + event["delta"]
+            unsent.update(cx.peers)
+            cx.reply(event, {"type": "add_ok"})
+        case "read":
+            cx.reply(event, {"type": "read_ok", "value": sum(totals.values())})
+"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn an_old_acknowledgement_is_marked_instead_of_a_lost_message() {
+    let dir = TempDir::new();
+    quipu(&dir, "new maximum --lang python p");
+    fs::write(dir.path("p/node.py"), ACKNOWLEDGED_TOTALS).unwrap();
+    assert_explains(&refusal(&dir), "sends n0: ack", None);
+}
