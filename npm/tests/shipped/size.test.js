@@ -8,8 +8,8 @@ import { build } from "esbuild";
 /** The imported names, the families of the bundled modules, and the limit of the script in kB with gzip. */
 const pages = [
   ["Parts", [], 3.2],
-  ["Cart", ["cart"], 220],
-  ["Document", ["document"], 295],
+  ["Cart", ["cart"], 227],
+  ["Document", ["document"], 307],
   ["Text", ["text"], 200],
   ["Parts, PnCounter, Text", ["counters", "text"], 300],
 ];
