@@ -190,14 +190,20 @@ impl Failure {
         }
     }
 
-    /// The store's history with each node's position in it, at the first stale answer. Empty without one.
+    /// The store's history with each node's position in it, at the marked stale answer, or else at the first one.
+    /// Empty without one.
     fn history_lines(&self, steps: &[&Line]) -> Vec<String> {
-        let mut positions = BTreeMap::new();
-        let mut served = steps.iter().filter_map(|step| step.store.as_ref());
-        let stale = served.find(|step| {
-            positions.insert(step.node.as_str(), step.state);
-            step.state < step.newest
-        });
+        let is_stale = |line: &&Line| matches!(&line.store, Some(it) if it.state < it.newest);
+        let marked = steps.iter().position(|line| line.guilty && is_stale(line));
+        let Some(index) = marked.or_else(|| steps.iter().position(is_stale)) else {
+            return Vec::new();
+        };
+
+        let served = steps[..=index]
+            .iter()
+            .filter_map(|line| line.store.as_ref());
+        let positions: BTreeMap<_, _> = served.map(|it| (it.node.as_str(), it.state)).collect();
+        let stale = steps[index].store.as_ref();
         let Some(stale) = stale.filter(|stale| stale.newest <= self.changes.len().min(MAX_STATES))
         else {
             return Vec::new();
