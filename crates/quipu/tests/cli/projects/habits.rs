@@ -3,7 +3,7 @@
 use quipu_lessons::task::Language;
 
 /// Work that a node does five times a second.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Habit {
     None,
     Logs,

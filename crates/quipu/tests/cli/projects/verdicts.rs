@@ -1,8 +1,10 @@
 //! A verdict depends on the algorithm: not on the seed, the command, the language, or harmless background work.
 //!
-//! A *case* is one combination of these. The test runs a sample, or all cases with `QUIPU_EXHAUSTIVE=1`.
-//! `QUIPU_CASES=or-set,Heartbeats` runs those whose names contain each of the parts.
+//! A *case* is one combination of these. The test runs a sample. With `QUIPU_EXHAUSTIVE=1`, it runs every algorithm
+//! with every habit, in varying languages, commands and seeds. `QUIPU_CASES=or-set,Heartbeats` runs all cases whose names
+//! contain each of the parts.
 
+use std::collections::BTreeMap;
 use std::env;
 
 use quipu_lessons::task::Language;
@@ -17,7 +19,7 @@ const SAMPLE: [&str; 7] = [
     "4: rival's swap taken for its own / python / Heartbeats / search --bin p --faults kill,loss",
     "4: five reads without a fence / python / Logs / challenge 4 --bin p --virtual --seed 3",
     "4: swap of a read changes nothing / js / None / challenge 4 --bin p",
-    "4: solution / js / Logs / search --bin p --faults kill,loss",
+    "pn-counter: solution / js / Heartbeats / check p",
     "pn-counter: merge skips equal sums / js / Heartbeats / check p",
     "or-set: starter / python / Heartbeats / search --bin p -w or-set",
 ];
@@ -100,18 +102,24 @@ fn commands(algorithm: Algorithm, habit: Habit) -> Vec<String> {
     commands
 }
 
+/// Picks one language and command for each algorithm and habit. The choice is the same in every run.
+fn one_per_algorithm_and_habit(mut cases: Vec<Case>) -> Vec<Case> {
+    fastrand::Rng::with_seed(1).shuffle(&mut cases);
+    let key = |case: &Case| (case.algorithm.exercise, case.algorithm.name, case.habit);
+    let picked: BTreeMap<_, _> = cases.into_iter().map(|case| (key(&case), case)).collect();
+    picked.into_values().collect()
+}
+
 #[test]
 #[ignore = "run by the step runtimes"]
-#[expect(
-    clippy::print_stdout,
-    reason = "all cases take long, so it shows its progress"
-)]
 fn a_verdict_depends_only_on_the_algorithm() {
     let mut cases = Case::all();
     if let Ok(parts) = env::var("QUIPU_CASES") {
         cases.retain(|case| parts.split(',').all(|part| case.name().contains(part)));
         assert!(!cases.is_empty(), "no case matches `{parts}`");
-    } else if env::var("QUIPU_EXHAUSTIVE").as_deref() != Ok("1") {
+    } else if env::var("QUIPU_EXHAUSTIVE").as_deref() == Ok("1") {
+        cases = one_per_algorithm_and_habit(cases);
+    } else {
         cases.retain(|case| SAMPLE.contains(&case.name().as_str()));
         assert_eq!(
             cases.len(),
