@@ -200,9 +200,22 @@ fn challenge_4_says_what_a_counter_relies_on_with_a_run_that_replays() {
 
 #[test]
 #[ignore = "slow: long simulation"]
+fn a_counter_that_retries_after_a_timeout_passes_but_relies_on_timely_answers() {
+    let dir = TempDir::new();
+    let node = "--node cas --fence fresh --blind-retry --question-timeout 100";
+    let report = dir.quipu(&format!("challenge 4 --json {node}")).json();
+    assert_eq!(report["result"], "passed", "{report:#}");
+
+    let command = report["relies_on_timing"]["command"].as_str().unwrap();
+    let replayed = dir.quipu(command.strip_prefix("quipu").unwrap());
+    assert_eq!(replayed.code, Some(1), "{replayed:?}");
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
 fn a_failure_is_followed_by_a_short_one_that_replays() {
     let dir = TempDir::new();
-    let outcome = dir.quipu("challenge 4 --seed 5 --node cas");
+    let outcome = dir.quipu("challenge 3b --flush 60000 --gossip-interval 3600000");
     assert!(
         outcome.stdout.contains("The same kind of failure in"),
         "{outcome:?}"
