@@ -157,15 +157,15 @@ impl Exit {
 
 /// Parses the command line, runs the command, and returns its exit code. Reports errors and panics.
 pub fn main_with<P: Parser>(run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
-    main_from(std::env::args_os().collect(), run)
+    main_from(&std::env::args_os().collect::<Vec<_>>(), run)
 }
 
 /// Like [`main_with`], but with these arguments. The first is the name of the program.
 pub fn main_from<P: Parser>(
-    arguments: Vec<OsString>,
+    arguments: &[OsString],
     run: fn(P) -> Result<ExitCode, Exit>,
 ) -> ExitCode {
-    let parsed = match parse(&arguments) {
+    let parsed = match parse(arguments) {
         Ok(parsed) => parsed,
         Err(error) => return report_parse_error(error),
     };

@@ -235,16 +235,14 @@ const MARKER_DIR: &str = "skeletons";
 fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
     outline::find(find(name).map_or(name, |lesson| lesson.name)).ok_or_else(|| {
         let quipu = program_name();
+        let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
         Exit::usage(match Exercise::find(name) {
             Some(exercise) => format!(
                 "there is no topic `{name}`; `{quipu} new {}` starts {}",
                 exercise.id(),
                 exercise.label()
             ),
-            None => {
-                let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
-                format!("there is no topic `{name}`;{suggestion} `{quipu} learn` lists them")
-            }
+            None => format!("there is no topic `{name}`;{suggestion} `{quipu} learn` lists them"),
         })
     })
 }

@@ -246,7 +246,7 @@ fn print(searched: &Searched) {
         }
         match coverage.limit {
             Some(Limit::Starts(_) | Limit::Steps(_)) => {
-                print_text("To search further, raise --starts.")
+                print_text("To search further, raise --starts.");
             }
             Some(Limit::States(_)) => print_text("To search further, raise --states."),
             Some(Limit::Unrepeatable) | None => {}
