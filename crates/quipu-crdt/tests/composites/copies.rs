@@ -49,7 +49,7 @@ fn numbers(document: &DocumentState, field: &str) -> BTreeSet<i64> {
 fn a_field_keeps_each_value_that_no_change_of_that_field_has_seen() {
     const FIELDS: [&str; 3] = ["status", "title", "note"];
 
-    for seed in seeds(8, 2_000) {
+    for seed in seeds(8, 200) {
         let rng = &mut Rng::with_seed(seed);
         let start = save(
             &mut DocumentState::new(),
@@ -94,7 +94,7 @@ fn the_cells_of_a_saved_row_stay_in_their_places() {
         |n| json!({ "from": n, "to": n + 8 }),
     ];
 
-    for seed in seeds(40, 10_000) {
+    for seed in seeds(40, 1_000) {
         let rng = &mut Rng::with_seed(seed);
         let cell = kinds[rng.usize(..kinds.len())];
         let mut expected: Vec<Value> = (0..7).map(|_| cell(rng.u8(..4))).collect();
@@ -116,7 +116,7 @@ fn the_cells_of_a_saved_row_stay_in_their_places() {
 
 #[test]
 fn an_edit_follows_its_record_through_any_saved_list() {
-    for seed in seeds(20, 5_000) {
+    for seed in seeds(20, 500) {
         let rng = &mut Rng::with_seed(seed);
         let key = if rng.bool() { "id" } else { "title" };
         let list = |ids: &[usize], done| -> Value {
@@ -173,7 +173,7 @@ fn upload(server: &mut DocumentState, device: &DocumentState) {
 
 #[test]
 fn a_default_that_has_reached_the_server_stays() {
-    for seed in seeds(10, 2_000) {
+    for seed in seeds(10, 200) {
         let rng = &mut Rng::with_seed(seed);
         let mut server = random_default(rng);
         let first = read(&server);

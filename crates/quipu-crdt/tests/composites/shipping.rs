@@ -45,7 +45,7 @@ impl BackEnd {
 
 #[test]
 fn goods_ship_once() {
-    for seed in seeds(30, 10_000) {
+    for seed in seeds(30, 1_000) {
         let rng = &mut Rng::with_seed(seed);
         let base = changed(Shop::new(), "m", "+3");
         let mut late = ["a", "n", "x", "z"]

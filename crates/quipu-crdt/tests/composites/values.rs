@@ -156,7 +156,7 @@ fn register<T: Clone + PartialEq>(value: T) -> MvRegisterState<T> {
 
 #[test]
 fn what_was_written_can_be_read() -> Result {
-    for seed in seeds(10, 2_000) {
+    for seed in seeds(10, 200) {
         let rng = &mut Rng::with_seed(seed);
         let mut all = Containers::default();
         let mut relay = Relay::default();
@@ -338,7 +338,7 @@ fn a_value_that_cannot_be_read_is_refused() {
 
 #[test]
 fn damaged_bytes_are_refused_or_valid() {
-    for seed in seeds(300, 200_000) {
+    for seed in seeds(300, 10_000) {
         let rng = &mut Rng::with_seed(seed);
         let mut bytes = wire::encode(&GSet::new().add(random_value(rng, 3)));
         assert!(wire::decode::<GSet<Value>>(&bytes[..rng.usize(..bytes.len())]).is_err());

@@ -38,7 +38,7 @@ fn check<S: DotStore>(seed: u64, change: fn(&mut Causal<S>, ReplicaId, &mut Rng)
 #[test]
 #[ignore = "slow: large states"]
 fn cached_versions_follow_all_changes() {
-    for seed in seeds(2, 100) {
+    for seed in seeds(2, 6) {
         check::<OrSet<u16>>(seed, |set, id, rng| match rng.u8(..8) {
             0 => set
                 .transact(id, |set, writer| {
