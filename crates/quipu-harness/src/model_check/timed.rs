@@ -2,7 +2,8 @@
 //!
 //! In the *default order*, messages arrive as they were sent, and an operation begins once none is in flight. Any other
 //! step is a *delay*: the messages that it overtakes wait until nothing else can happen. One delay is therefore enough
-//! for a whole operation to fall between two steps of another, and enough delays give every order.
+//! for a whole operation to fall between two steps of another, and enough delays give every order. Two operations that
+//! begin together, and whose messages then alternate, also count as one delay.
 //!
 //! Time passes only while no message is in flight. A timer that fires earlier counts as a fault, and may then hold a
 //! request to a store only briefly, so that no timeout is provoked that the task does not have.
@@ -318,10 +319,17 @@ impl StepRules<'_> {
         };
 
         let ordinary = self.ordinary_steps(cluster, &deliverable);
+        let has_just_begun = cluster
+            .calls
+            .last()
+            .is_some_and(|it| it.invoked == cluster.stamp());
         let mut overtaken = Vec::new();
         for (position, step) in ordinary.iter().enumerate() {
             let delays = u8::from(position > 0);
             offer(step.clone(), &overtaken, 0, delays);
+            if matches!(step, Step::Invoke(_)) && has_just_begun && !overtaken.is_empty() {
+                offer(step.clone(), &[], 0, delays);
+            }
             if let Step::Message(index, transit, _) = step {
                 for fate in self.message_faults(state, transit) {
                     let step = Step::Message(*index, transit.clone(), fate);
