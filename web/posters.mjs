@@ -62,13 +62,14 @@ export async function played(simulator, source, scene) {
  * @param {import("./site/types.d.ts").Scene} scene
  */
 async function poster(simulator, source, scene) {
-  const { setup, trace, prepared: { nodes, stores, states, readings } } = await played(simulator, source, scene);
+  const { setup, trace, prepared: { nodes, stores, states, readings, rows } } = await played(simulator, source, scene);
   const time = setup.moment ?? setup.until;
   const reads = nodes.flatMap((/** @type {string} */ node, /** @type {number} */ at) => {
     const reading = latest(readings[node], time);
     return reading ? [{ ...reading, request: setup.actions.length + at }] : [];
   });
   return {
+    rows,
     states: [...nodes, ...stores].map((name) => latest(states[name], time)).filter(Boolean),
     replies: [...trace.replies.filter((/** @type {any} */ { request, at }) => request < setup.actions.length && at <= time), ...reads],
   };

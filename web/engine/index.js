@@ -40,6 +40,16 @@ class Engine {
     return this.#pool.run("cluster", program, setup);
   }
 
+  /** Plays the moves of a reader who is the network; see `manual/by-hand.js`. */
+  byHand(program, nodeCount, moves) {
+    return this.#pool.run("byHand", program, nodeCount, moves);
+  }
+
+  /** Returns the memory of the nodes during a failing run, or null; see `manual/reenact.js`. */
+  reenact(program, { inputs, seeds }) {
+    return this.#pool.run("reenact", program, { inputs, seeds });
+  }
+
   /**
    * Runs many seeds, and shrinks the first failure. `first` is what `test` returns for that seed. `late` equals `failed`
    * if the node is only too slow. Otherwise the failure is one that more time does not repair. Without `shrinks`, `shortest` is null.

@@ -48,6 +48,10 @@ export class Nodes {
   uncaught = [];
   /** The memory of nodes after each change, if it is watched. */
   states = [];
+  /** Each message between nodes, and each request other than a read, with the memory before and after it, if that is watched. */
+  steps = [];
+  /** The seed with which each node has started last. */
+  seeds = [];
   #program;
   #watches;
   #forgets;
@@ -98,6 +102,8 @@ export class Nodes {
       if (this.#forgets) this.forgetError();
     }
     this.#last.delete(me);
+    this.seeds.length = count;
+    this.seeds[place] = seed;
     this.#guard(me, () => {
       const member = this.#program.member(this.#host(node, me), { me, nodes: names, seed });
       this.#members.set(node, member);
@@ -106,11 +112,11 @@ export class Nodes {
   }
 
   request(node, now, number, body) {
-    this.#step(node, now, (member) => member.request(now, number, JSON.parse(body)));
+    this.#step(node, now, (member) => member.request(now, number, JSON.parse(body)), this.#watches && { from: null, body: JSON.parse(body) });
   }
 
   requestAdd(node, now, number, delta) {
-    this.#step(node, now, (member) => member.request(now, number, { type: "add", delta }));
+    this.#step(node, now, (member) => member.request(now, number, { type: "add", delta }), this.#watches && { from: null, body: { type: "add", delta } });
   }
 
   requestRead(node, now, number) {
@@ -118,7 +124,7 @@ export class Nodes {
   }
 
   peer(node, now, from, body) {
-    this.#step(node, now, (member) => member.peer(now, `n${from}`, JSON.parse(body)));
+    this.#step(node, now, (member) => member.peer(now, `n${from}`, JSON.parse(body)), this.#watches && { from: `n${from}`, body: JSON.parse(body) });
   }
 
   timer(node, now, number) {
@@ -187,7 +193,7 @@ export class Nodes {
     else this.uncaught.push({ line, message, node, count: 1 });
   }
 
-  #step(node, now, step) {
+  #step(node, now, step, input) {
     const member = this.#members.get(node);
     if (!member || this.problem) return;
     this.#guard(member.me, () => {
@@ -198,7 +204,7 @@ export class Nodes {
       step(member);
     });
     // The recorded memory takes as much space as the memory itself.
-    if (this.#watches) this.#guard(member.me, () => this.#note(member, now));
+    if (this.#watches) this.#guard(member.me, () => this.#note(member, now, input));
   }
 
   #guard(me, action) {
@@ -209,11 +215,12 @@ export class Nodes {
     }
   }
 
-  #note(member, at) {
-    const state = member.state();
-    const text = JSON.stringify(state);
-    if (this.#last.get(member.me) === text) return;
-    this.#last.set(member.me, text);
-    this.states.push({ node: member.me, at, state });
+  #note(member, at, input) {
+    const [node, state, before] = [member.me, member.state(), this.#last.get(member.me)];
+    const after = JSON.stringify(state) === JSON.stringify(before) ? before : state;
+    if (input) this.steps.push({ at, node, ...input, before, after });
+    if (after === before) return;
+    this.#last.set(node, state);
+    this.states.push({ node, at, state });
   }
 }

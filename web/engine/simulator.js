@@ -1,6 +1,8 @@
 // The calls that a worker runs: tests of one node in Quipu's simulator.
 
 import * as module from "../module/quipu_web.js";
+import { byHand } from "./manual/by-hand.js";
+import { reenact } from "./manual/reenact.js";
 import { Nodes } from "./nodes.js";
 import * as python from "./python.js";
 import { Program, problemOf } from "./runtime.js";
@@ -57,6 +59,9 @@ function served(results) {
   return { required, refused: unserved };
 }
 
+/** Adds the seeds of the nodes to a failing run, so that it can be reenacted. */
+const withSeeds = (failure, nodes) => (failure ? { ...failure, seeds: Array.from(nodes?.seeds ?? [], (seed) => seed ?? 0) } : null);
+
 export const calls = {
   async test(program, options, labels = {}) {
     const call = (builtIn) => module.test(builtIn, JSON.stringify(options), JSON.stringify(labels));
@@ -71,7 +76,8 @@ export const calls = {
   },
 
   async shrink(program, options) {
-    return (await run(program, (builtIn) => module.shrink(builtIn, JSON.stringify(options)))).result;
+    const { result, nodes } = await run(program, (builtIn) => module.shrink(builtIn, JSON.stringify(options)));
+    return withSeeds(result, nodes);
   },
 
   async replay(program, options, replay) {
@@ -85,12 +91,24 @@ export const calls = {
     const trace = result ?? { messages: [], states: [], replies: [] };
     // The sort is stable: states of the same moment stay in their order.
     const states = [...(nodes?.states ?? []), ...trace.states].sort((one, other) => one.at - other.at);
-    return { ...trace, states, uncaught: nodes?.uncaught ?? [], problem };
+    return { ...trace, states, steps: nodes?.steps ?? [], uncaught: nodes?.uncaught ?? [], problem };
+  },
+
+  byHand: async (program, nodeCount, moves) => byHand(await compile(program), nodeCount, moves),
+
+  async reenact(program, failure) {
+    try {
+      return reenact(await compile(program), failure);
+    } catch {
+      // The run may end in an error of the node, which its story reports.
+      return null;
+    }
   },
 
   async search(program, { options, requires }) {
-    const { result, problem } = await run(program, () => module.search(JSON.stringify({ options, requires })));
-    return { coverage: [], failure: null, deferred: null, ...result, problem: result ? null : problem };
+    const { result, nodes, problem } = await run(program, () => module.search(JSON.stringify({ options, requires })));
+    const [failure, deferred] = [withSeeds(result?.failure, nodes), withSeeds(result?.deferred, nodes)];
+    return { coverage: [], ...result, failure, deferred, problem: result ? null : problem };
   },
 
   assess: (program, task) => scenes(program, module.assess, task),

@@ -8,13 +8,13 @@ import { h } from "./dom.js";
  * @type {[string | [string, string], string, RegExp?][]}
  */
 const CALLS = [
+  ["cx.state", "This node's memory, which the cluster displays. It starts empty, as `{}`, so give each field its first value on the event `start`. It is lost when the node stops."],
   [["event.type", "event[\"type\"]"], "The kind of event: `start`, `timer`, a request such as `add`, or the `type` of a peer's message."],
   [["event.from", "event[\"from\"]"], "The node that sent a message. Only messages from other nodes have it.", /\.send\(/],
   ["cx.reply(event, body)", "Answers a request, or sends a message back to the node that an event came from. Throws if the request was already answered."],
   ["cx.send(peer, body)", "Sends a message to another node. Returns immediately; the message may be lost, repeated or overtaken. Throws if there is no such node.", /\.send\(/],
   ["cx.after(ms, name)", "Sets a timer: the node gets a `timer` event with this `name`. Returns nothing.", /\.after\(/],
   ["await cx.sleep(ms)", "Waits while the node handles other events.", /\.sleep\(/],
-  ["cx.state", "This node's memory, which the cluster displays. It is lost when the node stops."],
   ["cx.me, cx.peers, cx.nodes", "The ID of this node, the IDs of the other nodes, and all IDs.", /\.(me|peers|nodes)\b/],
   ["cx.random()", "A random number from 0 up to, but not including, 1. It depends on the seed of the run.", /\.random\(/],
   ["await cx.read(key, default)", "Returns the value in the store `seq-kv`, or the default if there is none. Without a default, it throws `key-does-not-exist`.", /\.read\(/],

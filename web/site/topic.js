@@ -4,6 +4,7 @@
 import { liveCluster } from "./cluster/index.js";
 import { h, prose } from "./dom.js";
 import { historyExplorer } from "./history/index.js";
+import { latticeExplorer } from "./lattice.js";
 import { textExplorer } from "./rga/index.js";
 import { actor, next, program } from "./tasks.js";
 import { withTerms } from "./terms.js";
@@ -20,6 +21,7 @@ import { withTerms } from "./terms.js";
  */
 const EXPLORERS = {
   "stale-reads": { invitation: "Choose the store's answers yourself", create: historyExplorer },
+  laws: { invitation: "Merge in any order yourself", create: latticeExplorer },
   text: { invitation: "Type into two editors yourself", create: ({ solution }) => (solution.javascript ? textExplorer(solution.javascript) : null) },
 };
 
@@ -47,13 +49,13 @@ export function topicFigure(staged, workload, name, own) {
   const explorer = EXPLORERS[name]?.create(staged);
 
   /**
-   * Plays a version or, given a time, stands at that moment of the scene.
+   * Plays a version or, given a time, stands at that moment of the scene. `facts` can name the event to show.
    * @param {string} version
-   * @param {{ at?: number, node?: Program }} [options]
+   * @param {{ at?: number, facts?: string[], node?: Program }} [options]
    */
-  function show(version, { at, node = versions.get(version)?.node() } = {}) {
+  function show(version, { at, facts, node = versions.get(version)?.node() } = {}) {
     press(version);
-    return at === undefined ? player.change([{ program: node }]) : player.visit([{ program: node }], at);
+    return at === undefined ? player.change([{ program: node }]) : player.visit([{ program: node }], at, facts);
   }
   return { element, name, explorer, show, has: (/** @type {string} */ version) => versions.has(version) };
 }
@@ -71,7 +73,8 @@ export function example(html, figure, version) {
     button.addEventListener("click", () => {
       document.querySelector(".example [aria-current]")?.removeAttribute("aria-current");
       button.setAttribute("aria-current", "step");
-      figure?.show(version, { at: Number(button.dataset.at) });
+      const facts = [...button.parentElement?.querySelectorAll(".facts > span") ?? []].map((fact) => fact.textContent ?? "");
+      figure?.show(version, { at: Number(button.dataset.at), facts });
       if (figure) bringNear(figure.element, button);
     });
   }
@@ -107,14 +110,13 @@ export function besideFigure(problem, figure, rest) {
  * Creates a topic's text and figure. The problem's steps show the broken node, and later steps the fixed one.
  * @param {import("./types.d.ts").Teaching} text
  * @param {Figure | undefined} figure
- * @param {import("./types.d.ts").Child} [task]
  */
-export function teaching({ needs, problem, explanation }, figure, task) {
+export function teaching({ needs, problem, explanation }, figure) {
   const opening = [h("div", { class: "needs" }, prose(needs)), h("h2", {}, "The problem"), example(problem, figure, "start")];
   if (figure) opening[2].querySelector(".example")?.before(h("p", { class: "hint" }, "Press a time to see that moment in the figure."));
   if (figure?.explorer) figure.element.append(invitation(figure.explorer, EXPLORERS[figure.name].invitation));
   const sections = explanation.map(({ heading, body }) => [h("h2", {}, heading), example(body, figure, "solution"), heading === "The idea" && figure?.explorer]);
-  return besideFigure(opening, figure, [sections, task]);
+  return besideFigure(opening, figure, sections);
 }
 
 /**

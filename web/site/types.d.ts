@@ -32,6 +32,86 @@ export interface Scene {
 export interface Poster {
   states: any[];
   replies: any[];
+  /** The number of rows for which the table of a merge needs room. */
+  rows: number;
+}
+
+/** A message, a request or a node's memory, as plain data. */
+export type Body = Record<string, any>;
+
+/** An input of a node, with its memory before and after. `from` is a peer, or null for a client. */
+export interface Step {
+  at: number;
+  node: string;
+  from: string | null;
+  body: Body;
+  before: Body | null;
+  after: Body | null;
+}
+
+/** The memory of the nodes during a run. */
+export interface Memory {
+  states: { node: string; at: number; state: Body | null }[];
+  steps: Step[];
+}
+
+/** An event of a figure. */
+export interface Happening {
+  at: number;
+  words: string;
+  /** The phrase by which a worked example selects it, such as `n0 hears from n1`. */
+  name?: string;
+  step?: Step;
+  isQuiet?: boolean;
+  /** True for the step at which a failing run goes wrong. */
+  isGuilty?: boolean;
+}
+
+/** A message on its way. `question` pairs a request to a store with its answer. */
+export interface Packet {
+  from: string;
+  to: string;
+  body: Body;
+  question?: number;
+}
+
+/** A message that waits for the reader. Moves name it by `id`, and the figure shows its `number`. */
+export interface Waiting extends Packet {
+  id: string;
+  number: number;
+  sent: number;
+  kind: "peer" | "service";
+  canBeStale?: boolean;
+}
+
+/** A move of a reader who is the network. `settle` delivers everything for a while, and then reads each node. */
+export type Move =
+  | { kind: "request"; node: string; request: Body }
+  | { kind: "timer"; node: string }
+  | { kind: "deliver" | "repeat" | "drop" | "stale"; id: string }
+  | { kind: "settle" };
+
+/** The result of a list of moves. */
+export interface HandTrace extends Memory {
+  actions: { at: number; node: string; request: Body }[];
+  replies: { request: number; at: number; body: Body }[];
+  readings: { node: string; at: number; body: Body }[];
+  messages: (Waiting & { arrived: number | null })[];
+  /** One entry for each move. It `isSkipped` if the program has no such message or timer. */
+  log: { at: number; move: Move; message?: Waiting; isSkipped?: boolean; finals?: (Body | null)[] }[];
+  waiting: Waiting[];
+  /** The nodes that have a timer. */
+  timers: string[];
+  problem: Problem | null;
+}
+
+/** The arrival of a message in a failing run, with its body as JSON, or a crash or restart of the node `to`. */
+export interface Input {
+  at: number;
+  kind: "message" | "crash" | "restart";
+  from: string;
+  to: string;
+  body: string | null;
 }
 
 /** All that a topic says before its task, as HTML. */
@@ -182,6 +262,8 @@ export interface Line {
   guilty: boolean;
   messages: Arrow[];
   outcome: boolean;
+  /** The value that each node shows afterwards, if that is known. */
+  values?: Record<string, string>;
   /** Set on a step at seq-kv. Afterwards the store has `newest` changes, and `node` is at `state`, which answered it. */
   store?: { node: string; state: number; newest: number };
 }
@@ -191,6 +273,9 @@ export interface Story {
   /** The seed of the run that was shrunk. Null for a counterexample of the search. */
   seed?: number | null;
   story: Line[];
+  inputs: Input[];
+  /** The seed of each node's random numbers. Empty for a built-in node. */
+  seeds: number[];
   /** The changes of seq-kv in order, as display text. State 0 is the empty store, and state `i` the store after `i` changes. */
   changes?: { by: string; key: string; value: string }[];
   page: string;
@@ -252,6 +337,8 @@ export interface Engine {
   search(program: Program, task: Task): Promise<Searched>;
   check(program: Program, task: Task, plan?: { firstSeed?: number; onStage?: (stage: Stage) => void }): Promise<Grade>;
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
+  byHand(program: Program, nodeCount: number, moves: Move[]): Promise<HandTrace>;
+  reenact(program: Program, failure: Story): Promise<Memory | null>;
   lesson(name: string, seeds: number): Promise<{ html: string; confirmed: boolean }>;
   examine(program: Program, task: Task): Promise<Assessment>;
   download(program: { language: string; source: string }): string;

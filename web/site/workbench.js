@@ -1,8 +1,9 @@
 // @ts-check
-// The editor of a task with its buttons, and the results beside it.
+// The editor of a task with its buttons, and beside it the task, the calls of a node and the results.
 
 import { showInAddress } from "./address.js";
-import { h } from "./dom.js";
+import { storyCluster } from "./cluster/index.js";
+import { h, prose } from "./dom.js";
 import { Editor } from "./editor.js";
 import { getEngine } from "./engine.js";
 import { LANGUAGES } from "./options.js";
@@ -13,6 +14,7 @@ import { downloadSheet, shareSheet } from "./sheets.js";
 import { solvedPanel } from "./solved.js";
 import { shortestPicture, shortestStory } from "./story.js";
 import { broughtTo, find } from "./tasks.js";
+import { withTerms } from "./terms.js";
 
 /**
  * @typedef {import("./types.d.ts").Task} Task
@@ -76,6 +78,7 @@ export class Workbench {
     this.starts = h("div", { class: "choices" });
     this.note = h("div", { class: "from-link" });
     this.element = h("section", { class: "workbench", "aria-label": "Code and tests" },
+      this.brief(),
       h("div", { class: "editor" },
         h("div", { class: "bars" },
           h("div", { class: "bar" }, this.languages(), this.starts),
@@ -98,11 +101,20 @@ export class Workbench {
     return { ...this.program, seed: this.shownSeed };
   }
 
+  /** The task and the reference, which stay beside the editor. */
+  brief() {
+    const { task, conditions, messages } = this.task;
+    return h("div", { class: "brief" }, h("h2", {}, "Your task"), withTerms(prose(task)),
+      h("div", { class: "lookup", role: "group", "aria-label": "Reference", tabindex: "0" },
+        h("details", { open: true }, h("summary", {}, "What a node can do"), this.reference()),
+        h("details", { class: "formats" }, h("summary", {}, "Message formats: the requests and their replies"), prose(messages))),
+      h("p", { class: "hint" }, `The test: ${conditions}`));
+  }
+
   /** The results before the first run. */
   welcome() {
-    const guide = h("div", { class: "empty" },
-      this.isOwn ? h("p", {}, "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check.") : h("p", {}, "Run the linked code to see what it does."),
-      h("h3", {}, "What a node can do"), this.reference());
+    const advice = this.isOwn ? "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check." : "Run the linked code to see what it does.";
+    const guide = h("p", { class: "empty welcome" }, advice);
     return isSolved(this.task.name) && this.isOwn ? h("div", {}, solvedPanel(this.task)) : guide;
   }
 
@@ -151,7 +163,7 @@ export class Workbench {
       buttons.forEach((button, index) => button.setAttribute("aria-pressed", String(names[index] === name)));
       this.editor.show(ownCode(this.task.name, name) ?? this.task.start[name], name);
       this.showStarts();
-      this.results.querySelector(".reference")?.replaceWith(this.reference());
+      this.element.querySelector(".reference")?.replaceWith(this.reference());
       this.onlanguage();
     };
     return h("div", { class: "choices", role: "group", "aria-label": "Language" }, buttons);
@@ -185,7 +197,7 @@ export class Workbench {
       this.results.append(search);
       const shortest = await this.shortest(engine, program, options.seed);
       search.remove();
-      this.explain(shortest);
+      this.explain(program, shortest);
     });
   }
 
@@ -231,7 +243,7 @@ export class Workbench {
   async conclude(engine, program, { verdict, seed, failure, report, problem, assessment }) {
     this.report(program, seed, problem?.line ?? report?.uncaught?.[0]?.line);
     if (seed !== undefined) this.seed = this.failedSeed = seed;
-    this.explain(failure);
+    this.explain(program, failure);
     if (assessment) this.showFindings(findings(assessment, "The node passes the runs with random requests, but not these checks."));
     if (verdict === "solved") this.celebrate(assessment?.techniques ?? []);
     this.reveal();
@@ -280,13 +292,14 @@ export class Workbench {
     result?.insertBefore(element, result.querySelector(":scope > .chart, :scope > details"));
   }
 
-  /** Shows the shortest failing run: its story beside the code, its picture below.
+  /** Shows the shortest failing run: its story beside the code, its cluster and its picture below.
+   * @param {{ language: Language, source: string }} program
    * @param {import("./types.d.ts").Story | null | undefined} shortest
    */
-  explain(shortest) {
+  explain(program, shortest) {
     if (!shortest) return;
     this.results.append(shortestStory(shortest));
-    this.evidence.replaceChildren(shortestPicture(shortest));
+    this.evidence.replaceChildren(storyCluster(program, shortest, this.task.options.workload), shortestPicture(shortest));
   }
 
   /** Marks the task as solved.
@@ -304,7 +317,10 @@ export class Workbench {
     const verdict = this.results.querySelector(".verdict, .rate, .empty") ?? this.results;
     const { top, bottom } = verdict.getBoundingClientRect();
     const isCalm = matchMedia("(prefers-reduced-motion: reduce)").matches;
-    if (top < 0 || bottom > innerHeight * 0.8) this.results.scrollIntoView({ block: "start", behavior: isCalm ? "auto" : "smooth" });
+    const behavior = isCalm ? "auto" : "smooth";
+    // Beside the editor, the task stands above the verdict, and should stay in view.
+    if (matchMedia("(min-width: 1000px)").matches) verdict.scrollIntoView({ block: "nearest", behavior });
+    else if (top < 0 || bottom > innerHeight * 0.8) this.results.scrollIntoView({ block: "start", behavior });
   }
 
   /** Runs one thing at a time. A second click stops what is running.

@@ -18,6 +18,7 @@
 //! | `search` | every short execution |
 //! | `runs` | test runs, and the shrinking of one that fails |
 //! | `failure`, `story` | a short failing run, and its sentences |
+//! | `inputs` | the messages of that run, for the course's figure |
 //! | `replay` | repeats a run, and probes each node's value |
 //! | `error` | the reasons why a run has no verdict |
 //! | `deadline` | distinguishes a slow node from a wrong one |
@@ -34,6 +35,7 @@ mod deadline;
 mod edges;
 mod error;
 mod failure;
+mod inputs;
 mod merges;
 mod rare;
 mod replay;
@@ -62,6 +64,7 @@ use crate::stats::Table;
 pub use deadline::Lateness;
 pub use error::SubjectError;
 pub use failure::{Failure, StoreChange};
+pub use inputs::{Input, InputKind};
 pub use replay::Replay;
 pub use rules::{Rules, RulesError, conditions, parse_options};
 use runs::FailedRun;

@@ -4,6 +4,7 @@ import { h } from "../dom.js";
 import { latest } from "./trace.js";
 
 const WORDS = ["green", "gold", "grey", "pink", "white"];
+const LETTERS = "abcdefghijklmnopqrstuvwxyz";
 const CITIES = ["Rome", "Kyoto", "Accra"];
 
 const REQUESTS = {
@@ -11,7 +12,7 @@ const REQUESTS = {
   "pn-counter": [["+1", () => ({ type: "add", delta: 1 })], ["−1", () => ({ type: "add", delta: -1 })]],
   "or-set": [["+ tea", () => ({ type: "add", element: "tea" })], ["− tea", () => ({ type: "remove", element: "tea" })]],
   "mv-register": [["Write", (player) => ({ type: "write", value: WORDS[player.setup.actions.length % WORDS.length] })]],
-  text: [["Type x", (player, node) => ({ type: "insert", position: Array.from(shown(player, node)).length, text: "x" })],
+  text: [["Type", (player, node) => ({ type: "insert", position: Array.from(shown(player, node)).length, text: LETTERS[player.setup.actions.length % LETTERS.length] })],
     ["Delete", () => ({ type: "delete", position: 0, length: 1 })]],
   cart: [["+ milk", () => ({ type: "add_item", product: "milk", quantity: 1 })], ["− milk", () => ({ type: "remove_item", product: "milk" })]],
   // The figures of topics without a task.
@@ -36,7 +37,7 @@ function token({ setup, time }) {
 export function buttons(player, node, workload) {
   return h("div", { class: "requests" }, (REQUESTS[workload] ?? []).map(([name, request]) => {
     return h("button", { type: "button", "aria-label": `${name} at ${node}`, onclick: () => player.act({ node, request: request(player, node) }) }, name);
-  }));
+  }), h("button", { type: "button", class: "timer", hidden: true, "aria-label": `Timer at ${node}`, title: "Fires the node's next timer", onclick: () => player.move({ kind: "timer", node }) }, "Timer"));
 }
 
 function shown(player, node) {

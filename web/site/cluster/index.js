@@ -6,14 +6,15 @@ import { isTree } from "../rga/layout.js";
 import { drawTree } from "../rga/tree.js";
 import { buttons } from "./actions.js";
 import { drawState } from "./cords.js";
+import { sceneOfStory } from "./film.js";
+import { handControls, handSwitch } from "./hand.js";
+import { ROWS, drawMerge } from "./merge.js";
 import { Network } from "./network.js";
 import { Player } from "./player.js";
 import { timeline } from "./timeline.js";
-import { latest } from "./trace.js";
+import { eventAt, latest } from "./trace.js";
+import { isImpossible, isServed } from "./verdict.js";
 import { hasContent, number, requestWords } from "./words.js";
-
-/** The time for which a merge stays highlighted, in milliseconds of the cluster. */
-const GLOW = 130;
 
 /** The time for which a figure stands at its telling moment before it plays, in milliseconds. */
 const HOLD = 1200;
@@ -27,10 +28,11 @@ export function liveCluster(programs, setup, workload, figure, topic = figure) {
   const player = new Player(programs, setup);
   const views = programs.map(({ title }, index) => new View(player, index, title, workload, topic === "stale-reads"));
   const problem = h("p", { class: "problem", role: "alert" });
-  const element = h("div", { class: `cluster views-${programs.length}`, role: "group", "aria-label": "Live cluster" },
+  const element = h("div", { class: `cluster views-${programs.length}`, role: "group", "aria-label": player.isStory ? "The failing run in the cluster" : "Live cluster" },
     h("div", { class: "views" }, views.map((view) => view.element)),
-    timeline(player, figure), problem);
+    timeline(player, figure), hasHand(player) && handControls(player, workload), problem);
   player.on((what, error) => {
+    if (what !== "time") element.setAttribute("aria-busy", String(what === "run"));
     if (what === "problem") problem.textContent = `The cluster cannot run: ${error.message}`;
     const found = player.traces.find((trace) => trace.problem)?.problem;
     if (what === "trace") problem.textContent = found ? `${found.line ? `Line ${found.line}: ` : ""}${found.message}` : "";
@@ -43,6 +45,19 @@ export function liveCluster(programs, setup, workload, figure, topic = figure) {
   playWhenSeen(element, player);
   return { element, player };
 }
+
+/**
+ * Creates a cluster that steps through a failing run of a program. It stands at the step that goes wrong.
+ * @param {import("../types.d.ts").Program} program
+ * @param {import("../types.d.ts").Story} failure
+ * @param {string} workload
+ */
+export function storyCluster(program, failure, workload) {
+  return liveCluster([{ title: h("h3", {}, "The same run in the cluster"), program, failure }], sceneOfStory(failure), workload).element;
+}
+
+/** True if the reader can be the network. Two programs would each need their own moves. */
+const hasHand = (/** @type {Player} */ player) => player.programs.length === 1 && !player.isStory;
 
 /** Resolves when the element is first seen. */
 function seen(element) {
@@ -59,12 +74,13 @@ function seen(element) {
 async function playWhenSeen(element, player) {
   const canPlay = await player.run();
   if (canPlay && !player.isTouched) player.stand();
+  if (player.isStory) return;
   await seen(element);
   await new Promise((resume) => setTimeout(resume, HOLD));
   if (canPlay && !player.isTouched && element.isConnected) player.replay();
 }
 
-/** One program: the network, a column for each node, and the last event in words. */
+/** One program: the network, a column for each node, and the last event in words and as a table. */
 class View {
   constructor(player, index, title, workload, showsHistory) {
     Object.assign(this, { player, index, workload });
@@ -73,15 +89,16 @@ class View {
     this.tally = h("output", { class: "tally" });
     this.columns = h("div", { class: "columns" });
     this.words = h("p", { class: "happening" }, " ");
-    const head = h("div", { class: "head" }, typeof title === "string" ? h("h2", {}, title) : (title ?? h("span")), this.tally);
+    this.merge = h("div", { class: "merge" });
+    const head = h("div", { class: "head" }, typeof title === "string" ? h("h2", {}, title) : (title ?? h("span")), this.tally, hasHand(player) && handSwitch(player));
     this.history = showsHistory ? liveHistory() : null;
-    this.element = h("div", { class: "view" }, head, this.network.element, this.columns, this.words, this.history?.element);
+    this.element = h("div", { class: "view" }, head, this.network.element, this.columns, h("div", { class: "event" }, this.words, this.merge), this.history?.element);
   }
 
   update(what) {
     const trace = this.player.traces[this.index];
-    const width = this.element.clientWidth;
-    const shape = `${width} ${trace.nodes.length} ${this.player.traces.map(({ stores }) => stores)}`;
+    const width = this.columns.clientWidth;
+    const shape = `${width} ${this.player.isScripted} ${trace.nodes.length} ${this.player.traces.map(({ stores }) => stores)}`;
     if (width > 0 && this.shape !== shape) {
       this.shape = shape;
       this.network.layout(width);
@@ -89,10 +106,11 @@ class View {
     }
     if (what === "trace") this.drawn = new Map();
     if (!this.cells) return;
-    this.network.update();
+    const event = trace.events.includes(this.player.event) ? this.player.event : eventAt(trace, this.player.time);
+    this.network.update(event?.step);
     this.updateColumns(trace);
     this.updateTally(trace);
-    this.updateWords(trace);
+    this.updateEvent(trace, event);
     // A poster has no messages to derive the history from.
     if (this.player.isReady) this.history?.update(trace, this.player.time);
   }
@@ -105,7 +123,7 @@ class View {
     this.columns.replaceChildren(...this.cells.map(({ name, state, request }, at) => {
       const isNode = at < nodes.length;
       return h("div", { class: "column", style: isNode ? `--dye: var(--dye-${at % 6})` : "" },
-        state, isNode && request, isNode && buttons(this.player, name, this.workload));
+        state, isNode && request, isNode && !this.player.isStory && buttons(this.player, name, this.workload));
     }));
   }
 
@@ -113,43 +131,50 @@ class View {
     const { time } = this.player;
     for (const { name, state, request } of this.cells) {
       const entry = latest(trace.states[name], time);
-      const merged = trace.events.findLast((event) => event.merges && event.node === name && event.at <= time && time < event.at + GLOW);
       const words = lastRequest(trace.requests[name], time);
       const reading = this.reading(name);
-      const text = entry?.state && reading && this.count(name) === undefined ? requestWords(reading) : "";
+      const text = !this.player.isStopped(name) && reading && this.count(name) === undefined ? requestWords(reading) : "";
       const isStopped = this.player.isStopped(name);
-      const key = `${entry?.at} ${merged?.at} ${words} ${text} ${isStopped}`;
+      const key = `${entry?.at} ${words} ${text} ${isStopped}`;
       if (this.drawn.get(name) === key) continue;
       this.drawn.set(name, key);
       for (const button of state.parentElement.querySelectorAll("button")) button.disabled = isStopped;
-      state.replaceChildren(text && h("div", { class: "reading" }, text), ...this.drawState(name, entry?.state, trace.nodes, merged?.merges));
+      state.parentElement.querySelector(".timer")?.toggleAttribute("hidden", !trace.timers.includes(name));
+      state.replaceChildren(text && h("div", { class: "reading" }, text), ...this.drawState(name, entry?.state, trace.nodes));
       request.textContent = words;
-      request.classList.toggle("wrong", this.count(name) === undefined && isImpossible(latest(trace.requests[name], time), trace.requests, time));
+      request.classList.toggle("wrong", this.count(name) === undefined && isImpossible(latest(trace.requests[name], time), Object.values(trace.requests).flat(), time));
     }
   }
 
-  drawState(name, state, nodes, merges) {
+  drawState(name, state, nodes) {
     if (this.history) return [];
-    if (!isTree(state?.letters)) return drawState(state, nodes, merges);
-    return [drawTree(state.letters, this.element.clientWidth / this.cells.length - 4, `The tree at ${name}`).element];
+    if (!isTree(state?.letters)) return drawState(state, nodes);
+    return [drawTree(state.letters, this.columns.clientWidth / this.cells.length - 4, `The tree at ${name}`).element];
   }
 
-  updateWords({ events }) {
-    const event = latest(events, this.player.time);
+  /** Shows an event in words, and its merge. The room for the table only grows, so that the controls below it stay in place. */
+  updateEvent(trace, event) {
+    this.rows = Math.max(this.rows ?? 0, Math.min(trace.rows, ROWS));
+    this.merge.style.setProperty("--rows", this.rows);
+    this.merge.hidden = trace.rows === 0 && (trace.stores.length > 0 || this.rows === 0);
+    // A playing figure would talk without a pause.
+    this.words.setAttribute("aria-live", this.player.isTouched && !this.player.isPlaying ? "polite" : "off");
     if (this.event === event) return;
+
     this.event = event;
-    const words = event?.words.map((part) => (typeof part === "string" ? part : h("span", { class: "merge" }, h("b", {}, part.label), ` ${part.text}`)));
-    this.words.replaceChildren(...(words ?? [" "]));
+    this.words.replaceChildren(event?.isGuilty ? h("b", { class: "bad" }, "Here it goes wrong: ") : "", event?.words ?? "");
+    this.merge.replaceChildren((event?.step && drawMerge(event.step, trace, this.workload)) ?? "");
   }
 
   /** Shows the sum of all acknowledged adds. At the end, nodes and stores that have another number are marked. */
-  updateTally({ requests, nodes, stores, states }) {
-    const { time, setup } = this.player;
+  updateTally({ requests, nodes, stores, states, finals }) {
+    const { time, setup, isByHand, isScripted } = this.player;
+    const isOver = isByHand ? finals !== undefined : isScripted && time >= setup.until;
     const adds = Object.values(requests).flat().filter((add) => "delta" in add.request && isServed(add, time));
     const sum = adds.reduce((total, { request }) => total + request.delta, 0);
     this.tally.textContent = adds.length > 0 ? `added: ${sum}` : "";
     const mark = (element, value) => {
-      element.classList.toggle("wrong", time >= setup.until && value !== undefined && adds.length > 0 && value !== sum);
+      element.classList.toggle("wrong", isOver && value !== undefined && adds.length > 0 && value !== sum);
     };
     for (const node of nodes) mark(this.network.circles.get(node).element, this.player.isStopped(node) ? undefined : this.count(node));
     for (const store of stores) {
@@ -168,21 +193,6 @@ class View {
   reading(node) {
     return latest(this.player.traces[this.index].readings[node], this.player.time)?.body;
   }
-}
-
-/** True if a request had been answered, and not by an error. */
-const isServed = ({ answer }, time) => answer?.at <= time && answer.body.type !== "error";
-
-/** True if a counter has answered a read with a sum that no order of the adds explains. */
-function isImpossible(read, requests, time) {
-  const value = read?.request.type === "read" && read.answer?.at <= time ? read.answer.body.value : null;
-  if (typeof value !== "number") return false;
-  const adds = Object.values(requests).flat().filter(({ request }) => "delta" in request);
-  const sum = (matches) => adds.filter(matches).reduce((total, { request }) => total + request.delta, 0);
-  const known = (add) => isServed(add, read.at);
-  const isOpen = (add) => !known(add) && add.at < read.answer.at;
-  const [least, most] = [-1, 1].map((sign) => sum((add) => known(add) || (isOpen(add) && add.request.delta * sign > 0)));
-  return value < least || value > most;
 }
 
 /** The last request to a node, with its answer if there is one yet. */

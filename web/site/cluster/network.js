@@ -1,7 +1,7 @@
-// Nodes on the main cord, the links above it, and the messages on their way.
+// The nodes, the links between them, and the messages on their way.
 
 import { svg } from "../dom.js";
-import { label } from "./words.js";
+import { dyeOf, label } from "./words.js";
 
 const RADIUS = 23;
 /** The width of a character and the height of a line in the label of a message. */
@@ -20,11 +20,11 @@ export class Network {
   layout(width) {
     const { nodes, stores } = this.player.traces[this.index];
     const names = [...nodes, ...stores];
-    // All views of a player are equally high, so that their main cords are at the same height.
+    // All views of a player are equally high, so that their nodes are at the same height.
     const farthest = Math.max(1, ...this.player.traces.map((trace) => trace.nodes.length + trace.stores.length - 1));
     const step = width / names.length;
-    this.lift = Math.min(52, 130 / farthest, step * 0.5);
-    const height = this.lift * farthest + RADIUS * 2 + 26;
+    this.lift = Math.min(30, 90 / farthest, step * 0.5);
+    const height = this.lift * farthest + RADIUS + 32;
     this.y = height - RADIUS - 4;
     this.x = Object.fromEntries(names.map((name, at) => [name, step * (at + 0.5)]));
     this.element.setAttribute("viewBox", `0 0 ${width} ${height}`);
@@ -34,26 +34,25 @@ export class Network {
     this.stores = new Map();
     const pairs = nodes.flatMap((one, at) => [...stores, ...nodes.slice(at + 1)].map((other) => [one, other]));
     this.element.replaceChildren(
-      svg("path", { class: "main-cord", d: `M0 ${this.y}H${width}` }),
       ...pairs.map(([one, other]) => this.link(one, other)),
       this.messages,
       ...stores.map((store) => this.store(store)),
       ...nodes.map((node, at) => this.node(node, at)));
   }
 
-  /** Shows the time of the player. */
-  update() {
+  /** Shows the time of the player. `step` is the input whose merge the figure shows. */
+  update(step) {
     const { player } = this;
-    for (const [pair, { element, nodes }] of this.links) {
+    for (const { element, nodes } of this.links.values()) {
       const isCut = player.isCut(...nodes);
       element.classList.toggle("cut", isCut);
-      element.setAttribute("aria-pressed", isCut);
-      this.links.get(pair).isCut = isCut;
+      if (player.isScripted) element.setAttribute("aria-pressed", isCut);
     }
     for (const [node, { element, name, count }] of this.circles) {
       const isStopped = player.isStopped(node);
       element.classList.toggle("stopped", isStopped);
-      element.setAttribute("aria-pressed", isStopped);
+      element.classList.toggle("acting", step?.node === node);
+      if (player.isScripted) element.setAttribute("aria-pressed", isStopped);
       const text = isStopped ? "off" : String(this.shown?.(node) ?? "");
       if (count.textContent === text && element.classList.contains("named")) continue;
       element.classList.add("named");
@@ -62,20 +61,41 @@ export class Network {
       // A name without a count stands in the middle.
       name.setAttribute("y", this.y + (text ? -5 : 5));
     }
-    const { messages, nodes } = player.traces[this.index];
-    const moving = messages.filter((message) => message.sent <= player.time && player.time < message.end);
+    const { messages, waiting, nodes } = player.traces[this.index];
+    const moving = player.isByHand ? [] : messages.filter((message) => message.sent <= player.time && player.time < message.end);
     this.labels = [];
-    this.messages.replaceChildren(...moving.map((message) => this.message(message, nodes)));
+    const arrival = step?.from && step.from !== step.node && !player.isCut(step.from, step.node) ? [this.arrival(step.from, step.node)] : [];
+    this.messages.replaceChildren(...arrival, ...moving.map((message) => this.message(message, nodes)), ...waiting.flatMap((message) => this.parked(message, waiting)));
+  }
+
+  /** An arrow along the link on which a message has arrived. */
+  arrival(from, to) {
+    const distance = (t) => Math.hypot(this.point(from, to, t).x - this.x[to], this.point(from, to, t).y - this.y);
+    let t = 1;
+    while (t > 0.5 && distance(t) < RADIUS + 2) t -= 0.005;
+    const [tail, tip] = [this.point(from, to, t - 0.04), this.point(from, to, t)];
+    const angle = (Math.atan2(tip.y - tail.y, tip.x - tail.x) * 180) / Math.PI;
+    return svg("g", { class: "arrival", style: dyeOf(from) }, svg("path", { d: this.arc(from, to) }),
+      svg("polygon", { points: "2,0 -13,7 -13,-7", transform: `translate(${tip.x} ${tip.y}) rotate(${angle})` }));
+  }
+
+  /** A waiting message, with its number in the list. The first few of each direction queue on their sender's half of the link. */
+  parked(message, waiting) {
+    const { from, to, number } = message;
+    const position = waiting.filter((other) => other.from === from && other.to === to).indexOf(message);
+    const t = 0.5 - ((position + 0.6) * 21) / Math.abs(this.x[to] - this.x[from]);
+    if (!(t > 0.15)) return [];
+    const { x, y } = this.point(from, to, t);
+    return [svg("g", { class: "parked", style: dyeOf(`${from} ${to}`) }, svg("circle", { cx: x, cy: y, r: 10 }), svg("text", { x, y: y + 4 }, number))];
   }
 
   link(one, other) {
     const d = this.arc(one, other);
     const toggle = () => this.player.act(this.player.isCut(one, other) ? { heal: [one, other] } : { cut: [one, other] });
     const middle = this.point(one, other, 0.5);
-    const kind = this.player.traces[this.index].stores.includes(other) ? "link to-store" : "link";
-    const element = button(`Link between ${one} and ${other}: cut or heal`, kind, toggle,
-      svg("path", { class: "hit", d }), svg("path", { class: "line", d }),
-      svg("path", { class: "gap", d: `M${middle.x - 5} ${middle.y - 5}l10 10m0 -10l-10 10` }));
+    const element = button(`Link between ${one} and ${other}: cut or heal`, "link", this.player.isScripted && toggle,
+      svg("path", { class: "hit", d }), svg("path", { class: "line", d, pathLength: 100 }),
+      svg("path", { class: "gap", d: `M${middle.x - 6} ${middle.y - 6}l12 12m0 -12l-12 12` }));
     this.links.set(`${one} ${other}`, { element, nodes: [one, other] });
     return element;
   }
@@ -83,7 +103,7 @@ export class Network {
   node(name, at) {
     const toggle = () => this.player.act(this.player.isStopped(name) ? { restart: name } : { kill: name });
     const [title, count] = [svg("text", { class: "name", x: this.x[name], y: this.y + 5 }, name), svg("text", { x: this.x[name], y: this.y + 12 })];
-    const element = button(`${name}: stop or start`, "node", toggle, svg("circle", { cx: this.x[name], cy: this.y, r: RADIUS }), title, count);
+    const element = button(`${name}: stop or start`, "node", this.player.isScripted && toggle, svg("circle", { cx: this.x[name], cy: this.y, r: RADIUS }), title, count);
     element.setAttribute("style", `--dye: var(--dye-${at % 6})`);
     this.circles.set(name, { element, name: title, count });
     return element;
@@ -137,8 +157,9 @@ export class Network {
   }
 }
 
-/** A part of the picture that works like a button. Its title is the first part of its accessible name. */
+/** A part of the picture that works like a button, if it can `act`. Its title is the first part of its accessible name. */
 function button(name, kind, act, ...children) {
+  if (!act) return svg("g", { class: kind }, ...children);
   const onkeydown = (event) => {
     if (event.key !== "Enter" && event.key !== " ") return;
     event.preventDefault();

@@ -1,22 +1,33 @@
 // The time and the actions that several views of a cluster share.
 
 import { getEngine } from "../engine.js";
-import { prepare, storesOf, watched } from "./trace.js";
+import { traceOfStory } from "./film.js";
+import { eventAt, prepare, storesOf, watched } from "./trace.js";
 
 /** The time that is added when somebody acts near the end. */
 const AFTERMATH = 1200;
 /** The time before the first action at which the film begins. */
 const LEAD = 30;
 
-/** Plays one or more programs through the same actions. */
+/**
+ * Plays one or more programs through the same actions. They come from a scene, from the moves of a reader who is the network, or
+ * from the story of a failing run.
+ */
 export class Player {
   /**
-   * `programs` is a list of `{ title, program, poster }`, and `setup` a setup of the engine. Until the first simulation ends,
+   * `programs` is a list of `{ title, program, poster, failure }`, and `setup` a setup of the engine. Until the first simulation ends,
    * the posters are shown.
    */
   constructor(programs, setup) {
     this.programs = programs;
-    this.setup = { ...setup, seed: setup.seed ?? 1, actions: [...setup.actions] };
+    /** The scene, with the reader's changes. */
+    this.scene = { ...setup, seed: setup.seed ?? 1, actions: [...setup.actions] };
+    /** The setup that is shown: the scene, unless the reader is the network. */
+    this.setup = this.scene;
+    /** @type {import("../types.d.ts").Move[] | null} */
+    this.moves = null;
+    /** The event that the reader has selected. Several can have the same time. */
+    this.event = undefined;
     this.script = setup;
     const nothing = { messages: [], states: [], replies: [], problem: null };
     this.traces = programs.map(({ program, poster }) => prepare({ ...nothing, ...poster }, this.setup, program));
@@ -30,7 +41,20 @@ export class Player {
     this.turn = 0;
   }
 
-  /** Calls a function with "trace" after each simulation, "time" when the time changes, and "problem". */
+  get isByHand() {
+    return this.setup !== this.scene;
+  }
+
+  get isStory() {
+    return this.programs[0].failure !== undefined;
+  }
+
+  /** True while the simulator plays the scene, in which the reader can cut links and stop nodes. */
+  get isScripted() {
+    return !this.isByHand && !this.isStory;
+  }
+
+  /** Calls a function with "run" before and "trace" after each simulation, "time" when the time changes, and "problem". */
   on(listener) {
     this.listeners.add(listener);
   }
@@ -45,12 +69,19 @@ export class Player {
    */
   async run() {
     const turn = ++this.turn;
-    const { setup } = this;
+    const { scene, moves } = this;
+    let setup = scene;
     const traces = [];
+    this.emit("run");
     try {
       const engine = await getEngine();
-      for (const { program } of this.programs) {
-        traces.push(prepare(await engine.cluster(program, storesOf(program).length > 0 ? setup : watched(setup)), setup, program));
+      for (const { program, failure } of this.programs) {
+        let trace;
+        if (failure) trace = traceOfStory(failure, await engine.reenact(program, failure));
+        else if (moves) trace = await engine.byHand(program, scene.nodeCount, moves);
+        else trace = await engine.cluster(program, storesOf(program).length > 0 ? scene : watched(scene));
+        if (moves) setup = { nodeCount: scene.nodeCount, actions: trace.actions, until: moves.length };
+        traces.push(prepare(trace, setup, program));
         if (turn !== this.turn) return false;
       }
     } catch (error) {
@@ -59,6 +90,9 @@ export class Player {
       return false;
     }
     this.traces = traces;
+    this.setup = setup;
+    this.event = undefined;
+    if (moves) this.time = setup.until;
     this.isReady = true;
     this.emit("trace");
     return true;
@@ -68,19 +102,33 @@ export class Player {
   async change(programs) {
     this.isTouched = true;
     this.programs = programs;
-    if (await this.run()) this.replay();
+    if (await this.run() && !this.moves) this.replay();
   }
 
-  /** Stands at a time of the original scene, with these programs. */
-  async visit(programs, time) {
+  /** Makes the reader the network, with these moves so far. With null, the scene returns. */
+  async playByHand(moves) {
+    this.isTouched = true;
+    this.pause();
+    this.moves = moves;
+    if (await this.run() && !moves) this.stand();
+  }
+
+  /** @param {import("../types.d.ts").Move} move */
+  move(move) {
+    return this.playByHand([...(this.moves ?? []), move]);
+  }
+
+  /** Stands at a time of the original scene, with these programs. `names` select the event that is shown. */
+  async visit(programs, time, names) {
     this.isTouched = true;
     this.pause();
     this.programs = programs;
-    if (await this.reset()) this.seek(time);
+    if (await this.reset()) this.seek(time, eventAt(this.traces[0], time, names));
   }
 
   /** Adds an action at the time that is shown, even if that is in the past. */
   act(action) {
+    if (this.moves) return action.request && this.move({ kind: "request", ...action });
     this.isTouched = true;
     this.setup.actions.push({ at: Math.round(this.time) + 1, ...action });
     this.setup.actions.sort((a, b) => a.at - b.at);
@@ -93,7 +141,8 @@ export class Player {
   /** Forgets what was done by hand. */
   reset() {
     const { until, moment, actions } = this.script;
-    this.setup = { ...this.setup, until, moment, actions: [...actions] };
+    Object.assign(this.scene, { until, moment, actions: [...actions] });
+    this.moves = null;
     return this.run();
   }
 
@@ -112,7 +161,8 @@ export class Player {
     return this.setup.actions.findLast((action) => action.at <= this.time && matches(action));
   }
 
-  seek(time) {
+  seek(time, event) {
+    this.event = event;
     this.time = Math.max(0, Math.min(time, this.setup.until));
     this.emit("time");
   }
@@ -127,9 +177,10 @@ export class Player {
   step(direction) {
     this.isTouched = true;
     this.pause();
-    const times = this.traces.flatMap((trace) => trace.events.map((event) => event.at)).sort((a, b) => a - b);
-    const next = direction > 0 ? times.find((at) => at > this.time + 0.5) : times.findLast((at) => at < this.time - 0.5);
-    this.seek(next ?? (direction > 0 ? this.setup.until : 0));
+    const events = this.traces.flatMap((trace) => trace.events.filter((event) => !event.isQuiet || event === this.event)).sort((a, b) => a.at - b.at);
+    const shown = this.event ? events.indexOf(this.event) : events.findLastIndex(({ at }) => at <= this.time);
+    const next = events[shown + direction];
+    this.seek(next?.at ?? (direction > 0 ? this.setup.until : 0), next);
   }
 
   /** Plays, or shows the telling moment at once if the reader prefers less motion. */

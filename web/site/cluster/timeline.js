@@ -1,6 +1,7 @@
 // The controls of a cluster: play, single steps, speed, and a timeline over a picture of all messages.
 
 import { h, iconButton, svg } from "../dom.js";
+import { BEAT } from "./film.js";
 
 const PLAY = "M4 2.5v11l9-5.5z", PAUSE = "M4 3h3v10H4zM9 3h3v10H9z";
 const BACK = "M12 3v10L5 8zM3 3h1.6v10H3z", NEXT = "M4 3v10l7-5zM11.4 3H13v10h-1.6z", AGAIN = "M8 3a5 5 0 1 0 4.9 4h-1.7A3.4 3.4 0 1 1 8 4.6V7l4-3.2L8 .5z";
@@ -15,7 +16,7 @@ export function timeline(player, figure) {
     else player.play();
   }, { class: "icon play" });
   const clock = h("output", { class: "clock" }, "0 ms");
-  const range = h("input", { type: "range", min: 0, max: player.setup.until, step: 1, value: 0, "aria-label": "Time in milliseconds",
+  const range = h("input", { type: "range", min: 0, max: player.setup.until, step: 1, value: 0, "aria-label": player.isStory ? "Position in the run" : "Time in milliseconds",
     oninput: () => {
       const time = Number(range.value);
       player.isTouched = true;
@@ -28,27 +29,30 @@ export function timeline(player, figure) {
   const labels = h("div", { class: "labels", "aria-hidden": "true" });
   const track = h("div", { class: "track" }, picture, labels, range);
   const update = (what) => {
+    element.hidden = player.isByHand;
+    if (player.isByHand) return;
     if (what === "trace") {
       drawMessages(track, picture, player);
       labels.replaceChildren(...labelsOf(player));
     }
     range.max = player.setup.until;
     range.value = player.time;
-    clock.textContent = `${Math.round(player.time)} ms`;
+    clock.textContent = player.isStory ? `step ${Math.floor(player.time / BEAT)}` : `${Math.round(player.time)} ms`;
     play.querySelector("path").setAttribute("d", player.isPlaying ? PAUSE : PLAY);
     play.setAttribute("aria-label", player.isPlaying ? "Pause" : "Play");
   };
-  player.on(update);
-  update("trace");
-  return h("div", { class: "timeline" },
+  const element = h("div", { class: "timeline" },
     track,
     h("div", { class: "controls" },
       play,
       iconButton(BACK, "Previous event", () => player.step(-1)),
       iconButton(NEXT, "Next event", () => player.step(1)),
-      clock, speed,
-      iconButton(AGAIN, "Start over without your changes", () => player.reset().then(() => player.replay())),
+      clock, !player.isStory && speed,
+      !player.isStory && iconButton(AGAIN, "Start over without your changes", () => player.reset().then(() => player.replay())),
       figure && h("a", { class: "embed", href: `#/figure/${figure}`, title: "Open this figure on its own page, for embedding" }, "Embed")));
+  player.on(update);
+  update("trace");
+  return element;
 }
 
 const kindOf = ({ arrived, news }) => (arrived === null ? "lost" : news ? "news" : "old");

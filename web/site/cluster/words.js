@@ -1,11 +1,51 @@
-// Plain words and short labels for requests, messages and merges.
+// Plain words and short labels for requests, messages and values.
 
-const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
+export const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** True for an object with one number per node, such as the state of a G-Counter. */
 export function isCounts(value, nodes) {
   const entries = isObject(value) ? Object.entries(value) : [];
   return entries.length > 0 && entries.every(([name, count]) => nodes.includes(name) && typeof count === "number");
+}
+
+/** True for the name of one change, such as `n0-1`, or `1-n0` in an RGA. */
+export const isTag = (/** @type {string} */ name) => /^(n\d+\W\d+|\d+\Wn\d+)$/.test(name);
+
+/**
+ * True if two plain values are equal, whatever the order of their keys.
+ * @type {(a: any, b: any) => boolean}
+ */
+export const same = (a, b) => {
+  if (a === b || typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
+  return Object.keys(a).length === Object.keys(b).length && Object.keys(a).every((key) => same(a[key], b[key]));
+};
+
+/** Returns a style with the colour of the first node that a text names. */
+export function dyeOf(/** @type {string} */ text) {
+  const [, index] = text.match(/\bn(\d+)/) ?? [];
+  return `--dye: var(${index ? `--dye-${Number(index) % 6}` : "--soft"})`;
+}
+
+/** The value of an entry in a few characters: a letter of an RGA, a line of a cart, or anything else. */
+export function valueWords(/** @type {any} */ value) {
+  if (typeof value?.text === "string" && "after" in value) return value.text.replaceAll(" ", "␣");
+  if (value?.product !== undefined) return `${value.isSet ? "=" : ""}${value.quantity} ${value.product}`;
+  return clipped(short(value), 48) || "“”";
+}
+
+/** @type {(text: string, length: number) => string} */
+const clipped = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
+
+/**
+ * The content of a message.
+ * @param {{ kind: string, body: Record<string, any> }} message
+ */
+export function contentWords({ kind, body: { type, msg_id: _id, in_reply_to: _answered, ...fields } }) {
+  if (kind === "service") return `${"key" in fields ? `${short(fields.key)}: ` : ""}${serviceLabel(type, fields)}`;
+
+  const entry = ([name, value]) => `${name}:\u00a0${valueWords(value)}${value?.deleted ? " (deleted)" : ""}`;
+  const field = ([name, value]) => `${name} ${isObject(value) ? `{${Object.entries(value).map(entry).join(", ")}}` : valueWords(value)}`;
+  return clipped(Object.entries(fields).map(field).join(", "), 200) || type;
 }
 
 /** A value as short text. */
@@ -27,10 +67,10 @@ export function number(value) {
 }
 
 /** True if a reply says more than that its request is done. */
-export const hasContent = ({ type }) => ["read_ok", "send_ok", "txn_ok", "error"].includes(type);
+export const hasContent = (/** @type {Record<string, any>} */ { type }) => ["read_ok", "send_ok", "txn_ok", "error"].includes(type);
 
 /** A request or a reply to one, as words. */
-export function requestWords({ type, ...body }) {
+export function requestWords(/** @type {Record<string, any>} */ { type, ...body }) {
   const value = body.value ?? body.values ?? body.text ?? body.lines;
   switch (type) {
     case "add": return "delta" in body ? (body.delta < 0 ? `subtract ${-body.delta}` : `add ${body.delta}`) : `add ${body.element}`;
@@ -53,8 +93,9 @@ export function requestWords({ type, ...body }) {
 export function label({ body, kind }, nodes) {
   const { type, ...rest } = body;
   if (kind === "service") return serviceLabel(type, rest);
-  const parts = Object.values(rest).filter((part) => typeof part !== "boolean").map((part) => {
+  const parts = Object.values(rest).filter((part) => typeof part !== "boolean" && part !== rest.seen).map((part) => {
     if (isCounts(part, nodes)) return Object.values(part).map(number).join(" ");
+    if (isObject(part) && Object.keys(part).every(isTag)) return Object.values(part).map(valueWords).join(" ");
     return isObject(part) || Array.isArray(part) ? "" : number(part);
   });
   return parts.filter(Boolean).slice(0, 2).join(" | ").slice(0, 16);
@@ -67,7 +108,7 @@ function serviceLabel(type, body) {
     case "write": return `write ${quoted(body.value)}`.slice(0, 16);
     case "cas": return `${short(body.from)} → ${short(body.to)}`.slice(0, 18);
     case "error": return /not exist/.test(body.text) ? "no value yet" : "refused";
-    default: return "done";
+    default: return body.text?.slice(0, 16) ?? "done";
   }
 }
 
@@ -77,7 +118,7 @@ function serviceLabel(type, body) {
  * @param {string} to
  * @param {Record<string, any>} body
  */
-function serviceWords(from, to, body) {
+export function serviceWords(from, to, body) {
   const key = `the key ${quoted(body.key)}`;
   switch (body.type) {
     case "read": return `${from} asks ${to} for the value of ${key}.`;
@@ -89,44 +130,4 @@ function serviceWords(from, to, body) {
     case "error": return /not exist/.test(body.text) ? `${from} tells ${to} that the key has no value yet.` : `${from} refuses ${to}'s request.`;
     default: return `${from} sends ${to}: ${body.type}.`;
   }
-}
-
-/**
- * Tells what a message changed at its receiver. `states` are the states that the receiver may have had after it. Returns
- * null if there is nothing to tell. Only a program that `usesMax` is said to do so: overwriting can have the same result.
- */
-export function explain(message, before, states, nodes, usesMax) {
-  const { from, to, kind, body } = message;
-  if (kind === "service") return { words: [serviceWords(from, to, body)] };
-  const after = states.find((state) => isMaximum(body, before, state, nodes)) ?? states[0];
-  if (!isObject(before) || !isObject(after)) return null;
-  const isPlain = Object.values(body).every((part) => !isObject(part) || isCounts(part, nodes));
-  const isPair = Object.values(body).filter((part) => isCounts(part, nodes)).length > 1;
-  const merges = Object.entries(isPlain ? body : {}).flatMap(([key, part]) => {
-    if (isCounts(part, nodes) && isObject(after[key])) {
-      return Object.keys(part).map((name) => ({ key, name, label: isPair ? `${key} ${name}` : name, ...merge(before[key]?.[name] ?? 0, part[name], after[key][name], usesMax) }));
-    }
-    return typeof part === "number" && typeof after[key] === "number" ? [{ key, name: key, label: key, ...merge(before[key], part, after[key], usesMax) }] : [];
-  });
-  const changes = Object.keys(after).filter((key) => isPlain && typeof after[key] === "number" && after[key] !== before[key])
-    .map((key) => ({ label: key, text: `${number(before[key])} → ${number(after[key])}` }));
-  const told = merges.length > 0 ? merges.filter(({ isZero }) => !isZero) : changes;
-  const words = [merges.length > 0 && told.length === 0 ? `${to} hears nothing new from ${from}.` : `${to} hears from ${from}. `, ...told];
-  return merges.length > 0 || JSON.stringify(before) !== JSON.stringify(after) ? { words, merges } : null;
-}
-
-/** True if a state has the maximum of each number in a message and in the state before. */
-function isMaximum(body, before, after, nodes) {
-  const holds = (mine, theirs, result) => result === Math.max(mine ?? 0, theirs);
-  const parts = Object.entries(body).filter(([, part]) => typeof part === "number" || isCounts(part, nodes));
-  return parts.length > 0 && parts.every(([key, part]) => {
-    if (typeof part === "number") return holds(before?.[key], part, after?.[key]);
-    return Object.keys(part).every((name) => holds(before?.[key]?.[name], part[name], after?.[key]?.[name]));
-  });
-}
-
-function merge(mine, theirs, result, usesMax) {
-  const isMaximum = usesMax && result === Math.max(mine, theirs);
-  const text = isMaximum ? `max(${number(mine)}, ${number(theirs)}) = ${number(result)}` : `${number(mine)} and ${number(theirs)} give ${number(result)}`;
-  return { text, changed: mine !== result, isZero: mine === 0 && theirs === 0 && result === 0 };
 }

@@ -81,10 +81,10 @@ export function sandbox(shared) {
   const place = h("div", { class: "place" });
   const current = () => {
     const node = nodeOf(chosen);
-    const { until, actions } = player?.setup ?? sceneOf(chosen);
+    const { until, actions } = player?.scene ?? sceneOf(chosen);
     return {
       task: chosen.task.name, version: chosen.version, nodeCount: chosen.nodeCount, latency: chosen.latency, until, actions,
-      time: player ? Math.round(player.time) : undefined, ...(chosen.version === "own" ? node : {}),
+      time: player?.isScripted ? Math.round(player.time) : undefined, ...(chosen.version === "own" ? node : {}),
     };
   };
   const show = () => {

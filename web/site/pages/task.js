@@ -9,7 +9,6 @@ import { newProject } from "../options.js";
 import { isSolved, language } from "../progress.js";
 import { reference } from "../reference.js";
 import { PARTS, find, ofPart } from "../tasks.js";
-import { withTerms } from "../terms.js";
 import { nextTopic, teaching, topicFigure } from "../topic.js";
 import { Workbench } from "../workbench.js";
 import { lessonLinks } from "./lesson.js";
@@ -35,8 +34,7 @@ export function taskPage(name, shared) {
       h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(task.name) && " · solved"),
       h("h1", {}, task.title),
       h("button", { type: "button", class: "quiet", onclick: () => toEditor(bench) }, "Skip to the editor")),
-    teaching(task, figure, [h("h2", {}, "Your task"), withTerms(prose(task.task)), h("p", { class: "hint" }, `The test: ${task.conditions}`)]),
-    h("details", { class: "formats" }, h("summary", {}, "Message formats: the requests and their replies"), prose(task.messages)),
+    teaching(task, figure),
     bench.element,
     h("p", { class: "hint own-editor" }, "To solve this task in Go or Rust, or in your own editor, run ",
       h("code", {}, newProject(task.slug, "go")), ". The languages are ", h("code", {}, "go"), ", ", h("code", {}, "rust"), ", ", h("code", {}, "python"), " and ", h("code", {}, "js"), "."),
@@ -77,6 +75,6 @@ function hints(task, bench) {
   return h("section", { class: "hints", "aria-label": "Hints and solution" },
     h("h2", {}, task.why ? "Hints and solution" : "Hints"),
     places.map((place, index) => h("details", {}, h("summary", {}, `Hint ${index + 1}`), place)),
-    h("details", {}, h("summary", {}, "What a node can do"), calls),
+    h("details", {}, h("summary", {}, "All calls of a node"), calls),
     task.why && whole);
 }

@@ -12,6 +12,7 @@ use quipu_harness::text::{counted, printable};
 use serde::Serialize;
 
 use super::deadline::Lateness;
+use super::inputs::{Input, inputs};
 use super::story::{Line, Mark, lines};
 use crate::lab::background::remove_background;
 use crate::lab::culprit::mark_culprit;
@@ -41,6 +42,8 @@ pub struct Failure {
     pub story: Vec<Line>,
     /// The changes of `seq-kv`, if the run is a counterexample. State n is the store after the first n.
     pub changes: Vec<StoreChange>,
+    /// All that its nodes have received, including the messages that the story leaves out.
+    pub inputs: Vec<Input>,
     /// Its page, a whole HTML document.
     pub page: String,
     /// The [`Replay`](super::Replay) of a shrunk run as JSON text, in which JavaScript cannot round the seeds.
@@ -80,6 +83,7 @@ impl Failure {
             omitted = remove_background(&mut run, marked.map(|mark| mark.at));
         }
         let mut failure = Self::of_run(label, options, run, &checked, &steps, marked);
+        failure.inputs = inputs(&counterexample.run);
         failure.label_cause_as_observation();
         failure.reword_waits();
 
@@ -110,6 +114,7 @@ impl Failure {
         marked: Option<Mark>,
     ) -> Self {
         let summary = summary::lines(options, &run, checked);
+        let inputs = inputs(&run);
         let of_cause = checked.causes.first().and_then(|cause| cause.message);
         shorten(
             &mut run,
@@ -132,6 +137,7 @@ impl Failure {
             page: page::render(&data),
             story: lines(&run, checked, sentences, steps, marked),
             changes: Vec::new(),
+            inputs,
             replay: String::new(),
         }
     }

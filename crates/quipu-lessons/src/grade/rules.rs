@@ -134,10 +134,6 @@ pub fn conditions(options: &Options) -> String {
             "links between nodes are cut".to_owned(),
         ),
         (
-            has_fault(NemesisKind::NoStore),
-            "no node can reach a store".into(),
-        ),
-        (
             has_fault(NemesisKind::StorePartition),
             "nodes are cut off from the stores".into(),
         ),
@@ -179,8 +175,13 @@ pub fn conditions(options: &Options) -> String {
     } else {
         ""
     };
+    let stores = if has_fault(NemesisKind::NoStore) {
+        " without a shared store"
+    } else {
+        ""
+    };
     format!(
-        "{}, {} requests per second for {about}{}. {faults}. Deadline: {} after the last request, every node must show all updates.",
+        "{}{stores}, {} requests per second for {about}{}. {faults}. Deadline: {} after the last request, every node must show all updates.",
         counted(options.node_count, "node"),
         options.rate,
         counted(options.time_limit, "second"),
