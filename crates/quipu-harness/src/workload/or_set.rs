@@ -149,7 +149,7 @@ fn anomalies(
             if !ledger.may_show(element, view) {
                 anomaly(
                     RESURRECTED,
-                    format!("shows {element}, although removes had seen every add of it"),
+                    format!("shows {element}, although it was removed"),
                 );
             }
         } else if must(element) {

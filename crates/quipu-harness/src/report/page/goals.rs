@@ -22,7 +22,7 @@ pub(super) fn section(data: &PageData) -> String {
         return String::new();
     }
     format!(
-        "<section aria-labelledby='goals-title'><h2 id='goals-title'>Goals</h2><div class='scroll'>\
+        "<section aria-labelledby='goals-title'><h2 id='goals-title'>Goals</h2><div class='scroll' tabindex='0'>\
          <table class='stacked goals'><thead><tr><th scope='col'>Goal</th><th scope='col'>Checked by</th>\
          <th scope='col'>Result</th><th scope='col'>Measured</th></tr></thead><tbody>{}</tbody></table></div></section>",
         data.goals.iter().map(row).collect::<String>()

@@ -80,7 +80,7 @@ pub(super) fn section(data: &PageData) -> String {
             append(
                 &mut section,
                 format_args!(
-                    "<figure><div class='scroll'>{picture}</div><figcaption>{}</figcaption></figure>",
+                    "<figure><div class='scroll' tabindex='0'>{picture}</div><figcaption>{}</figcaption></figure>",
                     proof.caption
                 ),
             );

@@ -101,6 +101,11 @@ fn reason(data: &PageData) -> String {
                 counted(violations, "violation")
             )
         }
+        Verdict::Valid if !data.goals.is_empty() => {
+            "This run passed. It is one part of the challenge: the command below runs all parts, \
+             and gives the verdict."
+                .into()
+        }
         Verdict::Valid => "Every check passed.".into(),
     }
 }
@@ -251,7 +256,7 @@ pub(super) fn checks(data: &PageData) -> String {
     format!(
         "<section aria-labelledby='checks-title'><h2 id='checks-title'>Checks</h2>\
          <p class='lead'>Maelstrom’s verdict: {}. Quipu adds the checks marked “every read”. {counts}.</p>\
-         <div class='scroll'><table class='stacked'><thead><tr><th scope='col'>Check</th><th scope='col'>Source</th><th scope='col'>Verdict</th>\
+         <div class='scroll' tabindex='0'><table class='stacked'><thead><tr><th scope='col'>Check</th><th scope='col'>Source</th><th scope='col'>Verdict</th>\
          <th scope='col'>Found</th></tr></thead><tbody>{rows}</tbody></table></div></section>",
         chip(data.maelstrom, data.maelstrom.word())
     )
@@ -318,7 +323,7 @@ pub(super) fn finals(data: &PageData) -> String {
         }
     };
     format!(
-        "<section aria-labelledby='finals-title'><h2 id='finals-title'>Final reads</h2>{acceptable}<div class='scroll'><table class='narrow'>\
+        "<section aria-labelledby='finals-title'><h2 id='finals-title'>Final reads</h2>{acceptable}<div class='scroll' tabindex='0'><table class='narrow'>\
          <thead><tr><th scope='col' class='number'>Value read</th><th scope='col'>Verdict</th><th scope='col' class='number'>Reads</th><th scope='col'>Read by</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
         truncation_note(total, MAX_ROWS, "different value")
@@ -465,7 +470,7 @@ pub(super) fn functions(data: &PageData) -> String {
         .expect(TO_STRING);
     }
     format!(
-        "<section aria-labelledby='functions-title'><h2 id='functions-title'>By function</h2><div class='scroll'><table class='narrow'><thead><tr>\
+        "<section aria-labelledby='functions-title'><h2 id='functions-title'>By function</h2><div class='scroll' tabindex='0'><table class='narrow'><thead><tr>\
          <th scope='col'>Function</th><th scope='col' class='number'>ok</th><th scope='col' class='number'>failed</th><th scope='col' class='number'>no answer</th>\
          <th scope='col' class='number'>median</th><th scope='col' class='number'>95 %</th><th scope='col' class='number'>99 %</th><th scope='col' class='number'>max</th>\
          </tr></thead><tbody>{rows}</tbody></table></div><p class='quiet'>Latencies of successful operations only.</p></section>"
@@ -520,7 +525,7 @@ pub(super) fn faults(data: &PageData) -> String {
         .expect(TO_STRING);
     }
     format!(
-        "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2><div class='scroll'><table><thead><tr><th scope='col'>Kind</th>\
+        "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2><div class='scroll' tabindex='0'><table><thead><tr><th scope='col'>Kind</th>\
          <th scope='col'>Description</th><th scope='col' class='number'>Start</th><th scope='col' class='number'>End</th><th scope='col' class='number'>Duration</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
         truncation_note(data.faults.len(), MAX_ROWS, "fault")

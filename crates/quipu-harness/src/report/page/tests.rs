@@ -11,6 +11,30 @@ fn pages() -> Vec<String> {
         .collect()
 }
 
+#[test]
+fn the_keyboard_reaches_every_region_that_scrolls() {
+    let tags = pages().into_iter().flat_map(|page| tags(&page));
+    let regions: Vec<_> = tags.filter(|tag| tag.contains("class='scroll'")).collect();
+    assert!(!regions.is_empty());
+    assert!(regions.iter().all(|tag| tag.contains("tabindex='0'")));
+}
+
+#[test]
+fn one_run_of_a_challenge_does_not_claim_its_verdict() {
+    let mut run = long_run(20, false);
+    run.verdict = data::Verdict::Valid;
+    run.reads.clear();
+    assert!(render(&run).contains("Every check passed"));
+
+    run.goals.push(data::PageGoal {
+        demand: "every add counts".into(),
+        measured: String::new(),
+        verdict: Some(data::Verdict::Valid),
+        is_beyond_maelstrom: false,
+    });
+    assert!(render(&run).contains("one part of the challenge"));
+}
+
 /// The tags of a page's markup, without the content of scripts and styles.
 fn tags(page: &str) -> Vec<String> {
     let mut tags = Vec::new();

@@ -43,7 +43,7 @@ fn expected_reason(exercise: Exercise) -> Reason {
         "pn-counter" => Phrases(&["changes n1's value from -2 to 0"]),
         // An update stops at the next of six nodes.
         "gossip" => WrongReads(|reads, _| reads.len() < 6 || !all_equal(reads)),
-        "or-set" => Phrases(&["although removes had seen every add"]),
+        "or-set" => Phrases(&["although it was removed"]),
         "mv-register" => Phrases(&["no later writer had read it"]),
         "text" => Phrases(&["shows 'a' twice"]),
         "cart" => Phrases(&["Result: the final read", "; expected"]),
