@@ -288,10 +288,10 @@ ${inStore(`for (;;) {
     ["Math.trunc(sum(s.counts) * 100)", "Math.round(sum(s.counts) * 100)"])],
   ["floats", "keeps tenths of cents", changed("floats/start", ["s.counts[cx.me] += event.delta / 100", "s.counts[cx.me] = Math.round((s.counts[cx.me] + event.delta / 100) * 1000) / 1000"],
     ["Math.trunc(sum(s.counts) * 100)", "Math.round(sum(s.counts) * 100)"])],
-  ["or-set", "never removes", changed("or-set/solution", ["(name) => s.adds[name] === event.element", "() => false"])],
+  ["or-set", "never removes", changed("or-set/solution", ["(tag) => s.adds[tag] === event.element", "() => false"])],
   ["or-set", "refuses to remove", guarded(`if (event.type !== "remove") return true; ${BUSY}`, "or-set/solution")],
-  ["or-set", "takes back what it removed when it hears of it", changed("or-set/solution", ["if (!covers(s.seen, name)) mine[name] = theirs[name];", "mine[name] = theirs[name];"])],
-  ["or-set", "removes what another node lacks", changed("or-set/solution", ["if (!(name in theirs) && covers(seen, name)) delete mine[name];", "if (!(name in theirs)) delete mine[name];"])],
+  ["or-set", "takes back what it removed when it hears of it", changed("or-set/solution", ["if (!covers(s.seen, tag)) mine[tag] = theirs[tag];", "mine[tag] = theirs[tag];"])],
+  ["or-set", "removes what another node lacks", changed("or-set/solution", ["if (!(tag in theirs) && covers(seen, tag)) delete mine[tag];", "if (!(tag in theirs)) delete mine[tag];"])],
   ["or-set", "says that each add is removed at once", `let made = 0;
 function node(event, cx) {
   const name = cx.me + "-" + ++made;
@@ -315,8 +315,8 @@ function node(event, cx) {
   }
   if (event.type === "read") cx.reply(event, { type: "read_ok", value: Object.values(s.last).filter((one) => one.isThere).map((one) => one.element) });
 }`],
-  ["mv-register", "keeps one value per node", changed("mv-register/solution", ["event.context ?? Object.keys(s.values)", "[...(event.context ?? Object.keys(s.values)), ...Object.keys(s.values).filter((name) => name.startsWith(cx.me))]"])],
-  ["mv-register", "keeps every value", changed("mv-register/solution", ["read.filter((name) => name in s.values)", "[]"])],
+  ["mv-register", "keeps one value per node", changed("mv-register/solution", ["event.context ?? Object.keys(s.values)", "[...(event.context ?? Object.keys(s.values)), ...Object.keys(s.values).filter((tag) => tag.startsWith(cx.me))]"])],
+  ["mv-register", "keeps every value", changed("mv-register/solution", ["read.filter((tag) => tag in s.values)", "[]"])],
   ["mv-register", "replaces values that the client has not read", changed("mv-register/solution", ["event.context ?? Object.keys(s.values)", "Object.keys(s.values)"])],
   ["mv-register", "shows the newest value only", changed("mv-register/solution", ["values: Object.values(s.values),", "values: Object.values(s.values).slice(-1),"])],
   ["mv-register", "does not tell clients what they have read", changed("mv-register/solution", ["context: Object.keys(s.values),", "context: [],"])],
@@ -327,7 +327,7 @@ function node(event, cx) {
   ["text", "puts letters at the same place in a random order", changed("text/solution", ["parseInt(a) - parseInt(b) || (a < b ? -1 : 1)", "parseInt(a) - parseInt(b)"])],
   ["text", "inserts everything at the end", changed("text/solution", ['shown[event.position - 1] ?? ""', 'shown.at(-1) ?? ""'])],
   ["text", "refuses to insert before the end", guarded('return event.type !== "insert" || event.position >= inOrder(cx.state.letters).length || refuse(event, cx, 22);', "text/solution")],
-  ["cart", "never forgets a line", changed("cart/solution", ["if (!(name in theirs) && covers(seen, name)) delete mine[name];", ";"])],
+  ["cart", "never forgets a line", changed("cart/solution", ["if (!(tag in theirs) && covers(seen, tag)) delete mine[tag];", ";"])],
   ["cart", "adds up quantities that were set", changed("cart/solution", ["Math.max(set[product] ?? 0, quantity)", "(set[product] ?? 0) + quantity"])],
   ["cart", "refuses the checkout", guarded(`if (event.type !== "checkout") return true; ${BUSY}`, "cart/solution")],
   ["locks", "looks twice before it takes the lock", changed("locks/start", ['  await store.write("lock", cx.me);', '  if ((await store.read("lock", "free")) !== "free") return lock(store, cx);\n  await store.write("lock", cx.me);'])],
@@ -545,7 +545,7 @@ function between(low = "0", high = "9", cx) {
   ["or-set", "forgets a removal after a minute", withTombstones(60_000), /cut off for 2 minutes/],
   ["or-set", "holds only numbers", withTombstones(Infinity)],
   ["or-set", "removes without regard to case", changed("or-set/solution",
-    ["s.adds[name] === event.element", "String(s.adds[name]).toLowerCase() === String(event.element).toLowerCase()"]), /instead of `\["Tea","teapot"\]`/],
+    ["s.adds[tag] === event.element", "String(s.adds[tag]).toLowerCase() === String(event.element).toLowerCase()"]), /instead of `\["Tea","teapot"\]`/],
   ["or-set", "names adds by its own clock", changed("or-set/solution", ["(s.seen[me] ?? 0) + 1", "Math.max((s.seen[me] ?? 0) + 1, Date.now())"])],
   ["mv-register", "ignores messages that look old", changed("mv-register/solution",
     ["seen: s.seen }", "seen: s.seen, at: cx.now }"], ['case "merge":', 'case "merge":\n      if (cx.now - event.at > 1000) break;']), /passes with equal clocks/],
@@ -563,7 +563,7 @@ function between(low = "0", high = "9", cx) {
  * @type {(task: string, of: string) => string}
  */
 const keepingShared = (task, of) => changed(`${task}/solution`,
-  ["!(name in theirs) && covers", `!Object.values(theirs).some((other) => other${of} === mine[name]${of}) && covers`]);
+  ["!(tag in theirs) && covers", `!Object.values(theirs).some((other) => other${of} === mine[tag]${of}) && covers`]);
 
 /**
  * Wrong nodes that random runs rarely expose. The search must refuse them.

@@ -30,7 +30,7 @@ const CORRECT = [
     names: ['cx.write("fresh", `${cx.me} ${s.reads}`) → cx.write(`${cx.me} ${s.reads}`, "fresh")'],
     reason: "Each fence creates a new key, which also changes the store. It only wastes space.",
   },
-  { tasks: ["official"], names: ["old.turn + 1 → old.turn - 1"], reason: "Each turn is still new." },
+  { tasks: ["official"], names: ["old.version + 1 → old.version - 1"], reason: "Each version is still new." },
   {
     tasks: ["official"],
     names: ["old.sum + delta → old.sum (2)", "old.sum + delta → old.sum - delta (2)"],

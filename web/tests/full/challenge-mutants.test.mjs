@@ -20,7 +20,7 @@ const REFUSALS = [1, 255];
  * @type {Record<string, string>}
  */
 const HARMLESS = {
-  "old.turn + 1 → old.turn - 1": "Each turn is still new.",
+  "old.version + 1 → old.version - 1": "Each version is still new.",
   'without if (/** @type {any} */ (error).code !== "precondition-failed") throw error;': "The store stays reachable, so a swap has no other error.",
 };
 

@@ -3,10 +3,10 @@ package main
 
 import "errors"
 
-// A Counter is the value in the store. Turn counts its swaps.
+// A Counter is the value in the store. Version counts its swaps.
 type Counter struct {
-	Sum  int `json:"sum"`
-	Turn int `json:"turn"`
+	Sum     int `json:"sum"`
+	Version int `json:"version"`
 }
 
 // An Event has the fields of all events that the node handles.
@@ -44,7 +44,7 @@ func change(store Store, delta int) (int, error) {
 		if err := store.Read("counter", &old); err != nil {
 			return 0, err
 		}
-		next := Counter{Sum: old.Sum + delta, Turn: old.Turn + 1}
+		next := Counter{Sum: old.Sum + delta, Version: old.Version + 1}
 		if err := store.CAS("counter", old, next); !errors.Is(err, ErrPreconditionFailed) {
 			return next.Sum, err
 		}

@@ -19,8 +19,8 @@ async function node(event, cx) {
  */
 async function change(cx, delta) {
   for (;;) {
-    const old = await cx.read("counter", { sum: 0, turn: 0 });
-    const next = { sum: old.sum + delta, turn: old.turn + 1 };
+    const old = await cx.read("counter", { sum: 0, version: 0 });
+    const next = { sum: old.sum + delta, version: old.version + 1 };
     try {
       await cx.cas("counter", old, next, { create: true });
       return next.sum;

@@ -14,10 +14,10 @@ async def node(event: dict[str, Any], cx: Any) -> None:
 # Adds to the sum, and returns it.
 async def change(cx: Any, delta: int) -> int:
     while True:
-        old = await cx.read("counter", {"sum": 0, "turn": 0})
+        old = await cx.read("counter", {"sum": 0, "version": 0})
         total: int = old["sum"] + delta
         try:
-            await cx.cas("counter", old, {"sum": total, "turn": old["turn"] + 1}, create=True)
+            await cx.cas("counter", old, {"sum": total, "version": old["version"] + 1}, create=True)
             return total
         except Exception as error:
             if getattr(error, "code", None) != "precondition-failed":

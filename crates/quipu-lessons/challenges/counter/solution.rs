@@ -4,11 +4,11 @@ use runtime::{Context, Error, Result, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-/// The value in the store. `turn` counts its swaps.
+/// The value in the store. `version` counts its swaps.
 #[derive(Default, Deserialize, Serialize)]
 struct Counter {
     sum: i64,
-    turn: u64,
+    version: u64,
 }
 
 #[derive(Deserialize)]
@@ -41,7 +41,7 @@ async fn handle(cx: Context, event: Event) -> Result {
 async fn change(store: &Store, delta: i64) -> Result<i64> {
     loop {
         let old: Counter = store.read("counter").await?.unwrap_or_default();
-        let next = Counter { sum: old.sum + delta, turn: old.turn + 1 };
+        let next = Counter { sum: old.sum + delta, version: old.version + 1 };
         match store.cas("counter", &old, &next).await {
             Ok(()) => return Ok(next.sum),
             Err(Error::PreconditionFailed) => continue,

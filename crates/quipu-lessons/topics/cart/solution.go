@@ -49,14 +49,14 @@ func handle(cx *Context, event Event) error {
 	case "merge":
 		merge(event.Lines, event.Seen)
 	case "add_item":
-		name := newName(cx.Me)
-		lines[name] = Line{Product: event.Product, Quantity: event.Quantity}
-		cx.Reply(Body{"type": "add_item_ok", "added": []string{name}, "removed": []string{}})
+		tag := newTag(cx.Me)
+		lines[tag] = Line{Product: event.Product, Quantity: event.Quantity}
+		cx.Reply(Body{"type": "add_item_ok", "added": []string{tag}, "removed": []string{}})
 	case "set_quantity":
 		removed := remove(event.Product)
-		name := newName(cx.Me)
-		lines[name] = Line{Product: event.Product, Quantity: event.Quantity, IsSet: true}
-		cx.Reply(Body{"type": "set_quantity_ok", "added": []string{name}, "removed": removed})
+		tag := newTag(cx.Me)
+		lines[tag] = Line{Product: event.Product, Quantity: event.Quantity, IsSet: true}
+		cx.Reply(Body{"type": "set_quantity_ok", "added": []string{tag}, "removed": removed})
 	case "remove_item":
 		removed := remove(event.Product)
 		cx.Reply(Body{"type": "remove_item_ok", "added": []string{}, "removed": removed})
@@ -69,13 +69,13 @@ func handle(cx *Context, event Event) error {
 	return nil
 }
 
-// remove removes the lines of a product, or all for "", and returns their names.
+// remove removes the lines of a product, or all for "", and returns their tags.
 func remove(product string) []string {
 	removed := []string{}
-	for name, line := range lines {
+	for tag, line := range lines {
 		if product == "" || line.Product == product {
-			removed = append(removed, name)
-			delete(lines, name)
+			removed = append(removed, tag)
+			delete(lines, tag)
 		}
 	}
 	return removed
@@ -98,22 +98,22 @@ func quantities() map[string]int {
 }
 
 // covers reports whether the node that sent seen has had the change, even if it was removed since.
-func covers(seen map[string]int, name string) bool {
-	node, digits, _ := strings.Cut(name, "-")
+func covers(seen map[string]int, tag string) bool {
+	node, digits, _ := strings.Cut(tag, "-")
 	number, err := strconv.Atoi(digits)
 	return err == nil && number <= seen[node]
 }
 
 // merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]Line, theirSeen map[string]int) {
-	for name := range lines {
-		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
-			delete(lines, name)
+	for tag := range lines {
+		if _, isThere := theirs[tag]; !isThere && covers(theirSeen, tag) {
+			delete(lines, tag)
 		}
 	}
-	for name, value := range theirs {
-		if !covers(seen, name) {
-			lines[name] = value
+	for tag, value := range theirs {
+		if !covers(seen, tag) {
+			lines[tag] = value
 		}
 	}
 	for node, count := range theirSeen {
@@ -121,8 +121,8 @@ func merge(theirs map[string]Line, theirSeen map[string]int) {
 	}
 }
 
-// newName returns a name that no other change has.
-func newName(me string) string {
+// newTag returns a tag that no other change has.
+func newTag(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

@@ -16,26 +16,26 @@ async function node(event, cx) {
       merge(s, s.lines, event.lines, event.seen);
       break;
     case "add_item": {
-      const name = newName(s, cx.me);
-      s.lines[name] = {
+      const tag = newTag(s, cx.me);
+      s.lines[tag] = {
         product: event.product,
         quantity: event.quantity,
         isSet: false,
       };
-      cx.reply(event, { type: "add_item_ok", added: [name], removed: [] });
+      cx.reply(event, { type: "add_item_ok", added: [tag], removed: [] });
       break;
     }
     case "set_quantity": {
       const removed = remove(s.lines, event.product);
-      const name = newName(s, cx.me);
-      s.lines[name] = {
+      const tag = newTag(s, cx.me);
+      s.lines[tag] = {
         product: event.product,
         quantity: event.quantity,
         isSet: true,
       };
       cx.reply(event, {
         type: "set_quantity_ok",
-        added: [name],
+        added: [tag],
         removed: removed,
       });
       break;
@@ -56,12 +56,12 @@ async function node(event, cx) {
   }
 }
 
-// Removes the lines of a product, or all, and returns their names.
+// Removes the lines of a product, or all, and returns their tags.
 function remove(lines, product) {
   const removed = Object.keys(lines).filter(
-    (name) => !product || lines[name].product === product,
+    (tag) => !product || lines[tag].product === product,
   );
-  for (const name of removed) delete lines[name];
+  for (const tag of removed) delete lines[tag];
   return removed;
 }
 
@@ -80,22 +80,22 @@ function quantities(lines) {
 
 // True if the node that sent `seen` has had the change,
 // even if it was removed since.
-function covers(seen, name) {
-  const [node, number] = name.split("-");
+function covers(seen, tag) {
+  const [node, number] = tag.split("-");
   return Number(number) <= (seen[node] ?? 0);
 }
 
 // Drops what the others have removed, and takes what is new here.
 function merge(s, mine, theirs, seen) {
-  for (const name in mine)
-    if (!(name in theirs) && covers(seen, name)) delete mine[name];
-  for (const name in theirs)
-    if (!covers(s.seen, name)) mine[name] = theirs[name];
+  for (const tag in mine)
+    if (!(tag in theirs) && covers(seen, tag)) delete mine[tag];
+  for (const tag in theirs)
+    if (!covers(s.seen, tag)) mine[tag] = theirs[tag];
   for (const n in seen) s.seen[n] = Math.max(s.seen[n] ?? 0, seen[n]);
 }
 
-// Returns a name that no other change has.
-function newName(s, me) {
+// Returns a tag that no other change has.
+function newTag(s, me) {
   s.seen[me] = (s.seen[me] ?? 0) + 1;
   return `${me}-${s.seen[me]}`;
 }

@@ -16,19 +16,19 @@ async def node(event, cx):
         case "merge":
             merge(s, s["lines"], event["lines"], event["seen"])
         case "add_item":
-            name = new_name(s, cx.me)
-            s["lines"][name] = {
+            tag = new_tag(s, cx.me)
+            s["lines"][tag] = {
                 "product": event["product"],
                 "quantity": event["quantity"],
                 "isSet": False,
             }
             cx.reply(
-                event, {"type": "add_item_ok", "added": [name], "removed": []}
+                event, {"type": "add_item_ok", "added": [tag], "removed": []}
             )
         case "set_quantity":
             removed = remove(s["lines"], event["product"])
-            name = new_name(s, cx.me)
-            s["lines"][name] = {
+            tag = new_tag(s, cx.me)
+            s["lines"][tag] = {
                 "product": event["product"],
                 "quantity": event["quantity"],
                 "isSet": True,
@@ -37,7 +37,7 @@ async def node(event, cx):
                 event,
                 {
                     "type": "set_quantity_ok",
-                    "added": [name],
+                    "added": [tag],
                     "removed": removed,
                 },
             )
@@ -58,13 +58,13 @@ async def node(event, cx):
             )
 
 
-# Removes the lines of a product, or all, and returns their names.
+# Removes the lines of a product, or all, and returns their tags.
 def remove(lines, product=None):
     removed = [
-        name for name in lines if product in (None, lines[name]["product"])
+        tag for tag in lines if product in (None, lines[tag]["product"])
     ]
-    for name in removed:
-        del lines[name]
+    for tag in removed:
+        del lines[tag]
     return removed
 
 
@@ -86,24 +86,24 @@ def quantities(lines):
 
 # True if the node that sent `seen` has had the change,
 # even if it was removed since.
-def covers(seen, name):
-    node, number = name.split("-")
+def covers(seen, tag):
+    node, number = tag.split("-")
     return int(number) <= seen.get(node, 0)
 
 
 # Drops what the others have removed, and takes what is new here.
 def merge(s, mine, theirs, seen):
-    for name in list(mine):
-        if name not in theirs and covers(seen, name):
-            del mine[name]
-    for name in theirs:
-        if not covers(s["seen"], name):
-            mine[name] = theirs[name]
+    for tag in list(mine):
+        if tag not in theirs and covers(seen, tag):
+            del mine[tag]
+    for tag in theirs:
+        if not covers(s["seen"], tag):
+            mine[tag] = theirs[tag]
     for n in seen:
         s["seen"][n] = max(s["seen"].get(n, 0), seen[n])
 
 
-# Returns a name that no other change has.
-def new_name(s, me):
+# Returns a tag that no other change has.
+def new_tag(s, me):
     s["seen"][me] = s["seen"].get(me, 0) + 1
     return f"{me}-{s['seen'][me]}"

@@ -17,7 +17,7 @@ struct Line {
     is_set: bool,
 }
 
-/// The lines of a cart, by their names.
+/// The lines of a cart, by their tags.
 type Lines = BTreeMap<String, Line>;
 
 /// The number of changes that have been seen of each node.
@@ -58,15 +58,15 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
         }
         Event::Merge { lines, seen } => state.merge(lines, seen),
         Event::AddItem { product, quantity } => {
-            let name = state.new_name(cx.me());
-            state.lines.insert(name.clone(), Line { product, quantity, is_set: false });
-            cx.reply(json!({"type": "add_item_ok", "added": [name], "removed": []}));
+            let tag = state.new_tag(cx.me());
+            state.lines.insert(tag.clone(), Line { product, quantity, is_set: false });
+            cx.reply(json!({"type": "add_item_ok", "added": [tag], "removed": []}));
         }
         Event::SetQuantity { product, quantity } => {
             let removed = remove(&mut state.lines, |line| line.product == product);
-            let name = state.new_name(cx.me());
-            state.lines.insert(name.clone(), Line { product, quantity, is_set: true });
-            cx.reply(json!({"type": "set_quantity_ok", "added": [name], "removed": removed}));
+            let tag = state.new_tag(cx.me());
+            state.lines.insert(tag.clone(), Line { product, quantity, is_set: true });
+            cx.reply(json!({"type": "set_quantity_ok", "added": [tag], "removed": removed}));
         }
         Event::RemoveItem { product } => {
             let removed = remove(&mut state.lines, |line| line.product == product);
@@ -81,12 +81,12 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
     Ok(())
 }
 
-/// Removes the entries that `is_chosen` selects, and returns their names.
+/// Removes the entries that `is_chosen` selects, and returns their tags.
 fn remove(entries: &mut Lines, is_chosen: impl Fn(&Line) -> bool) -> Vec<String> {
-    let names: Vec<String> =
-        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    let tags: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(tag, _)| tag.clone()).collect();
     entries.retain(|_, entry| !is_chosen(entry));
-    names
+    tags
 }
 
 /// Returns the quantity of each product: its additions, and the largest of its settings.
@@ -106,16 +106,16 @@ fn quantities(lines: &Lines) -> BTreeMap<&str, u64> {
 impl State {
     /// Drops what the others have removed, and takes what is new here.
     fn merge(&mut self, theirs: Lines, seen: Seen) {
-        self.lines.retain(|name, _| theirs.contains_key(name) || !covers(&seen, name));
-        self.lines.extend(theirs.into_iter().filter(|(name, _)| !covers(&self.seen, name)));
+        self.lines.retain(|tag, _| theirs.contains_key(tag) || !covers(&seen, tag));
+        self.lines.extend(theirs.into_iter().filter(|(tag, _)| !covers(&self.seen, tag)));
         for (node, count) in seen {
             let known = self.seen.entry(node).or_default();
             *known = count.max(*known);
         }
     }
 
-    /// Returns a name that no other change has.
-    fn new_name(&mut self, me: &str) -> String {
+    /// Returns a tag that no other change has.
+    fn new_tag(&mut self, me: &str) -> String {
         let count = self.seen.entry(me.to_owned()).or_default();
         *count += 1;
         format!("{me}-{count}")
@@ -123,7 +123,7 @@ impl State {
 }
 
 /// Returns true if the node that sent `seen` has had the change, even if it was removed since.
-fn covers(seen: &Seen, name: &str) -> bool {
-    let Some((node, number)) = name.split_once('-') else { return false };
+fn covers(seen: &Seen, tag: &str) -> bool {
+    let Some((node, number)) = tag.split_once('-') else { return false };
     number.parse().is_ok_and(|number: u64| seen.get(node).is_some_and(|count| number <= *count))
 }

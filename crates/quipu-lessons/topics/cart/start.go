@@ -52,16 +52,16 @@ func handle(cx *Context, event Event) error {
 			lines, version, author = event.Lines, event.Version, event.Author
 		}
 	case "add_item":
-		name := newName(cx.Me)
-		lines[name] = Line{Product: event.Product, Quantity: event.Quantity}
+		tag := newTag(cx.Me)
+		lines[tag] = Line{Product: event.Product, Quantity: event.Quantity}
 		version, author = version+1, cx.Me
-		cx.Reply(Body{"type": "add_item_ok", "added": []string{name}, "removed": []string{}})
+		cx.Reply(Body{"type": "add_item_ok", "added": []string{tag}, "removed": []string{}})
 	case "set_quantity":
 		removed := remove(event.Product)
-		name := newName(cx.Me)
-		lines[name] = Line{Product: event.Product, Quantity: event.Quantity, IsSet: true}
+		tag := newTag(cx.Me)
+		lines[tag] = Line{Product: event.Product, Quantity: event.Quantity, IsSet: true}
 		version, author = version+1, cx.Me
-		cx.Reply(Body{"type": "set_quantity_ok", "added": []string{name}, "removed": removed})
+		cx.Reply(Body{"type": "set_quantity_ok", "added": []string{tag}, "removed": removed})
 	case "remove_item":
 		removed := remove(event.Product)
 		version, author = version+1, cx.Me
@@ -76,13 +76,13 @@ func handle(cx *Context, event Event) error {
 	return nil
 }
 
-// remove removes the lines of a product, or all for "", and returns their names.
+// remove removes the lines of a product, or all for "", and returns their tags.
 func remove(product string) []string {
 	removed := []string{}
-	for name, line := range lines {
+	for tag, line := range lines {
 		if product == "" || line.Product == product {
-			removed = append(removed, name)
-			delete(lines, name)
+			removed = append(removed, tag)
+			delete(lines, tag)
 		}
 	}
 	return removed
@@ -104,8 +104,8 @@ func quantities() map[string]int {
 	return added
 }
 
-// newName returns a name that no other change has.
-func newName(me string) string {
+// newTag returns a tag that no other change has.
+func newTag(me string) string {
 	made++
 	return fmt.Sprint(me, "-", made)
 }

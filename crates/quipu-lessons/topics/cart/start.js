@@ -32,20 +32,20 @@ async function node(event, cx) {
       break;
     }
     case "add_item": {
-      const name = `${cx.me}-${++s.made}`;
-      s.lines[name] = {
+      const tag = `${cx.me}-${++s.made}`;
+      s.lines[tag] = {
         product: event.product,
         quantity: event.quantity,
         isSet: false,
       };
       Object.assign(s, { version: s.version + 1, author: cx.me });
-      cx.reply(event, { type: "add_item_ok", added: [name], removed: [] });
+      cx.reply(event, { type: "add_item_ok", added: [tag], removed: [] });
       break;
     }
     case "set_quantity": {
       const removed = remove(s.lines, event.product);
-      const name = `${cx.me}-${++s.made}`;
-      s.lines[name] = {
+      const tag = `${cx.me}-${++s.made}`;
+      s.lines[tag] = {
         product: event.product,
         quantity: event.quantity,
         isSet: true,
@@ -53,7 +53,7 @@ async function node(event, cx) {
       Object.assign(s, { version: s.version + 1, author: cx.me });
       cx.reply(event, {
         type: "set_quantity_ok",
-        added: [name],
+        added: [tag],
         removed: removed,
       });
       break;
@@ -76,12 +76,12 @@ async function node(event, cx) {
   }
 }
 
-// Removes the lines of a product, or all, and returns their names.
+// Removes the lines of a product, or all, and returns their tags.
 function remove(lines, product) {
   const removed = Object.keys(lines).filter(
-    (name) => !product || lines[name].product === product,
+    (tag) => !product || lines[tag].product === product,
   );
-  for (const name of removed) delete lines[name];
+  for (const tag of removed) delete lines[tag];
   return removed;
 }
 

@@ -31,20 +31,20 @@ async def node(event, cx):
                     author=event["author"],
                 )
         case "add_item":
-            name = next_name(s, cx.me)
-            s["lines"][name] = {
+            tag = next_tag(s, cx.me)
+            s["lines"][tag] = {
                 "product": event["product"],
                 "quantity": event["quantity"],
                 "isSet": False,
             }
             s.update(version=s["version"] + 1, author=cx.me)
             cx.reply(
-                event, {"type": "add_item_ok", "added": [name], "removed": []}
+                event, {"type": "add_item_ok", "added": [tag], "removed": []}
             )
         case "set_quantity":
             removed = remove(s["lines"], event["product"])
-            name = next_name(s, cx.me)
-            s["lines"][name] = {
+            tag = next_tag(s, cx.me)
+            s["lines"][tag] = {
                 "product": event["product"],
                 "quantity": event["quantity"],
                 "isSet": True,
@@ -54,7 +54,7 @@ async def node(event, cx):
                 event,
                 {
                     "type": "set_quantity_ok",
-                    "added": [name],
+                    "added": [tag],
                     "removed": removed,
                 },
             )
@@ -77,18 +77,18 @@ async def node(event, cx):
             )
 
 
-def next_name(s, me):
+def next_tag(s, me):
     s["made"] += 1
     return f"{me}-{s['made']}"
 
 
-# Removes the lines of a product, or all, and returns their names.
+# Removes the lines of a product, or all, and returns their tags.
 def remove(lines, product=None):
     removed = [
-        name for name in lines if product in (None, lines[name]["product"])
+        tag for tag in lines if product in (None, lines[tag]["product"])
     ]
-    for name in removed:
-        del lines[name]
+    for tag in removed:
+        del lines[tag]
     return removed
 
 

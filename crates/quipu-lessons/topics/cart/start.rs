@@ -17,7 +17,7 @@ struct Line {
     is_set: bool,
 }
 
-/// The lines of a cart, by their names.
+/// The lines of a cart, by their tags.
 type Lines = BTreeMap<String, Line>;
 
 #[derive(Default)]
@@ -62,17 +62,17 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
             }
         }
         Event::AddItem { product, quantity } => {
-            let name = state.new_name(cx.me());
-            state.lines.insert(name.clone(), Line { product, quantity, is_set: false });
+            let tag = state.new_tag(cx.me());
+            state.lines.insert(tag.clone(), Line { product, quantity, is_set: false });
             state.version = (state.version.0 + 1, cx.me().to_owned());
-            cx.reply(json!({"type": "add_item_ok", "added": [name], "removed": []}));
+            cx.reply(json!({"type": "add_item_ok", "added": [tag], "removed": []}));
         }
         Event::SetQuantity { product, quantity } => {
             let removed = remove(&mut state.lines, |line| line.product == product);
-            let name = state.new_name(cx.me());
-            state.lines.insert(name.clone(), Line { product, quantity, is_set: true });
+            let tag = state.new_tag(cx.me());
+            state.lines.insert(tag.clone(), Line { product, quantity, is_set: true });
             state.version = (state.version.0 + 1, cx.me().to_owned());
-            cx.reply(json!({"type": "set_quantity_ok", "added": [name], "removed": removed}));
+            cx.reply(json!({"type": "set_quantity_ok", "added": [tag], "removed": removed}));
         }
         Event::RemoveItem { product } => {
             let removed = remove(&mut state.lines, |line| line.product == product);
@@ -89,12 +89,12 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
     Ok(())
 }
 
-/// Removes the entries that `is_chosen` selects, and returns their names.
+/// Removes the entries that `is_chosen` selects, and returns their tags.
 fn remove(entries: &mut Lines, is_chosen: impl Fn(&Line) -> bool) -> Vec<String> {
-    let names: Vec<String> =
-        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    let tags: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(tag, _)| tag.clone()).collect();
     entries.retain(|_, entry| !is_chosen(entry));
-    names
+    tags
 }
 
 /// Returns the quantity of each product: its additions, and the largest of its settings.
@@ -112,8 +112,8 @@ fn quantities(lines: &Lines) -> BTreeMap<&str, u64> {
 }
 
 impl State {
-    /// Returns a name that no other change has.
-    fn new_name(&mut self, me: &str) -> String {
+    /// Returns a tag that no other change has.
+    fn new_tag(&mut self, me: &str) -> String {
         self.made += 1;
         format!("{me}-{}", self.made)
     }

@@ -45,7 +45,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let mut fix = comparison.fix_blocks();
     fix.push(Block::text(
-        "The chain with every single read checked (`--strict`), on three stores:",
+        "`chain` with every single read checked (`--strict`), on three stores:",
     ));
     fix.push(Block::Table(table));
 

@@ -52,7 +52,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
-        "All three on both stores, and the chain of the next lesson:",
+        "All three on both stores, and `chain` from the next lesson:",
     ));
     failure.push(Block::Table(table));
 

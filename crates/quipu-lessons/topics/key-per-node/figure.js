@@ -4,7 +4,7 @@ import { server, swap } from "../figures.js";
 
 /** @type {(cx: any, delta: number) => Promise<void>} */
 const changeOwnKey = (cx, delta) =>
-  swap(cx.kv("seq-kv"), cx.me, { count: 0, turn: 0 }, (old) => ({ count: old.count + delta, turn: old.turn + 1 }));
+  swap(cx.kv("seq-kv"), cx.me, { count: 0, version: 0 }, (old) => ({ count: old.count + delta, version: old.version + 1 }));
 
 /** @param {{ hasFence: boolean }} settings */
 const counter = ({ hasFence }) => server({

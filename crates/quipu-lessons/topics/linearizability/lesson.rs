@@ -61,7 +61,7 @@ fn extension() -> Extension {
         task:
             "Forward the requests `read`, `write` and `cas` of the workload `lin-kv` to `seq-kv`. Then make \
                these registers linearizable. That is easy with the store `lin-kv`. It is harder with \
-               `seq-kv`, as the lesson on the chain shows."
+               `seq-kv`, as the lesson `chain` shows."
                 .into(),
         test_args: "-w lin-kv --node-count 3 --rate 100 --time-limit 5",
     }

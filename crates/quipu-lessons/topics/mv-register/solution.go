@@ -45,42 +45,42 @@ func handle(cx *Context, event Event) error {
 	case "write":
 		// A write without a context replaces all values.
 		removed := []string{}
-		for name := range values {
-			if event.Context == nil || slices.Contains(event.Context, name) {
-				removed = append(removed, name)
-				delete(values, name)
+		for tag := range values {
+			if event.Context == nil || slices.Contains(event.Context, tag) {
+				removed = append(removed, tag)
+				delete(values, tag)
 			}
 		}
-		name := newName(cx.Me)
-		values[name] = event.Value
-		cx.Reply(Body{"type": "write_ok", "added": []string{name}, "removed": removed})
+		tag := newTag(cx.Me)
+		values[tag] = event.Value
+		cx.Reply(Body{"type": "write_ok", "added": []string{tag}, "removed": removed})
 	case "read":
-		names, shown := []string{}, []any{}
-		for name, value := range values {
-			names, shown = append(names, name), append(shown, value)
+		tags, shown := []string{}, []any{}
+		for tag, value := range values {
+			tags, shown = append(tags, tag), append(shown, value)
 		}
-		cx.Reply(Body{"type": "read_ok", "values": shown, "context": names})
+		cx.Reply(Body{"type": "read_ok", "values": shown, "context": tags})
 	}
 	return nil
 }
 
 // covers reports whether the node that sent seen has had the change, even if it was removed since.
-func covers(seen map[string]int, name string) bool {
-	node, digits, _ := strings.Cut(name, "-")
+func covers(seen map[string]int, tag string) bool {
+	node, digits, _ := strings.Cut(tag, "-")
 	number, err := strconv.Atoi(digits)
 	return err == nil && number <= seen[node]
 }
 
 // merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]any, theirSeen map[string]int) {
-	for name := range values {
-		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
-			delete(values, name)
+	for tag := range values {
+		if _, isThere := theirs[tag]; !isThere && covers(theirSeen, tag) {
+			delete(values, tag)
 		}
 	}
-	for name, value := range theirs {
-		if !covers(seen, name) {
-			values[name] = value
+	for tag, value := range theirs {
+		if !covers(seen, tag) {
+			values[tag] = value
 		}
 	}
 	for node, count := range theirSeen {
@@ -88,8 +88,8 @@ func merge(theirs map[string]any, theirSeen map[string]int) {
 	}
 }
 
-// newName returns a name that no other change has.
-func newName(me string) string {
+// newTag returns a tag that no other change has.
+func newTag(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

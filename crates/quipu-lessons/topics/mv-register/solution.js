@@ -17,11 +17,11 @@ async function node(event, cx) {
       break;
     case "write": {
       const read = event.context ?? Object.keys(s.values);
-      const removed = read.filter((name) => name in s.values);
-      for (const name of removed) delete s.values[name];
-      const name = newName(s, cx.me);
-      s.values[name] = event.value;
-      cx.reply(event, { type: "write_ok", added: [name], removed: removed });
+      const removed = read.filter((tag) => tag in s.values);
+      for (const tag of removed) delete s.values[tag];
+      const tag = newTag(s, cx.me);
+      s.values[tag] = event.value;
+      cx.reply(event, { type: "write_ok", added: [tag], removed: removed });
       break;
     }
     case "read":
@@ -36,22 +36,22 @@ async function node(event, cx) {
 
 // True if the node that sent `seen` has had the change,
 // even if it was removed since.
-function covers(seen, name) {
-  const [node, number] = name.split("-");
+function covers(seen, tag) {
+  const [node, number] = tag.split("-");
   return Number(number) <= (seen[node] ?? 0);
 }
 
 // Drops what the others have removed, and takes what is new here.
 function merge(s, mine, theirs, seen) {
-  for (const name in mine)
-    if (!(name in theirs) && covers(seen, name)) delete mine[name];
-  for (const name in theirs)
-    if (!covers(s.seen, name)) mine[name] = theirs[name];
+  for (const tag in mine)
+    if (!(tag in theirs) && covers(seen, tag)) delete mine[tag];
+  for (const tag in theirs)
+    if (!covers(s.seen, tag)) mine[tag] = theirs[tag];
   for (const n in seen) s.seen[n] = Math.max(s.seen[n] ?? 0, seen[n]);
 }
 
-// Returns a name that no other change has.
-function newName(s, me) {
+// Returns a tag that no other change has.
+function newTag(s, me) {
   s.seen[me] = (s.seen[me] ?? 0) + 1;
   return `${me}-${s.seen[me]}`;
 }

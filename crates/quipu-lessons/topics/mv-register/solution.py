@@ -18,14 +18,14 @@ async def node(event, cx):
         case "write":
             read = event.get("context")
             removed = [
-                name for name in s["values"] if read is None or name in read
+                tag for tag in s["values"] if read is None or tag in read
             ]
-            for name in removed:
-                del s["values"][name]
-            name = new_name(s, cx.me)
-            s["values"][name] = event["value"]
+            for tag in removed:
+                del s["values"][tag]
+            tag = new_tag(s, cx.me)
+            s["values"][tag] = event["value"]
             cx.reply(
-                event, {"type": "write_ok", "added": [name], "removed": removed}
+                event, {"type": "write_ok", "added": [tag], "removed": removed}
             )
         case "read":
             cx.reply(
@@ -40,24 +40,24 @@ async def node(event, cx):
 
 # True if the node that sent `seen` has had the change,
 # even if it was removed since.
-def covers(seen, name):
-    node, number = name.split("-")
+def covers(seen, tag):
+    node, number = tag.split("-")
     return int(number) <= seen.get(node, 0)
 
 
 # Drops what the others have removed, and takes what is new here.
 def merge(s, mine, theirs, seen):
-    for name in list(mine):
-        if name not in theirs and covers(seen, name):
-            del mine[name]
-    for name in theirs:
-        if not covers(s["seen"], name):
-            mine[name] = theirs[name]
+    for tag in list(mine):
+        if tag not in theirs and covers(seen, tag):
+            del mine[tag]
+    for tag in theirs:
+        if not covers(s["seen"], tag):
+            mine[tag] = theirs[tag]
     for n in seen:
         s["seen"][n] = max(s["seen"].get(n, 0), seen[n])
 
 
-# Returns a name that no other change has.
-def new_name(s, me):
+# Returns a tag that no other change has.
+def new_tag(s, me):
     s["seen"][me] = s["seen"].get(me, 0) + 1
     return f"{me}-{s['seen'][me]}"

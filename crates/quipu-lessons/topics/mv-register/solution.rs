@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const TICK: Duration = Duration::from_millis(200);
 
-/// The value of each write, by the name of the write.
+/// The value of each write, by the tag of the write.
 type Values = BTreeMap<String, Value>;
 
 /// The number of changes that have been seen of each node.
@@ -49,14 +49,14 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
         Event::Write { value, context } => {
             // A write without a context replaces all values.
             let mut removed = context.unwrap_or_else(|| state.values.keys().cloned().collect());
-            removed.retain(|name| state.values.remove(name).is_some());
-            let name = state.new_name(cx.me());
-            state.values.insert(name.clone(), value);
-            cx.reply(json!({"type": "write_ok", "added": [name], "removed": removed}));
+            removed.retain(|tag| state.values.remove(tag).is_some());
+            let tag = state.new_tag(cx.me());
+            state.values.insert(tag.clone(), value);
+            cx.reply(json!({"type": "write_ok", "added": [tag], "removed": removed}));
         }
         Event::Read => {
-            let (names, values): (Vec<_>, Vec<_>) = state.values.iter().unzip();
-            cx.reply(json!({"type": "read_ok", "values": values, "context": names}));
+            let (tags, values): (Vec<_>, Vec<_>) = state.values.iter().unzip();
+            cx.reply(json!({"type": "read_ok", "values": values, "context": tags}));
         }
     }
     Ok(())
@@ -65,16 +65,16 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
 impl State {
     /// Drops what the others have removed, and takes what is new here.
     fn merge(&mut self, theirs: Values, seen: Seen) {
-        self.values.retain(|name, _| theirs.contains_key(name) || !covers(&seen, name));
-        self.values.extend(theirs.into_iter().filter(|(name, _)| !covers(&self.seen, name)));
+        self.values.retain(|tag, _| theirs.contains_key(tag) || !covers(&seen, tag));
+        self.values.extend(theirs.into_iter().filter(|(tag, _)| !covers(&self.seen, tag)));
         for (node, count) in seen {
             let known = self.seen.entry(node).or_default();
             *known = count.max(*known);
         }
     }
 
-    /// Returns a name that no other change has.
-    fn new_name(&mut self, me: &str) -> String {
+    /// Returns a tag that no other change has.
+    fn new_tag(&mut self, me: &str) -> String {
         let count = self.seen.entry(me.to_owned()).or_default();
         *count += 1;
         format!("{me}-{count}")
@@ -82,7 +82,7 @@ impl State {
 }
 
 /// Returns true if the node that sent `seen` has had the change, even if it was removed since.
-fn covers(seen: &Seen, name: &str) -> bool {
-    let Some((node, number)) = name.split_once('-') else { return false };
+fn covers(seen: &Seen, tag: &str) -> bool {
+    let Some((node, number)) = tag.split_once('-') else { return false };
     number.parse().is_ok_and(|number: u64| seen.get(node).is_some_and(|count| number <= *count))
 }

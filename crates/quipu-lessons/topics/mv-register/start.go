@@ -48,10 +48,10 @@ func handle(cx *Context, event Event) error {
 	case "write":
 		removed := []string{}
 		if last.Number > 0 {
-			removed = append(removed, last.name())
+			removed = append(removed, last.tag())
 		}
 		last = Write{Number: last.Number + 1, Author: cx.Me, Value: event.Value}
-		cx.Reply(Body{"type": "write_ok", "added": []string{last.name()}, "removed": removed})
+		cx.Reply(Body{"type": "write_ok", "added": []string{last.tag()}, "removed": removed})
 	case "read":
 		values := []any{}
 		if last.Number > 0 {
@@ -69,6 +69,6 @@ func (write Write) isNewerThan(other Write) bool {
 	return write.Author > other.Author
 }
 
-func (write Write) name() string {
+func (write Write) tag() string {
 	return fmt.Sprint(write.Author, "-", write.Number)
 }

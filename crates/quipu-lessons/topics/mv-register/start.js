@@ -15,7 +15,7 @@ async function node(event, cx) {
       if (event.last && newer(event.last, s.last)) s.last = event.last;
       break;
     case "write": {
-      const removed = s.last ? [nameOf(s.last)] : [];
+      const removed = s.last ? [tagOf(s.last)] : [];
       s.last = {
         number: (s.last?.number ?? 0) + 1,
         author: cx.me,
@@ -23,7 +23,7 @@ async function node(event, cx) {
       };
       cx.reply(event, {
         type: "write_ok",
-        added: [nameOf(s.last)],
+        added: [tagOf(s.last)],
         removed: removed,
       });
       break;
@@ -44,6 +44,6 @@ function newer(write, other) {
   return write.author > other.author;
 }
 
-function nameOf(write) {
+function tagOf(write) {
   return `${write.author}-${write.number}`;
 }

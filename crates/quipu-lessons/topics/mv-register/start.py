@@ -13,7 +13,7 @@ async def node(event, cx):
             if event["last"] and newer(event["last"], s["last"]):
                 s["last"] = event["last"]
         case "write":
-            removed = [name_of(s["last"])] if s["last"] else []
+            removed = [tag_of(s["last"])] if s["last"] else []
             number = s["last"]["number"] + 1 if s["last"] else 1
             s["last"] = {
                 "number": number,
@@ -24,7 +24,7 @@ async def node(event, cx):
                 event,
                 {
                     "type": "write_ok",
-                    "added": [name_of(s["last"])],
+                    "added": [tag_of(s["last"])],
                     "removed": removed,
                 },
             )
@@ -42,5 +42,5 @@ def newer(write, other):
     )
 
 
-def name_of(write):
+def tag_of(write):
     return f"{write['author']}-{write['number']}"

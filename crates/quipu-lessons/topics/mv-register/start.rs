@@ -21,7 +21,7 @@ impl Write {
         (self.number, &self.author)
     }
 
-    fn name(&self) -> String {
+    fn tag(&self) -> String {
         format!("{}-{}", self.author, self.number)
     }
 }
@@ -61,10 +61,10 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
             }
         }
         Event::Write { value } => {
-            let removed: Vec<String> = state.last.iter().map(Write::name).collect();
+            let removed: Vec<String> = state.last.iter().map(Write::tag).collect();
             let number = state.last.as_ref().map_or(0, |last| last.number) + 1;
             let write = Write { number, author: cx.me().to_owned(), value };
-            cx.reply(json!({"type": "write_ok", "added": [write.name()], "removed": removed}));
+            cx.reply(json!({"type": "write_ok", "added": [write.tag()], "removed": removed}));
             state.last = Some(write);
         }
         Event::Read => {

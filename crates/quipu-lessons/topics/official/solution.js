@@ -14,12 +14,12 @@ async function node(event, cx) {
 // Adds to the sum, and returns it.
 async function change(cx, delta) {
   for (;;) {
-    const old = await cx.read("counter", { sum: 0, turn: 0 });
+    const old = await cx.read("counter", { sum: 0, version: 0 });
     try {
       await cx.cas(
         "counter",
         old,
-        { sum: old.sum + delta, turn: old.turn + 1 },
+        { sum: old.sum + delta, version: old.version + 1 },
         { create: true },
       );
       return old.sum + delta;

@@ -11,12 +11,12 @@ async def node(event, cx):
 # Adds to the sum, and returns it.
 async def change(cx, delta):
     while True:
-        old = await cx.read("counter", {"sum": 0, "turn": 0})
+        old = await cx.read("counter", {"sum": 0, "version": 0})
         try:
             await cx.cas(
                 "counter",
                 old,
-                {"sum": old["sum"] + delta, "turn": old["turn"] + 1},
+                {"sum": old["sum"] + delta, "version": old["version"] + 1},
                 create=True,
             )
             return old["sum"] + delta

@@ -1,4 +1,4 @@
-// An OR-Set: adds by name, and a summary of all names that the node has seen.
+// An OR-Set: adds by tag, and a summary of all tags that the node has seen.
 package main
 
 import (
@@ -42,15 +42,15 @@ func handle(cx *Context, event Event) error {
 	case "merge":
 		merge(event.Adds, event.Seen)
 	case "add":
-		name := newName(cx.Me)
-		adds[name] = event.Element
-		cx.Reply(Body{"type": "add_ok", "added": []string{name}, "removed": []string{}})
+		tag := newTag(cx.Me)
+		adds[tag] = event.Element
+		cx.Reply(Body{"type": "add_ok", "added": []string{tag}, "removed": []string{}})
 	case "remove":
 		removed := []string{}
-		for name, element := range adds {
+		for tag, element := range adds {
 			if element == event.Element {
-				removed = append(removed, name)
-				delete(adds, name)
+				removed = append(removed, tag)
+				delete(adds, tag)
 			}
 		}
 		cx.Reply(Body{"type": "remove_ok", "added": []string{}, "removed": removed})
@@ -72,22 +72,22 @@ func elements() []any {
 }
 
 // covers reports whether the node that sent seen has had the change, even if it was removed since.
-func covers(seen map[string]int, name string) bool {
-	node, digits, _ := strings.Cut(name, "-")
+func covers(seen map[string]int, tag string) bool {
+	node, digits, _ := strings.Cut(tag, "-")
 	number, err := strconv.Atoi(digits)
 	return err == nil && number <= seen[node]
 }
 
 // merge drops what the others have removed, and takes what is new here.
 func merge(theirs map[string]any, theirSeen map[string]int) {
-	for name := range adds {
-		if _, isThere := theirs[name]; !isThere && covers(theirSeen, name) {
-			delete(adds, name)
+	for tag := range adds {
+		if _, isThere := theirs[tag]; !isThere && covers(theirSeen, tag) {
+			delete(adds, tag)
 		}
 	}
-	for name, value := range theirs {
-		if !covers(seen, name) {
-			adds[name] = value
+	for tag, value := range theirs {
+		if !covers(seen, tag) {
+			adds[tag] = value
 		}
 	}
 	for node, count := range theirSeen {
@@ -95,8 +95,8 @@ func merge(theirs map[string]any, theirSeen map[string]int) {
 	}
 }
 
-// newName returns a name that no other change has.
-func newName(me string) string {
+// newTag returns a tag that no other change has.
+func newTag(me string) string {
 	seen[me]++
 	return fmt.Sprint(me, "-", seen[me])
 }

@@ -1,4 +1,4 @@
-// An OR-Set: adds by name, and a summary of all names that the node has seen.
+// An OR-Set: adds by tag, and a summary of all tags that the node has seen.
 async function node(event, cx) {
   const s = cx.state;
   switch (event.type) {
@@ -16,16 +16,16 @@ async function node(event, cx) {
       merge(s, s.adds, event.adds, event.seen);
       break;
     case "add": {
-      const name = newName(s, cx.me);
-      s.adds[name] = event.element;
-      cx.reply(event, { type: "add_ok", added: [name], removed: [] });
+      const tag = newTag(s, cx.me);
+      s.adds[tag] = event.element;
+      cx.reply(event, { type: "add_ok", added: [tag], removed: [] });
       break;
     }
     case "remove": {
       const removed = Object.keys(s.adds).filter(
-        (name) => s.adds[name] === event.element,
+        (tag) => s.adds[tag] === event.element,
       );
-      for (const name of removed) delete s.adds[name];
+      for (const tag of removed) delete s.adds[tag];
       cx.reply(event, { type: "remove_ok", added: [], removed: removed });
       break;
     }
@@ -40,22 +40,22 @@ async function node(event, cx) {
 
 // True if the node that sent `seen` has had the change,
 // even if it was removed since.
-function covers(seen, name) {
-  const [node, number] = name.split("-");
+function covers(seen, tag) {
+  const [node, number] = tag.split("-");
   return Number(number) <= (seen[node] ?? 0);
 }
 
 // Drops what the others have removed, and takes what is new here.
 function merge(s, mine, theirs, seen) {
-  for (const name in mine)
-    if (!(name in theirs) && covers(seen, name)) delete mine[name];
-  for (const name in theirs)
-    if (!covers(s.seen, name)) mine[name] = theirs[name];
+  for (const tag in mine)
+    if (!(tag in theirs) && covers(seen, tag)) delete mine[tag];
+  for (const tag in theirs)
+    if (!covers(s.seen, tag)) mine[tag] = theirs[tag];
   for (const n in seen) s.seen[n] = Math.max(s.seen[n] ?? 0, seen[n]);
 }
 
-// Returns a name that no other change has.
-function newName(s, me) {
+// Returns a tag that no other change has.
+function newTag(s, me) {
   s.seen[me] = (s.seen[me] ?? 0) + 1;
   return `${me}-${s.seen[me]}`;
 }

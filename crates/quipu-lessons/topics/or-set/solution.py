@@ -1,4 +1,4 @@
-# An OR-Set: adds by name, and a summary of all names that the node has seen.
+# An OR-Set: adds by tag, and a summary of all tags that the node has seen.
 async def node(event, cx):
     s = cx.state
     match event["type"]:
@@ -16,17 +16,17 @@ async def node(event, cx):
         case "merge":
             merge(s, s["adds"], event["adds"], event["seen"])
         case "add":
-            name = new_name(s, cx.me)
-            s["adds"][name] = event["element"]
-            cx.reply(event, {"type": "add_ok", "added": [name], "removed": []})
+            tag = new_tag(s, cx.me)
+            s["adds"][tag] = event["element"]
+            cx.reply(event, {"type": "add_ok", "added": [tag], "removed": []})
         case "remove":
             removed = [
-                name
-                for name in s["adds"]
-                if s["adds"][name] == event["element"]
+                tag
+                for tag in s["adds"]
+                if s["adds"][tag] == event["element"]
             ]
-            for name in removed:
-                del s["adds"][name]
+            for tag in removed:
+                del s["adds"][tag]
             cx.reply(
                 event, {"type": "remove_ok", "added": [], "removed": removed}
             )
@@ -39,24 +39,24 @@ async def node(event, cx):
 
 # True if the node that sent `seen` has had the change,
 # even if it was removed since.
-def covers(seen, name):
-    node, number = name.split("-")
+def covers(seen, tag):
+    node, number = tag.split("-")
     return int(number) <= seen.get(node, 0)
 
 
 # Drops what the others have removed, and takes what is new here.
 def merge(s, mine, theirs, seen):
-    for name in list(mine):
-        if name not in theirs and covers(seen, name):
-            del mine[name]
-    for name in theirs:
-        if not covers(s["seen"], name):
-            mine[name] = theirs[name]
+    for tag in list(mine):
+        if tag not in theirs and covers(seen, tag):
+            del mine[tag]
+    for tag in theirs:
+        if not covers(s["seen"], tag):
+            mine[tag] = theirs[tag]
     for n in seen:
         s["seen"][n] = max(s["seen"].get(n, 0), seen[n])
 
 
-# Returns a name that no other change has.
-def new_name(s, me):
+# Returns a tag that no other change has.
+def new_tag(s, me):
     s["seen"][me] = s["seen"].get(me, 0) + 1
     return f"{me}-{s['seen'][me]}"

@@ -1,4 +1,4 @@
-//! An OR-Set: adds by name, and a summary of all names that the node has seen.
+//! An OR-Set: adds by tag, and a summary of all tags that the node has seen.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const TICK: Duration = Duration::from_millis(200);
 
-/// The element of each add, by the name of the add.
+/// The element of each add, by the tag of the add.
 type Adds = BTreeMap<String, Value>;
 
 /// The number of changes that have been seen of each node.
@@ -48,9 +48,9 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
         }
         Event::Merge { adds, seen } => state.merge(adds, seen),
         Event::Add { element } => {
-            let name = state.new_name(cx.me());
-            state.adds.insert(name.clone(), element);
-            cx.reply(json!({"type": "add_ok", "added": [name], "removed": []}));
+            let tag = state.new_tag(cx.me());
+            state.adds.insert(tag.clone(), element);
+            cx.reply(json!({"type": "add_ok", "added": [tag], "removed": []}));
         }
         Event::Remove { element } => {
             let removed = remove(&mut state.adds, |added| *added == element);
@@ -64,27 +64,27 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
     Ok(())
 }
 
-/// Removes the entries that `is_chosen` selects, and returns their names.
+/// Removes the entries that `is_chosen` selects, and returns their tags.
 fn remove(entries: &mut Adds, is_chosen: impl Fn(&Value) -> bool) -> Vec<String> {
-    let names: Vec<String> =
-        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    let tags: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(tag, _)| tag.clone()).collect();
     entries.retain(|_, entry| !is_chosen(entry));
-    names
+    tags
 }
 
 impl State {
     /// Drops what the others have removed, and takes what is new here.
     fn merge(&mut self, theirs: Adds, seen: Seen) {
-        self.adds.retain(|name, _| theirs.contains_key(name) || !covers(&seen, name));
-        self.adds.extend(theirs.into_iter().filter(|(name, _)| !covers(&self.seen, name)));
+        self.adds.retain(|tag, _| theirs.contains_key(tag) || !covers(&seen, tag));
+        self.adds.extend(theirs.into_iter().filter(|(tag, _)| !covers(&self.seen, tag)));
         for (node, count) in seen {
             let known = self.seen.entry(node).or_default();
             *known = count.max(*known);
         }
     }
 
-    /// Returns a name that no other change has.
-    fn new_name(&mut self, me: &str) -> String {
+    /// Returns a tag that no other change has.
+    fn new_tag(&mut self, me: &str) -> String {
         let count = self.seen.entry(me.to_owned()).or_default();
         *count += 1;
         format!("{me}-{count}")
@@ -92,7 +92,7 @@ impl State {
 }
 
 /// Returns true if the node that sent `seen` has had the change, even if it was removed since.
-fn covers(seen: &Seen, name: &str) -> bool {
-    let Some((node, number)) = name.split_once('-') else { return false };
+fn covers(seen: &Seen, tag: &str) -> bool {
+    let Some((node, number)) = tag.split_once('-') else { return false };
     number.parse().is_ok_and(|number: u64| seen.get(node).is_some_and(|count| number <= *count))
 }

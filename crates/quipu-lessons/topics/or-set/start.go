@@ -1,4 +1,4 @@
-// Each add has a name. The merge is a union.
+// Each add has a tag. The merge is a union.
 package main
 
 import (
@@ -41,15 +41,15 @@ func handle(cx *Context, event Event) error {
 		maps.Copy(adds, event.Adds)
 	case "add":
 		made++
-		name := fmt.Sprint(cx.Me, "-", made)
-		adds[name] = event.Element
-		cx.Reply(Body{"type": "add_ok", "added": []string{name}, "removed": []string{}})
+		tag := fmt.Sprint(cx.Me, "-", made)
+		adds[tag] = event.Element
+		cx.Reply(Body{"type": "add_ok", "added": []string{tag}, "removed": []string{}})
 	case "remove":
 		removed := []string{}
-		for name, element := range adds {
+		for tag, element := range adds {
 			if element == event.Element {
-				removed = append(removed, name)
-				delete(adds, name)
+				removed = append(removed, tag)
+				delete(adds, tag)
 			}
 		}
 		cx.Reply(Body{"type": "remove_ok", "added": []string{}, "removed": removed})

@@ -1,4 +1,4 @@
-// Each add has a name. The merge is a union.
+// Each add has a tag. The merge is a union.
 async function node(event, cx) {
   const s = cx.state;
   switch (event.type) {
@@ -17,16 +17,16 @@ async function node(event, cx) {
       break;
     case "add": {
       s.made += 1;
-      const name = `${cx.me}-${s.made}`;
-      s.adds[name] = event.element;
-      cx.reply(event, { type: "add_ok", added: [name], removed: [] });
+      const tag = `${cx.me}-${s.made}`;
+      s.adds[tag] = event.element;
+      cx.reply(event, { type: "add_ok", added: [tag], removed: [] });
       break;
     }
     case "remove": {
       const removed = Object.keys(s.adds).filter(
-        (name) => s.adds[name] === event.element,
+        (tag) => s.adds[tag] === event.element,
       );
-      for (const name of removed) delete s.adds[name];
+      for (const tag of removed) delete s.adds[tag];
       cx.reply(event, { type: "remove_ok", added: [], removed: removed });
       break;
     }

@@ -1,4 +1,4 @@
-# Each add has a name. The merge is a union.
+# Each add has a tag. The merge is a union.
 async def node(event, cx):
     s = cx.state
     match event["type"]:
@@ -14,17 +14,17 @@ async def node(event, cx):
             s["adds"].update(event["adds"])
         case "add":
             s["made"] += 1
-            name = f"{cx.me}-{s['made']}"
-            s["adds"][name] = event["element"]
-            cx.reply(event, {"type": "add_ok", "added": [name], "removed": []})
+            tag = f"{cx.me}-{s['made']}"
+            s["adds"][tag] = event["element"]
+            cx.reply(event, {"type": "add_ok", "added": [tag], "removed": []})
         case "remove":
             removed = [
-                name
-                for name in s["adds"]
-                if s["adds"][name] == event["element"]
+                tag
+                for tag in s["adds"]
+                if s["adds"][tag] == event["element"]
             ]
-            for name in removed:
-                del s["adds"][name]
+            for tag in removed:
+                del s["adds"][tag]
             cx.reply(
                 event, {"type": "remove_ok", "added": [], "removed": removed}
             )

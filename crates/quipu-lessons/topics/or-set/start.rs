@@ -1,4 +1,4 @@
-//! Each add has a name. The merge is a union.
+//! Each add has a tag. The merge is a union.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const TICK: Duration = Duration::from_millis(200);
 
-/// The element of each add, by the name of the add.
+/// The element of each add, by the tag of the add.
 type Adds = BTreeMap<String, Value>;
 
 #[derive(Default)]
@@ -45,9 +45,9 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
         }
         Event::Merge { adds } => state.adds.extend(adds),
         Event::Add { element } => {
-            let name = state.new_name(cx.me());
-            state.adds.insert(name.clone(), element);
-            cx.reply(json!({"type": "add_ok", "added": [name], "removed": []}));
+            let tag = state.new_tag(cx.me());
+            state.adds.insert(tag.clone(), element);
+            cx.reply(json!({"type": "add_ok", "added": [tag], "removed": []}));
         }
         Event::Remove { element } => {
             let removed = remove(&mut state.adds, |added| *added == element);
@@ -61,17 +61,17 @@ async fn handle(cx: Context<State>, event: Event) -> Result {
     Ok(())
 }
 
-/// Removes the entries that `is_chosen` selects, and returns their names.
+/// Removes the entries that `is_chosen` selects, and returns their tags.
 fn remove(entries: &mut Adds, is_chosen: impl Fn(&Value) -> bool) -> Vec<String> {
-    let names: Vec<String> =
-        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(name, _)| name.clone()).collect();
+    let tags: Vec<String> =
+        entries.iter().filter(|(_, entry)| is_chosen(entry)).map(|(tag, _)| tag.clone()).collect();
     entries.retain(|_, entry| !is_chosen(entry));
-    names
+    tags
 }
 
 impl State {
-    /// Returns a name that no other change has.
-    fn new_name(&mut self, me: &str) -> String {
+    /// Returns a tag that no other change has.
+    fn new_tag(&mut self, me: &str) -> String {
         self.made += 1;
         format!("{me}-{}", self.made)
     }

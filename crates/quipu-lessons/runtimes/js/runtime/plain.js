@@ -2,6 +2,9 @@
 
 import { Task } from "./task.js";
 
+const NAN_ADVICE = "Arithmetic on a missing value gives NaN. `cx.state` starts empty, so set each of its fields on the event `start`, " +
+  "and check the spelling of names";
+
 /**
  * Copies plain data, as JSON would.
  * @param {any} value
@@ -50,7 +53,8 @@ function kind(value) {
   // The page is minified, so classes have other names there.
   if (value?.constructor?.title) return value.constructor.title;
   if (typeof value === "function") return "a function";
-  if (value === undefined || typeof value === "number") return `${value}${Number.isNaN(value) ? " (is a name misspelled?)" : ""}`;
+  if (Number.isNaN(value)) return `NaN. ${NAN_ADVICE}`;
+  if (value === undefined || typeof value === "number") return String(value);
   const name = value instanceof Task ? "Promise" : (value?.constructor?.name ?? typeof value);
   const hint = { Promise: " (is an `await` missing?)", Set: " (use `[...set]`)", Map: " (use `Object.fromEntries(map)`)" }[name] ?? "";
   return `a ${name}${hint}`;
