@@ -62,6 +62,8 @@ export interface Happening {
   /** The phrase by which a worked example selects it, such as `n0 hears from n1`. */
   name?: string;
   step?: Step;
+  /** The sender and the receiver of a message without a step, such as a request to a store. */
+  call?: { from: string; node: string };
   isQuiet?: boolean;
   /** True for the step at which a failing run goes wrong. */
   isGuilty?: boolean;

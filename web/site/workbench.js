@@ -106,8 +106,8 @@ export class Workbench {
     const { task, conditions, messages } = this.task;
     return h("div", { class: "brief" }, h("h2", {}, "Your task"), withTerms(prose(task)),
       h("div", { class: "lookup", role: "group", "aria-label": "Reference", tabindex: "0" },
-        h("details", { open: true }, h("summary", {}, "What a node can do"), this.reference()),
-        h("details", { class: "formats" }, h("summary", {}, "Message formats: the requests and their replies"), prose(messages))),
+        h("details", { class: "formats" }, h("summary", {}, "Message formats: the requests and their replies"), prose(messages)),
+        h("details", { open: true }, h("summary", {}, "What a node can do"), this.reference())),
       h("p", { class: "hint" }, `The test: ${conditions}`));
   }
 

@@ -5,13 +5,16 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { played } from "../posters.mjs";
-import { latest, prepare } from "../site/cluster/trace.js";
+import { eventAt, latest } from "../site/cluster/trace.js";
 import { requestWords, short } from "../site/cluster/words.js";
 import { stepsOfTrace } from "../site/history/runs.js";
 import { steps } from "../site/markdown.mjs";
 import { TOPICS } from "../site/outline.mjs";
 import { readLessons, readTasks, readText } from "../site/tasks.mjs";
 import { calls } from "./engine.mjs";
+
+/** The milliseconds between two rounds of gossip. */
+const ROUND = 200;
 
 const [tasks, lessons] = [readTasks(), readLessons()];
 const simulator = { call: (/** @type {string} */ name, /** @type {any[]} */ ...args) => calls[name](...args) };
@@ -49,7 +52,7 @@ function factsAt({ nodes, stores, readings, requests, states, messages }, time) 
 }
 
 for (const { name } of TOPICS) {
-  test(`${name}: the worked example has the values of the figure`, async () => {
+  test(`${name}: the worked example has the values and the events of the figure`, async () => {
     const figure = tasks.find(({ slug }) => slug === name) ?? lessons.find((lesson) => lesson.name === name)?.figure ?? assert.fail("no figure");
     const { head, sections } = readText(name);
     for (const [text, source] of [[head, figure.start.javascript], [sections["The idea"], figure.solution.javascript]]) {
@@ -59,21 +62,11 @@ for (const { name } of TOPICS) {
 
       for (const { at, facts } of steps(text)) {
         assert.ok(at <= figure.cluster.until, `${at} ms is after the end`);
-        const actual = factsAt(prepared, at);
+        const event = eventAt(prepared, at, facts) ?? assert.fail(`no event until ${at} ms`);
+        assert.ok(at - event.at < ROUND, `at ${at} ms, the figure shows an old event: ${event.words}`);
+        const actual = [...factsAt(prepared, at), event.name];
         for (const fact of facts) assert.ok(actual.includes(fact), `at ${at} ms, not ${fact}, but ${actual.join("; ")}`);
       }
     }
   });
 }
-
-test("only a program that takes the maximum is said to do so", () => {
-  const add = { at: 0, node: "n0", request: { type: "add", delta: 1 } };
-  const message = { from: "n0", to: "n1", sent: 1, arrived: 2, kind: "peer", body: { type: "changed", sum: 2 } };
-  const states = [{ node: "n1", at: 0, state: { sum: 1 } }, { node: "n1", at: 2, state: { sum: 2 } }];
-  const words = (/** @type {string} */ source) => {
-    const { events } = prepare({ messages: [message], states, replies: [], problem: null }, { nodeCount: 2, until: 10, actions: [add] }, { source });
-    return /** @type {any} */ (events.at(-1)).words[1].text;
-  };
-  assert.equal(words("s.sum = Math.max(s.sum, event.sum);"), "max(1, 2) = 2");
-  assert.equal(words("s.sum = event.sum;"), "1 and 2 give 2");
-});

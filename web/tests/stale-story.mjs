@@ -13,6 +13,8 @@ export function line(text, step, guilty = false) {
 /** @type {import("../site/types.d.ts").Story} */
 export const STALE_STORY = {
   page: "",
+  inputs: [],
+  seeds: [],
   changes: [{ by: "n0", key: "sum", value: "1" }, { by: "n1", key: "sum", value: "2" }],
   story: [
     line("n0 reads sum: no such key", ["n0", 0, 0]),

@@ -18,7 +18,7 @@ const answers = (/** @type {string} */ node, /** @type {any} */ body) => `${node
 const hears = (/** @type {Step} */ { node, from, before, after }) => `${node} hears from ${from}${same(before, after) ? ", and changes nothing" : ""}.`;
 
 /**
- * Returns the events of a scene in order. Each has a `name`, by which a step of a worked example selects it. One that `isQuiet`
+ * Returns the events of a scene in order. A step of a worked example can select one by its `name`. One that `isQuiet`
  * repeats what is known, and is shown only then.
  * @param {{ nodes: string[], messages: any[], steps: Step[], requests: Request[] }} trace
  * @param {any[]} actions
@@ -31,12 +31,12 @@ export function sceneEvents({ nodes, messages, steps, requests }, actions) {
     if (cut) all.push({ at, words: `The link between ${cut[0]} and ${cut[1]} is cut. Messages on it are lost.` });
     if (heal) all.push({ at, words: `The link between ${heal[0]} and ${heal[1]} works again.` });
     if (kill) all.push({ at, words: `${kill} stops and loses its memory.` });
-    if (restart) all.push({ at, name: `${restart} restarts`, words: `${restart} restarts.` });
+    if (restart) all.push({ at, words: `${restart} restarts.` });
   }
 
   for (const { from, to, kind, body, arrived, end, news } of messages) {
     if (arrived === null) all.push({ at: end, name: `${to} misses a message from ${from}`, words: `A message from ${from} to ${to} is lost.`, isQuiet: !news });
-    else if (kind === "service") all.push({ at: arrived, name: `${to} hears from ${from}`, words: serviceWords(from, to, body) });
+    else if (kind === "service") all.push({ at: arrived, name: `${to} hears from ${from}`, call: { from, node: to }, words: serviceWords(from, to, body) });
   }
   all.push(...deliveries(steps, nodes));
 
@@ -45,7 +45,7 @@ export function sceneEvents({ nodes, messages, steps, requests }, actions) {
     const step = [...served].find((step) => step.node === node && step.body.type === request.type && at <= step.at && step.at < at + CLIENT_DELAY);
     if (step) served.delete(step);
     all.push({ at: step?.at ?? at, step, name: `${node} gets a request`, words: requests.filter((other) => other.at === at).map(asks).join(" ") });
-    if (answer && hasContent(answer.body)) all.push({ at: answer.at, name: `${node} replies`, words: answers(node, answer.body) });
+    if (answer && hasContent(answer.body)) all.push({ at: answer.at, words: answers(node, answer.body) });
   }
   return all.sort((a, b) => a.at - b.at);
 }
@@ -89,7 +89,8 @@ export function handEvents({ log, steps, replies, actions }) {
   return [opening, ...log.map((entry) => {
     const step = steps.find(({ at }) => at === entry.at);
     const told = replies.filter(({ at, body }) => at === entry.at && hasContent(body)).map(({ request, body }) => answers(actions[request].node, body));
-    return { at: entry.at, step, words: [moveWords(entry, step), ...told].join(" ") };
+    const call = entry.message && entry.move.kind !== "drop" ? { from: entry.message.from, node: entry.message.to } : undefined;
+    return { at: entry.at, step, call, words: [moveWords(entry, step), ...told].join(" ") };
   })];
 }
 

@@ -47,7 +47,8 @@ export function traceOfStory(failure, memory) {
   const events = lines.map(({ text, guilty, messages: [arrow] }, index) => {
     const step = arrow && memory?.steps.find(({ at, node, from }) => at === arrow.ended && node === arrow.to && (from ?? arrow.from) === arrow.from);
     const words = `${/^n\d|^\w+-kv/.test(text) ? text : text[0].toUpperCase() + text.slice(1)}.`;
-    return { at: timeOf(index), words, isGuilty: guilty, step: step && { ...step, at: timeOf(index) } };
+    const call = arrow && !arrow.lost ? { from: arrow.from, node: arrow.to } : undefined;
+    return { at: timeOf(index), words, call, isGuilty: guilty, step: step && { ...step, at: timeOf(index) } };
   });
 
   const states = nodeNames(seeds.length).flatMap((node) => {

@@ -107,7 +107,7 @@ class View {
     if (what === "trace") this.drawn = new Map();
     if (!this.cells) return;
     const event = trace.events.includes(this.player.event) ? this.player.event : eventAt(trace, this.player.time);
-    this.network.update(event?.step);
+    this.network.update(event?.step ?? event?.call);
     this.updateColumns(trace);
     this.updateTally(trace);
     this.updateEvent(trace, event);
@@ -191,7 +191,11 @@ class View {
 
   /** The reply that a client would get to a read now. Nodes that ask a store are not read for this. */
   reading(node) {
-    return latest(this.player.traces[this.index].readings[node], this.player.time)?.body;
+    const { readings, states } = this.player.traces[this.index];
+    const [reading, state] = [readings, states].map((lists) => latest(lists[node], this.player.time));
+    // Just after a change, it is the next hidden read that shows it.
+    const next = this.player.isScripted && reading?.at < state?.at && readings[node].find(({ at }) => at > state.at);
+    return (next || reading)?.body;
   }
 }
 

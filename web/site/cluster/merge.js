@@ -74,6 +74,6 @@ function cell({ kind, mine, received, result }, value, isKnown) {
  */
 export function tile(value, { tag, isRemoved = value?.deleted === true } = {}) {
   const text = valueWords(value);
-  return h("span", { class: `tile${isRemoved ? " removed" : ""}${text.length > 6 ? " long" : ""}`, style: tag && dyeOf(tag) },
+  return h("span", { class: `tile${isRemoved ? " removed" : ""}${text.length > 7 ? " long" : ""}`, style: tag && dyeOf(tag) },
     h("b", {}, text), isRemoved && h("span", { class: "unseen" }, " (removed)"), tag && h("small", {}, tag));
 }

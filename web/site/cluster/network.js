@@ -40,7 +40,7 @@ export class Network {
       ...nodes.map((node, at) => this.node(node, at)));
   }
 
-  /** Shows the time of the player. `step` is the input whose merge the figure shows. */
+  /** Shows the time of the player. `step` is the input that the figure describes: its `node`, and where it came `from`. */
   update(step) {
     const { player } = this;
     for (const { element, nodes } of this.links.values()) {
@@ -64,7 +64,7 @@ export class Network {
     const { messages, waiting, nodes } = player.traces[this.index];
     const moving = player.isByHand ? [] : messages.filter((message) => message.sent <= player.time && player.time < message.end);
     this.labels = [];
-    const arrival = step?.from && step.from !== step.node && !player.isCut(step.from, step.node) ? [this.arrival(step.from, step.node)] : [];
+    const arrival = step?.from in this.x && step.node in this.x && step.from !== step.node && !player.isCut(step.from, step.node) ? [this.arrival(step.from, step.node)] : [];
     this.messages.replaceChildren(...arrival, ...moving.map((message) => this.message(message, nodes)), ...waiting.flatMap((message) => this.parked(message, waiting)));
   }
 
@@ -72,10 +72,10 @@ export class Network {
   arrival(from, to) {
     const distance = (t) => Math.hypot(this.point(from, to, t).x - this.x[to], this.point(from, to, t).y - this.y);
     let t = 1;
-    while (t > 0.5 && distance(t) < RADIUS + 2) t -= 0.005;
+    while (t > 0.5 && distance(t) < RADIUS + (this.stores.has(to) ? 8 : 2)) t -= 0.005;
     const [tail, tip] = [this.point(from, to, t - 0.04), this.point(from, to, t)];
     const angle = (Math.atan2(tip.y - tail.y, tip.x - tail.x) * 180) / Math.PI;
-    return svg("g", { class: "arrival", style: dyeOf(from) }, svg("path", { d: this.arc(from, to) }),
+    return svg("g", { class: "arrival", style: dyeOf(`${from} ${to}`) }, svg("path", { d: this.arc(from, to) }),
       svg("polygon", { points: "2,0 -13,7 -13,-7", transform: `translate(${tip.x} ${tip.y}) rotate(${angle})` }));
   }
 
@@ -123,7 +123,7 @@ export class Network {
     const isRight = this.x[to] > this.x[from];
     const at = y + (isRight ? -4 : 4);
     const [text, baseline] = [label({ body, kind }, nodes), at + (isRight ? -9 : 17)];
-    const isLabelled = news && progress > 0.12 && progress < 0.88 && this.claim(text, x, baseline);
+    const isLabelled = news && progress > 0.25 && progress < 0.75 && this.claim(text, x, baseline);
     const author = nodes.indexOf(kind === "service" && !nodes.includes(from) ? to : from);
     return svg("g", { class: news ? "news" : "old", style: `--dye: var(--dye-${author % 6}); opacity: ${arrived === null ? Math.min(1, 2 - 2 * progress) : 1}` },
       svg("circle", { cx: x, cy: at, r: news ? 5 : 2.5 }),
@@ -138,22 +138,25 @@ export class Network {
     return isFree;
   }
 
-  /** The path of a link: farther nodes have higher arcs. */
+  /** The path of a link. */
   arc(one, other) {
-    const [a, b] = [this.x[one], this.x[other]];
-    return `M${a} ${this.y}Q${(a + b) / 2} ${this.control(one, other)} ${b} ${this.y}`;
+    const [start, ...rest] = this.controls(one, other).map(({ x, y }) => `${x} ${y}`);
+    return `M${start}C${rest.join(" ")}`;
   }
 
-  control(one, other) {
+  /** The points of a link's Bézier curve. Farther nodes have higher and steeper arcs, so that no two leave a node together. */
+  controls(one, other) {
     const names = Object.keys(this.x);
     const distance = Math.abs(names.indexOf(one) - names.indexOf(other));
-    return this.y - 2 * (this.lift * distance + 12);
+    const [a, b, y] = [this.x[one], this.x[other], this.y - (4 / 3) * (this.lift * distance + 4)];
+    const inset = (b - a) / (3 * distance ** 2);
+    return [{ x: a, y: this.y }, { x: a + inset, y }, { x: b - inset, y }, { x: b, y: this.y }];
   }
 
   point(one, other, t) {
-    const [a, b, high] = [this.x[one], this.x[other], this.control(one, other)];
-    const [u, middle] = [1 - t, (a + b) / 2];
-    return { x: u * u * a + 2 * u * t * middle + t * t * b, y: (u * u + t * t) * this.y + 2 * u * t * high };
+    const weights = [(1 - t) ** 3, 3 * (1 - t) ** 2 * t, 3 * (1 - t) * t ** 2, t ** 3];
+    const along = (axis) => this.controls(one, other).reduce((sum, control, index) => sum + weights[index] * control[axis], 0);
+    return { x: along("x"), y: along("y") };
   }
 }
 

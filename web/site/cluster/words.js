@@ -9,7 +9,7 @@ export function isCounts(value, nodes) {
 }
 
 /** True for the name of one change, such as `n0-1`, or `1-n0` in an RGA. */
-export const isTag = (/** @type {string} */ name) => /^(n\d+\W\d+|\d+\Wn\d+)$/.test(name);
+export const isTag = (/** @type {string} */ name) => /^(n\d+[-:.#]\d+|\d+[-:.#]n\d+)$/.test(name);
 
 /**
  * True if two plain values are equal, whatever the order of their keys.
