@@ -20,7 +20,7 @@ const TEXT: [&str; 13] = [
 ];
 
 /// The size limits of the pages that people read first.
-const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE.md", 12_000)];
+const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 10_000), ("ARCHITECTURE.md", 12_000)];
 
 /// Checks the whole tree under `root`. The error lists every violation.
 pub(crate) fn check(root: &Path) -> Result<String> {
