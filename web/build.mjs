@@ -1,13 +1,13 @@
 // Builds the course: one HTML file without any other resource.
 //
 //   node build.mjs           writes dist/index.html
-//   node build.mjs FILE      writes the page, compressed with zlib, to FILE
+//   node build.mjs --store   also rewrites the committed page; see stored.mjs
 //   node build.mjs --serve   builds again at each reload of http://localhost:8000, without minifying
 
 import { createServer } from "node:http";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { deflateSync, gunzipSync, gzipSync, inflateSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
@@ -15,6 +15,7 @@ import { inputsMark } from "./inputs.mjs";
 import { postersOf, simulatorOf } from "./posters.mjs";
 import { firstScene } from "./site/outline.mjs";
 import { readChallenges, readLessons, readTasks } from "./site/tasks.mjs";
+import { part, readStored, store } from "./stored.mjs";
 
 const path = (name) => fileURLToPath(new URL(name, import.meta.url));
 
@@ -50,10 +51,11 @@ export async function bundle(entry, options = {}) {
   return { script: text(".js"), style: text(".css") };
 }
 
+/** Names stay as they are. Short ones would be assigned anew after a small change, and Git would store the whole script again. */
+const minified = (minify) => ({ minifyWhitespace: minify, minifySyntax: minify });
+
 /** A script element. The text must not end it early. */
 const element = (text, attributes = "") => `<script${attributes}>${text.replaceAll("</script", "<\\/script")}</script>\n`;
-
-const COMMITTED = path("../crates/quipu/src/commands/learn/course.html.z");
 
 /**
  * Returns the simulator's module, compressed in base64, and the script of its workers. If the module is not built, a preview
@@ -62,13 +64,12 @@ const COMMITTED = path("../crates/quipu/src/commands/learn/course.html.z");
 async function simulator(minify, isPreview) {
   if (existsSync(path("module"))) {
     const module = gzipSync(readFileSync(path("module/quipu_web_bg.wasm")), { level: 9 }).toString("base64");
-    return { module, worker: (await bundle("engine/worker.js", { minify })).script };
+    return { module, worker: (await bundle("engine/worker.js", minified(minify))).script };
   }
   if (!isPreview) throw new Error("The simulator is not built in web/module. Build it with: cargo xtask web");
   console.error("The simulator is that of the committed page. `cargo xtask web` builds it anew.");
-  const page = inflateSync(readFileSync(COMMITTED)).toString();
-  const part = (id) => page.match(new RegExp(`<script id="${id}"[^>]*>([^]*?)</script>`))[1];
-  return { module: part("module"), worker: part("worker") };
+  const page = readStored();
+  return { module: part(page, "module"), worker: part(page, "worker") };
 }
 
 /** Returns the tasks, lessons and challenges, with the conditions and pictures that pages show before the simulator has started. */
@@ -92,7 +93,7 @@ export async function page({ minify, isPreview = false }) {
   const running = simulatorOf(worker, gunzipSync(Buffer.from(module, "base64")));
   const data = await course(running);
   running.stop();
-  const { script, style } = await bundle("site/main.js", { minify, plugins: [stdio] });
+  const { script, style } = await bundle("site/main.js", { ...minified(minify), plugins: [stdio] });
   const scripts = [
     // `quipu learn --html DIR --without-solutions` changes this element. It has no `<`.
     element(JSON.stringify(data).replaceAll("<", "\\u003c"), ' id="tasks" type="application/json"'),
@@ -122,9 +123,10 @@ if (process.argv[1] === path("build.mjs")) {
   if (process.argv.includes("--serve")) {
     serve(8000);
   } else {
-    const html = await page({ minify: true, isPreview: !process.argv[2] && !existsSync(path("module")) });
+    const stores = process.argv.includes("--store");
+    const html = await page({ minify: true, isPreview: !stores && !existsSync(path("module")) });
     mkdirSync(path("dist"), { recursive: true });
     writeFileSync(path("dist/index.html"), html);
-    if (process.argv[2]) writeFileSync(process.argv[2], deflateSync(html, { level: 9 }));
+    if (stores) store(html);
   }
 }

@@ -3,18 +3,17 @@
 // - Its simulator gives the same results as the program `QUIPU` in a few runs. The simulator's Rust sources are checked only in
 //   this way, because its bytes differ between compilers.
 //
-// `node tests/committed.mjs [FILE]` checks that page, or one from `node build.mjs FILE`. It needs neither packages nor a browser.
+// `node tests/committed.mjs` needs neither packages nor a browser.
 
-import { readFileSync } from "node:fs";
-import { gunzipSync, inflateSync } from "node:zlib";
+import { gunzipSync } from "node:zlib";
 
 import { inputsMark } from "../inputs.mjs";
+import { part, readStored } from "../stored.mjs";
 import { compare, quipu } from "./native.mjs";
 
-const COMMITTED = new URL("../../crates/quipu/src/commands/learn/course.html.z", import.meta.url);
-const CURE = "Build it with `cargo xtask web`, and commit course.html.z.";
+const CURE = "Build it with `cargo xtask web`, and commit crates/quipu/src/commands/learn/page.";
 
-const page = inflateSync(readFileSync(process.argv[2] ?? COMMITTED)).toString();
+const page = readStored();
 if (!page.includes(inputsMark())) {
   console.error(`The committed course was not built from the current sources in web/. ${CURE}`);
   process.exit(1);
@@ -22,13 +21,11 @@ if (!page.includes(inputsMark())) {
 // A missing program is not a fault of the page.
 quipu();
 
-const part = (id) => page.match(new RegExp(`<script id="${id}"[^>]*>([^]*?)</script>`))[1];
-
 // The worker's script, with this process in place of a browser's worker.
 let answer;
 const self = { postMessage: (message) => answer(message) };
-new Function("self", part("worker"))(self);
-await self.onmessage({ data: { module: gunzipSync(Buffer.from(part("module"), "base64")) } });
+new Function("self", part(page, "worker"))(self);
+await self.onmessage({ data: { module: gunzipSync(Buffer.from(part(page, "module"), "base64")) } });
 
 const test = (...args) => new Promise((resolve, reject) => {
   answer = ({ result, error }) => (error === undefined ? resolve(result) : reject(new Error(error)));

@@ -1,6 +1,6 @@
 //! Builds and tests the browser version of the course, which `quipu learn --open` shows.
 //!
-//! The course is one compressed page that is committed in the crate `quipu`, so that users need neither Node nor a
+//! The course is one page that is committed in the crate `quipu`, so that users need neither Node nor a
 //! WebAssembly compiler. Only `cargo xtask web` rewrites that page. The steps test a fresh build, and compare the
 //! committed page with its sources.
 
@@ -17,8 +17,8 @@ use crate::shared_job::SharedJob;
 use crate::tools::toolchain::WASM;
 use crate::tools::{self, NODE, NPM, Tool};
 
-/// The compressed page.
-const PAGE: &str = "crates/quipu/src/commands/learn/course.html.z";
+/// The directory of the committed page. `web/stored.mjs` explains its files.
+const PAGE: &str = "crates/quipu/src/commands/learn/page";
 
 /// The crate of the simulator.
 const SIMULATOR: &str = "crates/quipu-web";
@@ -28,10 +28,9 @@ pub(crate) fn build(root: &Path) -> Result<String> {
     build_simulator(root)?;
     run(Command::new("node")
         .current_dir(root.join("web"))
-        .arg("build.mjs")
-        .arg(root.join(PAGE)))?;
+        .args(["build.mjs", "--store"]))?;
     Ok(format!(
-        "the course is {PAGE}; `cargo quipu learn --open` shows it"
+        "the course is in {PAGE}; `cargo quipu learn --open` shows it"
     ))
 }
 

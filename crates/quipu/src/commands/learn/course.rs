@@ -3,13 +3,20 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value as Json;
 
 use crate::browser;
 use crate::exit::Exit;
 
-/// The page, compressed with zlib.
-const PAGE: &[u8] = include_bytes!("course.html.z");
+/// The page without its simulator. It is not compressed, so that Git stores only the changed part of each version.
+const PAGE: &str = include_str!("page/index.html.in");
+
+/// The simulator, compressed with gzip.
+const SIMULATOR: &[u8] = include_bytes!("page/simulator.wasm.gz");
+
+/// The element of the page that holds the simulator in base64.
+const MODULE: &str = "<script id=\"module\" type=\"text/plain\">";
 
 /// The beginning of the page, by which an earlier version is recognized.
 const MARKER: &str = "<!doctype html>\n<!-- quipu learn -->";
@@ -22,8 +29,8 @@ const TASKS: &str = "<script id=\"tasks\" type=\"application/json\">";
 
 /// Returns the page, with or without the solutions of its tasks.
 pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
-    let page = miniz_oxide::inflate::decompress_to_vec_zlib(PAGE).map_err(Exit::crash)?;
-    let page = String::from_utf8(page).map_err(Exit::crash)?;
+    let filled = format!("{MODULE}{}", BASE64_STANDARD.encode(SIMULATOR));
+    let page = PAGE.replacen(MODULE, &filled, 1);
     if with_solutions {
         return Ok(page);
     }
@@ -126,9 +133,11 @@ mod tests {
 
     #[test]
     fn the_page_is_self_contained_and_begins_with_its_marker() {
-        let page = text(true).expect("the page was compressed with zlib");
+        let page = text(true).unwrap();
         assert!(page.starts_with(MARKER));
-        for part in ["<script id=\"module\"", "<script id=\"worker\"", "</html>"] {
+        // A gzip file begins with these characters in base64.
+        let simulator = format!("{MODULE}H4sI");
+        for part in [simulator.as_str(), "<script id=\"worker\"", "</html>"] {
             assert!(page.contains(part), "the page lacks {part}");
         }
         // It must work without a network, and from any directory.
