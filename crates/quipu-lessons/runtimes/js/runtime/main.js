@@ -14,13 +14,18 @@ const filename = fileURLToPath(new URL("../node.js", import.meta.url));
 const source = `${readFileSync(filename, "utf8")}\n;return typeof node === "function" ? node : undefined;`;
 const program = compileFunction(source, ["require"], { filename });
 
-// A stack lists only the learner's own lines, if it has any.
-Error.prepareStackTrace = (error, frames) => {
+/**
+ * Formats a stack with only the learner's own lines, if it has any.
+ * @param {Error} error
+ * @param {NodeJS.CallSite[]} frames
+ */
+function shortStack(error, frames) {
   const own = frames.filter((frame) => frame.getFileName() === filename);
   return [error, ...(own.length > 0 ? own : frames)].join("\n    at ");
-};
+}
 
 function load() {
+  Error.prepareStackTrace = shortStack;
   /** @type {Function | undefined} */
   const node = program(createRequire(filename));
   if (node) return node;
