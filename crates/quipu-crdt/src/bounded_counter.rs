@@ -36,6 +36,9 @@ use crate::{Lattice, Overflow, ReplicaId};
 
 /// A counter that never goes below zero, such as a stock (bounded counter, escrow counter).
 ///
+/// Each replica records how much it has added, taken and given to others. These numbers only grow, and a join keeps the
+/// newest ones of each replica.
+///
 /// A replica may decrement the counter only if it holds the **rights** to do so. An increment creates rights
 /// for the replica that makes it. A decrement uses up the replica's own rights. A transfer gives some of them to
 /// another replica. So each replica decides alone and at once, even while it is offline, and no two replicas

@@ -23,6 +23,10 @@ use crate::{
 /// A shopping cart: quantities that add up, notes, and orders. The state is `Causal<Cart<K>>`, where `K`
 /// names a product.
 ///
+/// Each change of a line has a unique tag, called a *dot*. A join keeps the changes of both sides, except those that
+/// the other side has seen and removed. So concurrent additions add up, and a removal or a checkout takes only what its
+/// replica had seen.
+///
 /// ```
 /// use quipu_crdt::{Cart, CartError, Causal, Lattice, fresh_replica_id};
 ///

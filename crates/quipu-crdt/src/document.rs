@@ -45,6 +45,9 @@ const MAX_DOTS_PER_CHANGE: u64 = 1 << 48;
 
 /// A JSON-like document of objects, lists, counters and scalars. The state is `Causal<Document>`.
 ///
+/// A join keeps the changes of both sides, except those that the other side has seen and then overwritten or removed.
+/// So changes of different fields merge, and concurrent values of one field all stay.
+///
 /// The root is an object. A path leads to a location in it; [`path!`](crate::path) makes one. Setting a location
 /// writes the differences from what its author had seen there.
 ///

@@ -9,6 +9,9 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 
 /// A register that keeps concurrent writes side by side (MV-Register). The state is `Causal<MvRegister<T>>`.
 ///
+/// Each write gives its value a unique tag, called a *dot*. A join keeps the values of both sides, except those whose
+/// dot the other side has seen and no longer has.
+///
 /// A write replaces the values that its writer had read. Values written at the same time are **siblings**:
 /// both stay until somebody who has read both writes again. So no value is lost unread.
 ///

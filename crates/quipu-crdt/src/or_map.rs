@@ -19,6 +19,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, ReplicaId, Writer};
 /// A map from keys to dot stores, in which a concurrent update of a value wins over the removal of its key
 /// (OR-Map). The state is `Causal<OrMap<K, S>>`.
 ///
+/// A join merges the values key by key. Removing a key removes the changes under it that its replica had seen, and a
+/// join keeps all others.
+///
 /// A key is in the map while its value is not empty. Values may be any dot stores, including maps. Wrap a record, such
 /// as a struct or a document, in [`Nested`](crate::Nested): [`delete`](Causal::delete) accepts only
 /// [values that leave no fragment](Deletable).

@@ -19,6 +19,10 @@ use index::{Index, hash_of};
 
 /// A set in which a concurrent add wins over a remove (OR-Set, add-wins set). The state is `Causal<OrSet<T>>`.
 ///
+/// Each add gives its element a unique tag, called a *dot*, and each state remembers all dots that it has seen. A join
+/// keeps a dot that both sides have. It keeps a dot that only one side has if the other has never seen it; otherwise
+/// the other has removed it. An element is in the set while it has a dot.
+///
 /// ```
 /// use quipu_crdt::{Causal, Lattice, OrSet, fresh_replica_id};
 ///

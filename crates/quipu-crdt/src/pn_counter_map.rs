@@ -23,6 +23,9 @@ use crate::{Causal, Dot, DotFun, Lattice, OrMap, Overflow, ReplicaId, Version, V
 
 /// Counts by key that go up and down, such as the views of pages. Keys can be removed.
 ///
+/// Each replica keeps its own total for a key, and a join keeps the newest total of each replica. A removal records the
+/// totals that it has seen, and reads subtract them. So a concurrent change survives, without the removed amount.
+///
 /// ```
 /// use quipu_crdt::{Lattice, PnCounterMap, fresh_replica_id};
 ///

@@ -16,6 +16,9 @@ use crate::{Causal, CausalContext, Dot, DotStore, Overflow, ReplicaId, Writer};
 
 /// A set in which a concurrent remove wins over an add (RW-Set, remove-wins set). The state is `Causal<RwSet<T>>`.
 ///
+/// Each add or remove of an element replaces those that its replica had seen, and a join keeps all that neither side
+/// has replaced. An element is in the set if only adds of it remain.
+///
 /// Use it where a removal must hold, such as for access rights.
 ///
 /// ```

@@ -65,6 +65,13 @@ use whole::Whole;
 /// A text that many people edit at once. Text that two people type concurrently at one position is never
 /// interleaved.
 ///
+/// Each character has a unique id, and a deleted one stays as a tombstone. A join is the union of the characters and of
+/// the tombstones. Their order follows from the neighbours between which each was typed, by the algorithm `FugueMax`.
+///
+/// The older RGA records only the left neighbour, and sorts the characters that share one by timestamp. It therefore
+/// interleaves text that two people insert backwards, such as lines that each adds to the top of a list. `FugueMax`
+/// also records the right neighbour, which keeps each passage whole. [`plain`] is a short implementation of it.
+///
 /// ```
 /// use quipu_crdt::text::{Edit, Offset, OffsetUnit};
 /// use quipu_crdt::{Lattice, Text, fresh_replica_id};
