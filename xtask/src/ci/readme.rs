@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn each_subject_of_the_table_has_a_command() {
+    fn each_subject_in_the_manual_has_a_command() {
         let readme = read(&crate::root(), "README.md").unwrap();
         assert_eq!(table_commands(&readme).count(), 12);
     }

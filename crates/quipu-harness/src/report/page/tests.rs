@@ -22,14 +22,14 @@ fn the_keyboard_reaches_every_region_that_scrolls() {
 #[test]
 fn one_run_of_a_challenge_does_not_claim_its_verdict() {
     let mut run = long_run(20, false);
-    run.verdict = data::Verdict::Valid;
+    run.verdict = Verdict::Valid;
     run.reads.clear();
     assert!(render(&run).contains("Every check passed"));
 
-    run.goals.push(data::PageGoal {
+    run.goals.push(PageGoal {
         demand: "every add counts".into(),
         measured: String::new(),
-        verdict: Some(data::Verdict::Valid),
+        verdict: Some(Verdict::Valid),
         is_beyond_maelstrom: false,
     });
     assert!(render(&run).contains("one part of the challenge"));
