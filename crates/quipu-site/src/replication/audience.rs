@@ -295,7 +295,7 @@ mod tests {
         audience.record(Channel, b"short", true);
         audience.record(Channel, b"short", false);
         assert_eq!(audience.add_barrier("five".into()), None);
-        assert_eq!(next(&mut audience, "four"), []);
+        assert_eq!(next(&mut audience, "four"), [0; 0]);
         assert_eq!(
             next(&mut audience, "five"),
             Message::Subscribers(vec![(true, Bytes::new(b"p*"), 1)]).encode()
