@@ -26,7 +26,7 @@ def is_temporary(error: Exception) -> bool:
     if isinstance(error, exceptions.ClusterDownError | exceptions.MovedError):
         return True
     if isinstance(error, exceptions.ResponseError):
-        return "TIMEOUT " in str(error) or "LOADING " in str(error)
+        return any(code in str(error) for code in ("TIMEOUT ", "LOADING ", "MISCONF "))
     return not isinstance(error, exceptions.AuthenticationError | exceptions.DataError)
 
 

@@ -444,3 +444,21 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
         .expect(&[("INCR n", ":3"), ("WAIT 1 30000", ":1")]);
     paris.client().expect(&[("GET n", "\"3\"")]);
 }
+
+#[test]
+fn a_directory_or_an_archive_is_refused_with_what_to_import_instead() {
+    let site = Site::start("paris", "");
+    let directory = site.dir.path().join("redis");
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("dump.rdb"), "REDIS").unwrap();
+    let (code, output) = import(&directory, &site, &[]);
+    assert!(code != 0 && output.contains("redis/dump.rdb`"), "{output}");
+
+    let mut tar = Command::new("tar");
+    let tar = tar
+        .args(["-czf", "redis.tar.gz", "redis"])
+        .current_dir(&site.dir);
+    assert!(tar.run().status.success());
+    let (code, output) = import(&site.dir.path().join("redis.tar.gz"), &site, &[]);
+    assert!(code != 0 && output.contains("it is an archive"), "{output}");
+}

@@ -166,3 +166,24 @@ fn an_invalid_variable_is_named() {
     assert_eq!(server.until_exited(), Some(254));
     server.until_logged("QUIPU_FSYNC: invalid value 'often'");
 }
+
+#[test]
+fn a_tilde_in_a_file_means_the_home_directory_unless_data_lies_under_that_name() {
+    for has_literal in [false, true] {
+        let dir = temp_dir();
+        let [home, literal] = ["home", "~"].map(|name| dir.path().join(name).join("quipu"));
+        if has_literal {
+            std::fs::create_dir_all(&literal).unwrap();
+        }
+        std::fs::write(dir.path().join("quipu.conf"), "data ~/quipu\n").unwrap();
+
+        let mut command = quipu_command("serve quipu.conf --port 0");
+        command
+            .current_dir(&dir)
+            .env("HOME", dir.path().join("home"));
+        let server = Process::spawn("quipu serve", &mut command);
+        server.until_logged("listens on");
+        assert_eq!(literal.join("site").exists(), has_literal);
+        assert_eq!(home.join("site").exists(), !has_literal);
+    }
+}

@@ -298,3 +298,14 @@ fn a_transaction_with_a_command_that_its_mode_forbids_changes_nothing() {
     }
     client.expect(&[("EXISTS n", ":0")]);
 }
+
+#[test]
+fn a_user_who_may_not_write_cannot_write_off_units() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[
+        ("ACL SETUSER viewer on nopass ~* +@all -@write", "+OK"),
+        ("AUTH viewer any", "+OK"),
+    ]);
+    assert!(client.call("QUIPU.RECLAIM DISCARD").starts_with("-NOPERM"));
+}

@@ -8,6 +8,8 @@ use std::{fmt, io};
 
 use quipu_site::data_dir::OpenError;
 
+use crate::shell::shell_quote;
+
 /// Maximum number of keys that the message about unsaved changes names.
 const MAX_NAMED_KEYS: usize = 10;
 
@@ -114,7 +116,7 @@ impl fmt::Display for StartError {
                 f,
                 "--alone may be left over from an earlier start, and would start a second cluster: remove it; to leave \
                  the cluster, first run `quipu restore --new-cluster --data {}`",
-                path.display()
+                shell_quote(path.display())
             ),
             Self::Listen(address, error) => write!(f, "cannot listen on {address}: {error}"),
             Self::Open => f.write_str(

@@ -67,6 +67,7 @@ mod replication;
 mod server;
 pub mod settings;
 mod shard;
+mod shell;
 mod slots;
 pub mod split;
 mod status;
@@ -119,6 +120,7 @@ pub use quipu_store::{
     presets,
 };
 use server::Server;
+pub use shell::shell_quote;
 pub use slots::{Range, format_ranges, numbers, slot};
 use tasks::{essential, spawn};
 

@@ -506,3 +506,27 @@ fn the_debug_log_shows_each_step_of_a_failover() {
 
     assert!(!voters.sites[leader].log().contains("consensus:"));
 }
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn forgetting_a_voter_suspends_failover_only_without_a_replacement() {
+    let mut voters = Voters::start();
+    let mut rome = Site::join("rome", &voters.sites[0]);
+    let mut client = voters.sites[0].client();
+    client.until("QUIPU.MEMBERS", |members| members.contains("rome"));
+
+    voters.sites[2].stop();
+    let forget = |name: &str| {
+        wait_for("the removal", || {
+            let (code, output) = run_quipu_at(&voters.sites[0], &format!("forget {name}"));
+            (code == Some(0)).then_some(output)
+        })
+    };
+    assert!(!forget("oslo").contains("fewer than three"));
+    voters.sites[0].client().until("INFO replication", |info| {
+        info.contains("home_spare_voters:1")
+    });
+
+    rome.stop();
+    assert!(forget("rome").contains("fewer than three"));
+}

@@ -1,5 +1,7 @@
 //! The shell commands that findings suggest.
 
+use quipu_server::shell_quote;
+
 use super::survey::Survey;
 
 /// The address that commands use without `--server`.
@@ -36,15 +38,5 @@ impl Survey {
             }
         }
         command
-    }
-}
-
-/// Quotes a text as one argument of a POSIX shell.
-pub(super) fn shell_quote(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/@,+".contains(&byte);
-    if !text.is_empty() && text.bytes().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }

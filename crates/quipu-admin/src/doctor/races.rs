@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_server::{Mode, Preset, RaceKind, presets};
+use quipu_server::{Mode, Preset, RaceKind, presets, shell_quote};
 use serde_json::{Value, json};
 
-use super::command::shell_quote;
 use super::report::{Finding, Severity, counted};
 use super::survey::{RaceEntry, SiteStatus, Survey};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quipu_server::RemoteErrorKind;
 
 use super::POLL_INTERVAL;
-use super::election::{Election, parse_info_fields, wait_for_elections};
+use super::election::{Election, fetch_elections, parse_info_fields, wait_for_elections};
 use crate::connection::Access;
 use crate::error::AdminError;
 use crate::units::now;
@@ -104,18 +104,24 @@ impl Membership {
     }
 }
 
-/// Removes a stopped site from the members and from the voters. Returns the elections without it.
+/// Removes a stopped site from the members and from the voters. Returns true if that suspends failover, because too few
+/// servers remain.
 pub fn forget(
     access: &Access,
     site: &str,
     progress: &mut dyn FnMut(String),
-) -> Result<Vec<Election>, AdminError> {
+) -> Result<bool, AdminError> {
+    let was_elected = fetch_elections(access).is_ok_and(|all| !all.is_empty());
     if !remove_member(access, site, progress)? {
         return Err(AdminError::UnknownSite(site.to_owned()));
     }
 
     let failure = format!("{site} was removed from the members, but is still a voter");
-    wait_for_elections(access, &failure, &|election| !election.has_voter(site))
+    wait_for_elections(access, &failure, &|election| !election.has_voter(site))?;
+
+    // The voters do not show this, because another member takes the empty seat a moment later.
+    let has_too_few = |remaining: Membership| remaining.members.len() < 3;
+    Ok(was_elected && Membership::fetch(access).is_ok_and(has_too_few))
 }
 
 /// Removes a site once its link has ended. Returns false if it is not a member.

@@ -91,8 +91,12 @@ fn has_only_commands(path: &Path) -> bool {
         && open(path).is_ok_and(|mut input| matches!(is_rdb(&mut input), Ok(false)))
 }
 
-/// Opens a file or a pipe, which may be compressed with gzip.
 fn open(path: &Path) -> io::Result<Input<Box<dyn Read>>> {
+    decompressed(path).map(Input::new)
+}
+
+/// Opens a file or a pipe, which may be compressed with gzip.
+fn decompressed(path: &Path) -> io::Result<Box<dyn Read>> {
     let mut file = File::open(path)?;
     let mut magic = Vec::new();
     file.by_ref()
@@ -101,11 +105,11 @@ fn open(path: &Path) -> io::Result<Input<Box<dyn Read>>> {
 
     let is_compressed = magic == GZIP_MAGIC;
     let whole = io::Cursor::new(magic).chain(file);
-    Ok(Input::new(if is_compressed {
+    Ok(if is_compressed {
         Box::new(MultiGzDecoder::new(whole))
     } else {
         Box::new(whole)
-    }))
+    })
 }
 
 /// Returns true if a file's name has this ending, apart from `.gz`.
@@ -130,6 +134,10 @@ pub fn expand_path(path: &Path) -> io::Result<Vec<PathBuf>> {
         find_manifest(path)?
     } else if is_manifest(path) {
         path.to_path_buf()
+    } else if is_archive(path) {
+        return Err(io::Error::other(
+            "it is an archive: unpack it, and import the RDB file or the directory of append-only files",
+        ));
     } else {
         return Ok(vec![path.to_path_buf()]);
     };
@@ -154,11 +162,50 @@ fn find_manifest(directory: &Path) -> io::Result<PathBuf> {
 
     match &manifests[..] {
         [manifest] => Ok(manifest.clone()),
-        [] => Err(io::Error::other("the directory has no `*.manifest` file")),
+        [] => Err(io::Error::other(format!(
+            "the directory has no `*.manifest` file{}",
+            suggest_files(directory)
+        ))),
         _ => Err(io::Error::other(
             "the directory has several `*.manifest` files",
         )),
     }
+}
+
+/// Returns advice that names the data of Redis in a directory, or an empty text if it has none.
+fn suggest_files(directory: &Path) -> String {
+    let has_manifest = |path: &Path| {
+        let files = fs::read_dir(path).into_iter().flatten().flatten();
+        files.map(|file| file.path()).any(|file| is_manifest(&file))
+    };
+    let files = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut names: Vec<_> = files
+        .map(|file| file.path())
+        .filter(|path| has_ending(path, ".rdb") || has_ending(path, ".aof") || has_manifest(path))
+        .map(|path| format!("`{}`", path.display()))
+        .collect();
+    names.sort();
+
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!(": import {} instead", names.join(" or "))
+    }
+}
+
+/// Returns true for a file of `zip`, or of `tar` with or without gzip.
+fn is_archive(path: &Path) -> bool {
+    /// The position of the text `ustar` in the first header of `tar`.
+    const TAR_MAGIC: std::ops::Range<usize> = 257..262;
+
+    let mut head = [0; TAR_MAGIC.end];
+    // A pipe can be read only once.
+    let is_read = path.is_file()
+        && decompressed(path).is_ok_and(|mut file| file.read_exact(&mut head).is_ok());
+    let is_of_redis = [&b"REDIS"[..], b"VALKEY", b"*"]
+        .iter()
+        .any(|magic| head.starts_with(magic));
+    is_read && !is_of_redis && (head.starts_with(b"PK\x03\x04") || head[TAR_MAGIC] == *b"ustar")
 }
 
 /// Returns the files of a manifest, the base first. A line reads `file NAME seq 1 type i`.

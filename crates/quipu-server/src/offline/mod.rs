@@ -5,12 +5,13 @@
 //! - `resources.rs`: the checks of disk space and memory. `coverage.rs`: the ranges that a directory has and lacks.
 //! - `source.rs`: the directory that a command reads. `target.rs`: the one that it writes, which is usable only once it
 //!   is complete.
-//! - `checksums.rs`: the file `SHA256SUMS` of a backup.
+//! - `checksums.rs`: the file `SHA256SUMS` of a backup. `owner.rs`: the owner of the files that root writes.
 
 mod backup;
 mod checksums;
 mod coverage;
 mod error;
+pub(crate) mod owner;
 mod repair;
 pub(crate) mod resources;
 mod restore;

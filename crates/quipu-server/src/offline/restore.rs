@@ -14,9 +14,10 @@ use super::backup::verify_locked;
 use super::checksums;
 use super::coverage::RangeCoverage;
 use super::error::{OfflineError, unusable};
+use super::owner::give_to_owner;
 use super::resources::{MemoryLimit, SHARD_OVERHEAD, check_disk};
 use super::source::{SourceDir, copy_if_present};
-use super::target::TargetDir;
+use super::target::{TargetDir, is_written};
 use crate::clock;
 use crate::error::StartError;
 use crate::metrics::process::allocated;
@@ -72,7 +73,10 @@ pub fn restore(
     progress: &mut dyn FnMut(CopyStep),
 ) -> Result<Restored, OfflineError> {
     let Some(backup) = request.backup else {
-        return PendingRestore::in_place(request, progress)?.apply();
+        let restored = PendingRestore::in_place(request, progress)?.apply()?;
+        let is_data = |name: &str| is_written(name) || name == "lock";
+        give_to_owner(request.data, &is_data).map_err(unusable(request.data))?;
+        return Ok(restored);
     };
 
     let mut source = SourceDir::open_finished(backup)?;

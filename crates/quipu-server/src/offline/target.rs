@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 
 use super::error::{OfflineError, unusable};
+use super::owner::give_to_owner;
 use super::source::{is_data_file, is_range, list};
 use super::{checksums, restore};
 use crate::error::StartError;
@@ -65,6 +66,7 @@ impl TargetDir {
     /// Makes the directory usable under its final name. Its files must be synced.
     pub(super) fn finish(mut self) -> Result<(), OfflineError> {
         let failed = unusable(&self.destination);
+        give_to_owner(&self.path, &is_written).map_err(failed)?;
         sync(&self.path)?;
         if self.path != self.destination {
             fs::rename(&self.path, &self.destination).map_err(failed)?;

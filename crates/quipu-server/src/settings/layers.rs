@@ -9,6 +9,7 @@ use super::error::LoadError;
 use super::file::Line;
 use super::setting::Setting;
 use super::table::find;
+use super::values::expand_home;
 use crate::net::resp::split_args;
 
 /// The lines of one source that are in effect, each under the name of its setting.
@@ -41,7 +42,7 @@ impl Layer {
     pub(super) fn resolve_paths(&mut self, dir: &Path) {
         for line in self.lines.iter_mut().filter(|line| !line.value.is_empty()) {
             if find(&line.name).is_some_and(|setting| setting.is_in_dir) {
-                line.value = dir.join(&line.value).display().to_string();
+                line.value = dir.join(expand_home(&line.value)).display().to_string();
             }
         }
     }

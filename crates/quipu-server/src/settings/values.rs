@@ -3,7 +3,7 @@
 #![expect(clippy::unnecessary_wraps, reason = "all parsers have one signature")]
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use quipu_store::{ELECTED, Mode, Policy, parse_integer, prefix_of};
@@ -40,12 +40,22 @@ pub(super) fn word(text: &str) -> Result<String, SettingError> {
 }
 
 pub(super) fn path(text: &str) -> Result<PathBuf, SettingError> {
-    Ok(text.into())
+    Ok(expand_home(text))
+}
+
+/// Replaces a leading `~` with the home directory, as a shell does. A path that exists as it is written stays, because a
+/// server may have stored its data there.
+pub(super) fn expand_home(text: &str) -> PathBuf {
+    let path = Path::new(text);
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) if !path.exists() => home.join(rest),
+        _ => path.to_owned(),
+    }
 }
 
 /// Parses a path that `CONFIG SET` can remove with an empty text.
 pub(super) fn optional_path(text: &str) -> Result<Option<PathBuf>, SettingError> {
-    Ok((!text.is_empty()).then(|| text.into()))
+    Ok((!text.is_empty()).then(|| expand_home(text)))
 }
 
 pub(super) fn yes_no(text: &str) -> Result<bool, SettingError> {

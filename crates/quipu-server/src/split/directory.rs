@@ -24,8 +24,10 @@ use super::error::{SplitError, unusable};
 use super::parallel::map_in_parallel;
 use crate::config::holding::{directory_name, parse_directory_name};
 use crate::config::service::MAX_RANGES;
+use crate::offline::owner::give_to_owner;
 use crate::offline::resources::{MemoryLimit, SHARD_OVERHEAD, check_disk, share_disk};
 use crate::offline::{MOVED_FILES, OfflineError, check_finished, copy_if_present, is_written};
+use crate::shell::shell_quote;
 use crate::slots::{Range, slot};
 use crate::storage::files::Directory;
 use crate::storage::ranges::{ASSIGNED, DataRoot, SPLIT_PREFIX, UNFINISHED, is_fetching};
@@ -179,7 +181,8 @@ impl SplitDir {
                 let path = self.path.display();
                 notes.push(format!(
                     "`{path}` is a copy, which owns no units of stocks: if the original never runs again, run `quipu \
-                     restore --moved --data {path}`"
+                     restore --moved --data {}`",
+                    shell_quote(&path)
                 ));
             }
             if !parent.data.uses_shared_log() && !parent.data.others().is_empty() {
@@ -220,6 +223,7 @@ impl SplitDir {
     pub(super) fn finish(self) -> Result<Vec<u16>, SplitError> {
         let root = self
             .replace_parents()
+            .and_then(|()| give_to_owner(&self.path, &is_written))
             .and_then(|()| DataRoot::read(&self.path));
         let ranges = root.map_err(unusable(&self.path))?.ranges();
 

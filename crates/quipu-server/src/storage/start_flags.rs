@@ -10,6 +10,7 @@ use quipu_site::data_dir::{self, Files};
 
 use crate::config::Config;
 use crate::error::StartError;
+use crate::shell::shell_quote;
 use crate::storage::files::Directory;
 
 /// The record: one flag per line. It is missing after a restore, and in directories of releases up to 0.1.4.
@@ -90,7 +91,7 @@ impl StartFlags {
                 format!(
                     "{flag} is ignored, because it was already used for this data: remove it; to apply it again, stop \
                      the server and run `quipu restore {option} --data {}`",
-                    config.data.display()
+                    shell_quote(config.data.display())
                 )
             })
             .collect()

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quipu_admin::data_dir::{Repaired, repair, repair_target};
+use quipu_server::shell_quote;
 
 use super::progress::with_messages;
 use crate::exit::Exit;
@@ -108,7 +109,10 @@ impl RepairCommand {
         } else {
             ""
         };
-        eprint_line(format!("start it with: quipu serve --data {target}{peer}"));
+        eprint_line(format!(
+            "start it with: quipu serve --data {}{peer}",
+            shell_quote(&target)
+        ));
     }
 }
 

@@ -8,7 +8,7 @@ use quipu_admin::data_dir::{
     RestorePlan, RestoreRequest, Restored, RestoredSite, default_data, restore,
 };
 use quipu_admin::format_size;
-use quipu_server::{numbers, settings, size};
+use quipu_server::{numbers, settings, shell_quote, size};
 use serde_json::json;
 
 use super::memory::allocated;
@@ -144,7 +144,8 @@ impl RestoreCommand {
 
         notes.iter().for_each(eprint_line);
         eprint_line(format!(
-            "start the server with its usual settings and --data {data}"
+            "start the server with its usual settings and --data {}",
+            shell_quote(&data)
         ));
     }
 }

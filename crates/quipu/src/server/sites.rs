@@ -192,13 +192,13 @@ impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let site = &self.site;
         let mut line = ProgressLine::new();
-        let elections = forget(&self.server.access(), site, &mut |text| {
+        let is_suspended = forget(&self.server.access(), site, &mut |text| {
             line.update(|| text);
         })?;
         line.finish();
 
         print_line(format!("{site} was removed from the cluster"));
-        if elections.iter().any(Election::lacks_voters) {
+        if is_suspended {
             print_line(
                 "fewer than three voters remain: the home is fixed until there is a third site or a witness",
             );

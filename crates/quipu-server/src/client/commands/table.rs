@@ -357,7 +357,7 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), InRange(sites::members)),
     (Spec::new("quipu.races", -1, OPERATOR | ANY_STATE).doc("[RESET]", "Lists races between sites"), OnServer(races::races)),
     (Spec::new("quipu.lost", 1, OPERATOR | ANY_STATE | NO_SCRIPT).doc("", "Lists the lost units of stocks"), InRange(stocks::lost)),
-    (Spec::new("quipu.reclaim", -1, ADMIN | ANY_STATE | NO_MULTI | NO_SCRIPT).doc("[DISCARD] [KEYS key...]", "Takes over the lost units of stocks"), InRange(stocks::reclaim)),
+    (Spec::new("quipu.reclaim", -1, ADMIN | ANY_STATE | NO_MULTI | NO_SCRIPT).also_in(&["write"]).doc("[DISCARD] [KEYS key...]", "Takes over the lost units of stocks"), InRange(stocks::reclaim)),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
     (Spec::new("quipu.expel", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Refuses the return of a site that was forgotten before format 9"), InRange(sites::expel)),
     (Spec::new("quipu.successor", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range address", "Names the server that takes over a range"), OnServer(sites::successor)),
