@@ -274,6 +274,65 @@ tests:
               description: Beyond that limit, the site needs a snapshot when it returns. Bring it back, raise --wal-retention and provide the disk space, or run quipu forget.
   - interval: 1m
     input_series:
+      - { series: 'quipu_config_drift{instance="paris", check="peers"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="modes"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="users"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="failover"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="certificate"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="ids"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="tokyo", check="failover"}', values: "0 1x20" }
+      - { series: 'quipu_election_awaits_voters{instance="tokyo"}', values: "0 1x20" }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: QuipuForeignPeers }
+      - eval_time: 20m
+        alertname: QuipuForeignPeers
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: paris, check: peers }
+            exp_annotations:
+              summary: A peer of paris belongs to another cluster
+              description: The two clusters share no data, and a site without a majority of its peers decides nothing. Start the stray server with an empty data directory. quipu doctor names it.
+      - { eval_time: 1m, alertname: QuipuModesDiffer }
+      - eval_time: 20m
+        alertname: QuipuModesDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: modes }
+            exp_annotations:
+              summary: The consistency modes at paris differ from its settings
+              description: Keys that should be strong may be local. quipu doctor names the prefix, and the quipu home command that corrects it.
+      - { eval_time: 1m, alertname: QuipuUsersDiffer }
+      - eval_time: 20m
+        alertname: QuipuUsersDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: users }
+            exp_annotations:
+              summary: The users at paris differ from its settings
+              description: An old password may still be valid. Send ACL LOAD to follow the file, or ACL SAVE to keep the users. quipu doctor names them.
+      - { eval_time: 1m, alertname: QuipuFailoverIgnored }
+      - eval_time: 20m
+        alertname: QuipuFailoverIgnored
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: failover }
+            exp_annotations:
+              summary: paris has the setting failover, but a fixed home
+              description: Locks, pops and scripts fail if the home crashes. Run quipu home --auto, or remove the setting.
+      - { eval_time: 1m, alertname: QuipuCertificate }
+      - eval_time: 20m
+        alertname: QuipuCertificate
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: certificate }
+            exp_annotations:
+              summary: A certificate of paris ends within 30 days, or cannot be used
+              description: After its end, clients and sites cannot connect. Run quipu init --renew, and copy the new files. quipu doctor names the file and the cause.
+      - { eval_time: 1m, alertname: QuipuIdsForgotten }
+      - eval_time: 20m
+        alertname: QuipuIdsForgotten
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: ids }
+            exp_annotations:
+              summary: paris remembers no IDs
+              description: Each retry of QUIPU.ONCE or QUIPU.INCRBY counts again. Raise remember-ids.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_slots_unserved{instance="paris"}', values: "0 4096 0 4096x5" }
     alert_rule_test:
       - { eval_time: 2m, alertname: QuipuSlotsUnserved }

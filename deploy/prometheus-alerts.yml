@@ -44,6 +44,48 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.instance }} has too few voters for failover"
           description: Its home is fixed, so locks, pops and scripts fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
+      - alert: QuipuForeignPeers
+        expr: quipu_config_drift{check="peers"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A peer of {{ $labels.instance }} belongs to another cluster"
+          description: The two clusters share no data, and a site without a majority of its peers decides nothing. Start the stray server with an empty data directory. quipu doctor names it.
+      - alert: QuipuModesDiffer
+        expr: quipu_config_drift{check="modes"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The consistency modes at {{ $labels.instance }} differ from its settings"
+          description: Keys that should be strong may be local. quipu doctor names the prefix, and the quipu home command that corrects it.
+      - alert: QuipuUsersDiffer
+        expr: quipu_config_drift{check="users"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The users at {{ $labels.instance }} differ from its settings"
+          description: An old password may still be valid. Send ACL LOAD to follow the file, or ACL SAVE to keep the users. quipu doctor names them.
+      - alert: QuipuFailoverIgnored
+        expr: quipu_config_drift{check="failover"} == 1 unless on (instance) quipu_election_awaits_voters == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has the setting failover, but a fixed home"
+          description: Locks, pops and scripts fail if the home crashes. Run quipu home --auto, or remove the setting.
+      - alert: QuipuCertificate
+        expr: quipu_config_drift{check="certificate"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} ends within 30 days, or cannot be used"
+          description: After its end, clients and sites cannot connect. Run quipu init --renew, and copy the new files. quipu doctor names the file and the cause.
+      - alert: QuipuIdsForgotten
+        expr: quipu_config_drift{check="ids"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} remembers no IDs"
+          description: Each retry of QUIPU.ONCE or QUIPU.INCRBY counts again. Raise remember-ids.
       - alert: QuipuFrequentElections
         expr: increase(quipu_election_leader_changes_total[15m]) > 5
         labels: { severity: warning }

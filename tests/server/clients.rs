@@ -263,3 +263,19 @@ fn watched_and_awaited_keys_are_counted() {
         [0, 0]
     );
 }
+
+#[test]
+fn the_log_shows_who_has_flushed() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[
+        ("FLUSHALL", "+OK"),
+        ("MULTI", "+OK"),
+        ("FLUSHDB", "+QUEUED"),
+    ]);
+    site.until_reported("has sent FLUSHALL");
+    assert!(!site.log().contains("FLUSHDB"));
+
+    client.expect(&[("EXEC", "*[+OK]")]);
+    site.until_reported("has sent FLUSHDB");
+}

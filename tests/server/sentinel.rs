@@ -162,6 +162,23 @@ fn one_of_two_sites_stands_in_for_the_home_only_without_strong_keys() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
+fn a_survivor_names_itself_for_its_local_keys_if_it_is_told_to() {
+    let options = "--failover --consistency strong,cart:=local --sentinel-minority-master";
+    let paris = Site::start("paris", options);
+    let mut others = ["tokyo", "oslo"].map(|name| Site::join(name, &paris));
+    let mut client = paris.client();
+    client.until("INFO", |info| info.contains("home_spare_voters:1"));
+
+    others.iter_mut().for_each(Site::kill);
+    client.expect(&[("CONFIG SET sentinel-minority-master no", "+OK")]);
+    client.until(GET_MASTER, |reply| reply == "*-1");
+    client.expect(&[("CONFIG SET sentinel-minority-master yes", "+OK")]);
+    until_named(&paris, &paris);
+    client.expect(&[("INCR cart:1", ":1")]);
+}
+
+#[test]
 fn a_client_cannot_announce_another_master() {
     let site = Site::start("paris", "");
     let mut subscriber = subscribe_like_go_redis(&site);

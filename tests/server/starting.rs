@@ -35,20 +35,28 @@ fn clients_get_loading_and_the_progress_while_a_site_reads_its_directory() {
     for line in ["PING", "SET k v"] {
         assert!(plain.call(line).starts_with("-LOADING "), "{line}");
     }
-    assert!(selecting.call("SELECT 1").starts_with("-LOADING "));
+    selecting
+        .send(b"AUTH default x\r\nCLIENT SETNAME a\r\nSELECT 1\r\nDBSIZE\r\nSUBSCRIBE news\r\n");
     let info = plain.until("INFO", |info| info.contains("loading_loaded_perc:100.00"));
     assert!(info.contains("\\nloading:1\\r"), "{info}");
 
     assert!(probe(port + 1, "/health").contains(" 200 "));
     assert!(probe(port + 1, "/ready").contains(" 503 "));
-    let (_, report) = run_quipu(&site.dir, &format!("doctor --server 127.0.0.1:{port}"));
-    assert!(report.contains("the server is starting"), "{report}");
+    for login in ["", "redis://default:x@"] {
+        let (_, report) = run_quipu(
+            &site.dir,
+            &format!("doctor --server {login}127.0.0.1:{port}"),
+        );
+        assert!(report.contains("the server is starting"), "{report}");
+    }
     assert!(!server.log().contains("listens on"));
 
     fs::write(gate, "0").unwrap();
     server.until_logged("listens on");
     plain.expect(&[("DBSIZE", ":100")]);
-    assert_eq!(selecting.read_until_closed(), "");
+    for reply in ["+OK", "+OK", "+OK", ":0", "*[\"subscribe\" \"news\" :1]"] {
+        assert_eq!(selecting.reply(), reply);
+    }
     until_probe(port + 1, "/ready", " 200 ");
 }
 
@@ -148,4 +156,21 @@ fn new_sites_that_wait_for_each_other_say_so() {
     tokyo
         .process
         .until_logged("both sites are waiting for a snapshot");
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn the_doctor_names_the_address_that_new_sites_wait_for() {
+    let port = free_ports(3);
+    let peers = [0, 1, 2].map(|index| format!("127.0.0.1:{}", port + index));
+    let [paris, _tokyo] = [("paris", port), ("tokyo", port + 1)].map(|(name, port)| {
+        Site::start(name, &format!("--port {port} --peer {}", peers.join(",")))
+    });
+
+    let report = wait_for("the missing address", || {
+        let (_, report) = run_quipu(&paris.dir, &format!("doctor --server {}", peers[0]));
+        let expected = format!("paris waits for {}\n", peers[2]);
+        report.contains(&expected).then_some(report)
+    });
+    assert!(!report.contains("NTP"), "{report}");
 }

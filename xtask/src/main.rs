@@ -106,6 +106,7 @@ Tasks:
   clients --failover
                   Race the packages at two of three sites with an elected home
   jobs --failover Run these queues at three sites with an elected home, which is killed and never restarted
+  jobs --outages  Run them on strong keys, through a restart with 100,000 keys and ten seconds without a majority
   failover        Run `quipu test` against Quipu and Valkey with Sentinel, under the same faults (4 minutes); `failover --help`
                   lists the faults and options
   sentinel [NAME]...

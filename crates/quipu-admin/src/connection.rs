@@ -73,6 +73,21 @@ impl Access {
         }
     }
 
+    /// Returns a copy without the login, or `None` if there is no password.
+    pub(crate) fn anonymous(&self) -> Option<Self> {
+        let has_password = self.password.is_some() || !self.server.password.is_empty();
+        has_password.then(|| Self {
+            server: ServerUrl {
+                user: String::new(),
+                password: String::new(),
+                ..self.server.clone()
+            },
+            user: None,
+            password: None,
+            ..self.clone()
+        })
+    }
+
     /// Returns the address, login and TLS settings, without connecting. Fails if a certificate or a key cannot be used.
     pub(crate) fn remote(&self) -> io::Result<Remote> {
         let ServerUrl {

@@ -27,7 +27,7 @@ use crate::{client, http};
 /// Less data than this many bytes loads in a moment. Clients then wait for the server, and get no error.
 const MIN_BYTES: u64 = 4 << 20;
 
-/// The time for which the loaded server waits for connections that are in the middle of a request or a handshake.
+/// The time for which the loaded server waits for connections that are in the middle of a reply or a TLS handshake.
 const LINGER: Duration = Duration::from_millis(200);
 
 /// The sockets on which clients connect.

@@ -57,7 +57,7 @@ impl Task {
                 Self::Clients(options, scripts)
             }
             ["jobs", rest @ ..] => {
-                let options = Options::parse_with_failover(root, rest)?;
+                let options = Options::parse_for_jobs(root, rest)?;
                 let scripts = options.select(scripts::for_task(root, "jobs")?)?;
                 Self::Jobs(options, scripts)
             }

@@ -59,8 +59,21 @@ fn a_subscriber_is_disconnected_when_its_home_no_longer_counts_it() {
     let [holder, mut other] = ["lock:1", "news"].map(|channel| cluster.subscribe(1, channel));
     cluster.proxies.iter().for_each(Proxy::cut);
     assert_eq!(holder.read_until_closed(), "");
-    assert!(other.call("SUBSCRIBE lock:1").starts_with("-LOADING paris"));
-    other.expect(&[("PSUBSCRIBE *", "*[\"psubscribe\" \"*\" :2]")]);
+    other.expect(&[("PSUBSCRIBE lo?x", "*[\"psubscribe\" \"lo?x\" :2]")]);
+
+    // A new subscription waits for the home, and earlier ones still get their messages.
+    let [mut paris, mut tokyo] = cluster.clients();
+    let [_, mut waiting] = cluster.clients();
+    for client in [&mut other, &mut waiting] {
+        client.send(b"SUBSCRIBE lock:2\r\n");
+    }
+    tokyo.expect(&[("PUBLISH news local", ":1")]);
+    assert_eq!(other.reply(), message("news", "local"));
+
+    cluster.proxies.iter().for_each(Proxy::heal);
+    assert_eq!(waiting.reply(), "*[\"subscribe\" \"lock:2\" :1]");
+    paris.call("PUBLISH lock:2 again");
+    assert_eq!(waiting.reply(), message("lock:2", "again"));
 }
 
 #[test]

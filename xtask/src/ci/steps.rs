@@ -203,6 +203,10 @@ pub(super) const RELEASE: &[Step] = &[
         .reading(PACKAGE),
     step("old-upgrades", "Upgrade clusters of the releases before the latest one",
         &[GIT, NATS], previous::check_old_upgrades).reading(SERVER),
+    step("outages", "Run popular job queues through a restart with data, and a time without a majority", &[], outages)
+        .reading(SERVER.with(&["tests/interop"])),
+    step("long-deployment", "Follow deploy.md with 100,000 keys, and upgrade the package of the latest release",
+        deployment::TOOLS, deployment::check_long).reading(DEPLOYMENT),
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST),
     step("first-run", "Run the README's first command, which builds without the server",
@@ -422,6 +426,12 @@ fn ageing(root: &Path) -> Result<()> {
 /// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
 fn rates(root: &Path) -> Result<()> {
     run(Command::new(root.join(QUIPU)).args(["rates", "--seeds", "40"]))
+}
+
+fn outages(root: &Path) -> Result<()> {
+    let program = root.join(QUIPU);
+    let program = program.to_string_lossy();
+    check_interop(root, &["jobs", "--outages", "--program", &program])
 }
 
 /// Runs a task on the program of the step `build`, with a fixed and with an elected home.

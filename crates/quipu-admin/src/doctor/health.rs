@@ -268,6 +268,8 @@ fn wrong_clock(site: &SiteStatus) -> Option<Finding> {
                 site.text("clock_skew_ms")
             ),
         ),
+        // A new site has nobody to compare with. `loading` reports the cause.
+        ("unverified", _) if site.is_set("loading") => return None,
         ("unverified", _) => (
             Warning,
             format!("{name} could not compare its clock with that of another site"),
@@ -400,6 +402,13 @@ fn incomplete_migration(site: &SiteStatus) -> Option<Finding> {
 fn loading(site: &SiteStatus) -> Option<Finding> {
     if !site.is_set("loading") {
         return None;
+    }
+
+    if let Some(addresses) = site.info.get("bootstrap_awaits") {
+        let summary = format!("{} waits for {}", site.name(), addresses.replace(',', ", "));
+        let detail = "New sites form their cluster once every address in `peer` has answered. Start a site at each, \
+                      with the same list, secret and CA. Until then, commands fail with LOADING.";
+        return Some(Finding::new(Warning, "loading", summary, detail));
     }
 
     let summary = format!("{} waits for a snapshot of its cluster", site.name());

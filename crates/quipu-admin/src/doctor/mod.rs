@@ -23,6 +23,7 @@ pub use survey::Survey;
 /// Derives all findings from a survey, except the races on keys with an `ignored` prefix.
 pub fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
     let findings = [
+        settings::drift(survey),
         ranges::check(survey),
         restores::check(survey),
         health::check(survey),

@@ -13,12 +13,6 @@ const SHARED_LOG: &str = "shared-log";
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut sources: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for site in &survey.sites {
-        // The processes of one machine have the same name.
-        let source = if site.is_set("cluster_enabled") {
-            &site.address
-        } else {
-            site.name()
-        };
         for route in (0..site.info.len()).map_while(|index| site.info.get(&format!("route{index}")))
         {
             // A site that is down has its own findings.
@@ -29,7 +23,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
             let is_disconnected =
                 subfield(route, "address") == SHARED_LOG && site.lacks_shared_log();
             if !is_down && !is_disconnected {
-                sources.entry(route).or_default().insert(source);
+                sources.entry(route).or_default().insert(site.server_name());
             }
         }
     }

@@ -1,6 +1,6 @@
-//! Findings about unsafe settings.
+//! Findings about settings that are unsafe, or not in effect.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_server::Mode;
 
@@ -93,6 +93,28 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         unprotected_queues(survey),
     ];
     RULES.iter().map(apply).chain(others).flatten().collect()
+}
+
+/// Reports each difference between settings and the truth once, with the servers that have found it.
+pub(super) fn drift(survey: &Survey) -> Vec<Finding> {
+    let mut servers: BTreeMap<[&str; 3], Vec<&str>> = BTreeMap::new();
+    for site in &survey.sites {
+        let drifts = (0..site.info.len()).map(|index| {
+            ["", "_problem", "_cure"].map(|part| site.text(&format!("drift{index}{part}")))
+        });
+        for drift in drifts.take_while(|[check, ..]| !check.is_empty()) {
+            servers.entry(drift).or_default().push(site.server_name());
+        }
+    }
+
+    let finding = |([check, problem, cure], servers): ([&str; 3], Vec<&str>)| {
+        let mut finding = Finding::new(Warning, "drift", problem.to_owned(), cure);
+        let reporters = format!("Reported by {}.", servers.join(", "));
+        finding.details.push(reporters);
+        finding.fields.insert("subject".to_owned(), check.into());
+        finding
+    };
+    servers.into_iter().map(finding).collect()
 }
 
 /// Reports queues whose pops run at an elected home, but whose pushes are plain writes with a single copy.

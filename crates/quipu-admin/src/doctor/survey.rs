@@ -153,12 +153,12 @@ impl Survey {
         }
     }
 
-    /// Returns the elections as the first site sees them.
+    /// Returns the election of each range, as the first site that holds it sees it.
     pub(super) fn elections(&self) -> Vec<Election> {
-        self.sites
-            .first()
-            .map(SiteStatus::elections)
-            .unwrap_or_default()
+        let mut all: Vec<_> = self.sites.iter().flat_map(SiteStatus::elections).collect();
+        all.sort_by_key(Election::range);
+        all.dedup_by_key(|election| election.range());
+        all
     }
 
     /// Returns the names of the sites that pass a test, separated by commas, or `None` if there is none.
@@ -242,18 +242,18 @@ impl SiteStatus {
 
     /// Queries a site for its `INFO`, members, modes and races. `start` is the start of the survey.
     fn fetch(access: &Access, start: Instant) -> io::Result<Self> {
+        // A starting server shows its progress to anybody, and lets a login wait.
+        if let Some(Ok(info)) = access.anonymous().map(|it| it.call(&["INFO", "server"])) {
+            Self::new(access.address(), &info.concat()).check_started()?;
+        }
+
         let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
         let sent = elapsed();
         let info = access.call(&["INFO", "everything"])?;
         let received = elapsed();
 
         let mut site = Self::new(access.address(), &info.concat());
-        if site.is_set("loading") && site.text("run_id").is_empty() {
-            return Err(io::Error::other(format!(
-                "the server is starting, and has loaded {} % of its data",
-                site.text("loading_loaded_perc")
-            )));
-        }
+        site.check_started()?;
         if site.text("quipu_version").is_empty() {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -318,6 +318,17 @@ impl SiteStatus {
         Ok(site)
     }
 
+    /// Fails if the server still reads its data directory.
+    fn check_started(&self) -> io::Result<()> {
+        if self.is_set("loading") && self.text("run_id").is_empty() {
+            return Err(io::Error::other(format!(
+                "the server is starting, and has loaded {} % of its data",
+                self.text("loading_loaded_perc")
+            )));
+        }
+        Ok(())
+    }
+
     /// Sends a command. An error reply is recorded in `gaps`, and counts as an empty reply.
     fn call(&mut self, access: &Access, args: &[&str]) -> io::Result<Vec<String>> {
         access.call(args).or_else(|error| {
@@ -338,6 +349,15 @@ impl SiteStatus {
 
     pub(super) fn name(&self) -> &str {
         self.text("site")
+    }
+
+    /// Returns the name, or the address of a sharded server, because the processes of one machine have the same name.
+    pub(super) fn server_name(&self) -> &str {
+        if self.is_set("cluster_enabled") {
+            &self.address
+        } else {
+            self.name()
+        }
     }
 
     /// Returns a field of `INFO`, or an empty text.

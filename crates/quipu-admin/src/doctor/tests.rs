@@ -83,6 +83,8 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
         ),
         ("peer0:name=oslo,link=down slave_read_only:1", "", ""),
         ("home_problem:gone", "home_problem:gone", "warning home"),
+        ("drift0:modes", "drift0:modes", "warning drift"),
+        ("loading:1 clock_status:unverified", "", "warning loading"),
         ("home_electable:1", "home_electable:1", "note failover"),
         ("home_recent_leader_changes:3", "", ""),
         ("", "home_recent_leader_changes:6", "warning failover"),
@@ -326,4 +328,13 @@ fn no_answer_sends_control_characters_to_the_terminal() {
         text.contains(r#""a:\u{1b}[2J\n""#) && !text.contains('\u{7}'),
         "{text}"
     );
+}
+
+#[test]
+fn the_report_has_the_election_of_each_range_once() {
+    let range = |number| format!("home_range{number}:leader=a,term=1,voters=a,witnesses=");
+    let survey = survey(&range(1), &format!("{} {}", range(0), range(1)));
+    let elections = &diagnose(&survey, &[]).json()["elections"];
+    let ranges = elections.as_array().unwrap().iter().map(|it| &it["range"]);
+    assert_eq!(ranges.collect::<Vec<_>>(), [0, 1]);
 }

@@ -90,9 +90,9 @@ impl Election {
         self.voters.iter().any(|voter| is_same_site(voter, site))
     }
 
-    /// Returns true if there are too few voters to survive the loss of one.
-    pub const fn lacks_voters(&self) -> bool {
-        self.voters.len() < 3
+    /// Returns the number of the range, if the keys are sharded.
+    pub(crate) const fn range(&self) -> Option<u16> {
+        self.range
     }
 
     /// Returns the role of a member in this election.

@@ -139,7 +139,11 @@ pub(crate) enum CallContext {
 
 impl Users {
     /// Returns the users of a site: those that are stored, and `default`.
-    fn new(catalog: &'static Catalog, mut stored: BTreeMap<String, User>, config: &Config) -> Self {
+    pub(crate) fn new(
+        catalog: &'static Catalog,
+        mut stored: BTreeMap<String, User>,
+        config: &Config,
+    ) -> Self {
         let default = stored
             .entry(DEFAULT.to_owned())
             .or_insert_with(|| User::unlimited(catalog));

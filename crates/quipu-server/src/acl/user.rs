@@ -251,7 +251,7 @@ impl User {
     }
 
     /// Returns the rules that make this user from a new one.
-    pub(super) fn to_rules(&self) -> String {
+    pub(crate) fn to_rules(&self) -> String {
         let mut rules: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
         rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
         rules.push(self.selectors[0].to_rules(self.catalog));

@@ -1,5 +1,7 @@
 //! The checks before a command: whether it runs, waits or is refused.
 
+use std::time::Duration;
+
 use quipu_site::{Placement, Publication, Site};
 use quipu_store::{CommandSpec, flag};
 use tokio::time::sleep;
@@ -8,12 +10,17 @@ use super::commands::Result;
 use super::error::Rejection;
 use super::fan_out::Routed;
 use super::session::Session;
+use super::subscriptions::check_homes;
 use crate::acl::CallContext;
 use crate::pubsub::feed::Feed;
 use crate::server::eviction::recheck_if_full;
 use crate::server::{Server, ServerHandle};
 use crate::shard::{Global, Shard, Unavailable};
 use crate::tasks::POLL_INTERVAL;
+
+/// The longest wait of a command such as `AUTH` or `SUBSCRIBE` during an outage. Its connection then closes, so that the
+/// client can try another site.
+pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The decision about a command.
 pub(super) enum Admission {
@@ -133,6 +140,13 @@ fn check_availability(
         } else {
             Err(Unavailable::Witness.into())
         };
+    }
+
+    if command.has(flag::PUBSUB) && !session.transaction().is_open() {
+        check_homes(server, command, &args[1..])?;
+    }
+    if session.has_destination() && shard.host.site().is_outnumbered() {
+        return Err(Unavailable::Outnumbered.into());
     }
 
     // The check by command is cheap. The arguments are examined only if it fails.

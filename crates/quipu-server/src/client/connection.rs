@@ -17,13 +17,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{sleep, timeout};
 
-use super::admission::wait_for_room;
+use super::admission::{SETUP_TIMEOUT, wait_for_room};
 use super::export;
 use super::fan_out::expected_range;
 use super::pipeline::{MAX_OUTPUT, Stop, execute};
 use super::servers;
 use super::session::Session;
 use super::wait_for::WaitFor;
+use crate::clock::instant;
 use crate::net::auth::Greeting;
 use crate::net::framing::SILENCE_TIMEOUT;
 use crate::net::resp::{Request, parse};
@@ -58,6 +59,9 @@ const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 /// connection, which discards the replies that the operating system has not sent yet.
 const LINGER: Duration = Duration::from_millis(50);
 
+/// The interval at which a command is retried during an outage. Thousands of subscribers can wait at once.
+const OUTAGE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// The reason why a connection is no longer read.
 enum ConnectionEnd {
     /// The client has disconnected, or the server closes the connection.
@@ -66,10 +70,12 @@ enum ConnectionEnd {
     Server(Greeting),
 }
 
-/// Serves one client until it disconnects. If the other end is a server, passes the connection on.
+/// Serves one client until it disconnects. If the other end is a server, passes the connection on. `input` has the bytes
+/// that were read from the socket already.
 pub(crate) async fn serve(
     server: ServerHandle,
     socket: Accepted,
+    mut input: Vec<u8>,
     client: Rc<Client>,
 ) -> io::Result<()> {
     let opened = tokio::select! {
@@ -95,13 +101,8 @@ pub(crate) async fn serve(
 
     let mut session = Session::new(&server.borrow(), &client);
     let outgoing = Rc::new(Outgoing::new(writer, session.client()));
-    let mut connection = Connection::new(
-        &server,
-        &mut session,
-        &mut reader,
-        &outgoing,
-        Vec::with_capacity(INITIAL_INPUT),
-    );
+    input.reserve_exact(INITIAL_INPUT);
+    let mut connection = Connection::new(&server, &mut session, &mut reader, &outgoing, input);
     let end = tokio::select! {
         end = isolate(connection.read_loop()) => end.unwrap_or_else(|| {
             server.borrow_mut().report_panic(&client);
@@ -192,6 +193,23 @@ impl<'a> Connection<'a> {
         // The input length below which the next command cannot be complete.
         let mut needed = 1;
         loop {
+            if self.input.bytes.len() >= needed {
+                if self.input.bytes.starts_with(b"GET /metrics ") {
+                    let mut response =
+                        prometheus::response(&mut self.server.borrow_mut(), self.session.client());
+                    self.outgoing.append(&mut response);
+                    break;
+                }
+                if let Some(greeting) = Greeting::parse(&self.input.bytes) {
+                    return Ok(ConnectionEnd::Server(greeting));
+                }
+
+                match self.run_commands().await? {
+                    Some(more) if more <= MAX_COMMAND => needed = more,
+                    _ => break,
+                }
+            }
+
             self.session.client().set_idle(true);
             let message = tokio::select! {
                 read = self.input.read(needed) => if read? == 0 { break } else { None },
@@ -205,24 +223,6 @@ impl<'a> Connection<'a> {
                     return Ok(ConnectionEnd::Left);
                 }
                 self.send_all().await?;
-            }
-
-            if self.input.bytes.len() < needed {
-                continue;
-            }
-            if self.input.bytes.starts_with(b"GET /metrics ") {
-                let mut response =
-                    prometheus::response(&mut self.server.borrow_mut(), self.session.client());
-                self.outgoing.append(&mut response);
-                break;
-            }
-            if let Some(greeting) = Greeting::parse(&self.input.bytes) {
-                return Ok(ConnectionEnd::Server(greeting));
-            }
-
-            match self.run_commands().await? {
-                Some(more) if more <= MAX_COMMAND => needed = more,
-                _ => break,
             }
         }
         // The client may still read.
@@ -256,6 +256,8 @@ impl<'a> Connection<'a> {
 
         // The number of bytes at the front of the input that are already executed.
         let mut done = 0;
+        // The time since which the next command waits for the end of an outage.
+        let mut outage = None;
         loop {
             self.session.client().buffers.wait_for_evictions().await;
             let stop = {
@@ -272,6 +274,9 @@ impl<'a> Connection<'a> {
                 self.session.send_forwarded(&mut server);
                 server.global.counters.input += executed as u64;
                 self.session.hand_over(&mut server, self.outgoing);
+                if executed > 0 {
+                    outage = None;
+                }
                 stop
             };
 
@@ -289,7 +294,7 @@ impl<'a> Connection<'a> {
                 Stop::Incomplete(more) if self.session.has_forwarded() => {
                     self.wait_for_home(more.min(MAX_COMMAND)).await?;
                 }
-                Stop::Retry(_) | Stop::Throttle | Stop::BeforeExec
+                Stop::Retry(_) | Stop::Outage | Stop::Throttle | Stop::BeforeExec
                     if self.session.has_forwarded() =>
                 {
                     self.wait_for_home(0).await?;
@@ -314,6 +319,10 @@ impl<'a> Connection<'a> {
                     }
                 },
                 Stop::Retry(range) => self.wait_to_retry(range).await?,
+                Stop::Outage if outage.get_or_insert_with(instant).elapsed() >= SETUP_TIMEOUT => {
+                    return Ok(None);
+                }
+                Stop::Outage => self.wait_out_outage().await?,
                 Stop::Throttle => {
                     self.send_all().await?;
                     wait_for_room(self.server).await;
@@ -401,6 +410,18 @@ impl<'a> Connection<'a> {
             tokio::select! { () = pause.wait_until_over() => {}, error = self.input.disconnected() => return Err(error) }
         } else if let Ok(cleared) = shard.get().map(|shard| shard.writes_resumed()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
+        }
+
+        self.set_time()?;
+        Ok(())
+    }
+
+    /// Waits before a command is retried during an outage. Fails if the client disconnects.
+    async fn wait_out_outage(&mut self) -> io::Result<()> {
+        self.send_all().await?;
+        tokio::select! {
+            () = sleep(OUTAGE_POLL_INTERVAL) => {},
+            error = self.input.disconnected() => return Err(error),
         }
 
         self.set_time()?;

@@ -1,5 +1,6 @@
 //! The reasons why a client's command fails before it runs. Each is displayed as the error reply.
 
+use quipu_site::forwarding::ForwardError;
 use quipu_store::ErrorReply;
 
 use super::in_memory::NO_REPLY_OVER_HTTP;
@@ -38,6 +39,29 @@ pub(crate) enum Rejection {
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
     Permission(#[from] PermissionError),
+    /// The home that must confirm a subscription cannot be reached.
+    #[error(transparent)]
+    NoHome(#[from] ForwardError),
+}
+
+impl Rejection {
+    /// Returns true if the same call can succeed at this server later, although the client changes nothing.
+    pub(super) const fn is_temporary(&self) -> bool {
+        match self {
+            Self::Busy(_) | Self::Rate(_) | Self::NoHome(_) => true,
+            Self::Route(error) => matches!(error, RouteError::NotServed),
+            Self::Unavailable(error) => {
+                !matches!(error, Unavailable::Witness | Unavailable::ReadOnly)
+            }
+            Self::InvalidCall(_)
+            | Self::NoReplyOverHttp
+            | Self::NotAuthenticated
+            | Self::Subscribed(_)
+            | Self::InTransaction
+            | Self::ReservedKey
+            | Self::Permission(_) => false,
+        }
+    }
 }
 
 /// The reason why a command cannot be queued, or a transaction cannot run.

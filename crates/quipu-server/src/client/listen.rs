@@ -140,6 +140,8 @@ fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
 pub(crate) struct Arrival {
     pub(super) socket: Accepted,
     pub(super) origin: Origin,
+    /// The commands that have arrived while the server loaded its data, and have no reply yet.
+    pub(super) input: Vec<u8>,
 }
 
 /// The addresses of a connection.
@@ -168,6 +170,7 @@ impl Listener {
                 Arrival {
                     socket,
                     origin: Origin::Tcp { local, peer },
+                    input: Vec::new(),
                 }
             }
             Self::Unix(file) => Arrival {
@@ -175,6 +178,7 @@ impl Listener {
                 origin: Origin::Unix {
                     path: file.path().to_string_lossy().into_owned(),
                 },
+                input: Vec::new(),
             },
         }
     }
@@ -188,12 +192,12 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
 }
 
 /// Registers the client of a connection, and spawns its task.
-pub(crate) fn admit(server: &ServerHandle, Arrival { socket, origin }: Arrival) {
-    let client = match origin {
+pub(crate) fn admit(server: &ServerHandle, arrival: Arrival) {
+    let client = match arrival.origin {
         Origin::Tcp { local, peer } => server.borrow_mut().admit(local, peer),
         Origin::Unix { path } => server.borrow_mut().admit_unix(&path),
     };
-    spawn_connection(Rc::clone(server), socket, client);
+    spawn_connection(Rc::clone(server), arrival.socket, arrival.input, client);
 }
 
 /// Serves the connections that threads of this process open for `REPLICAOF`. Each arrives with the user to act as.
@@ -207,7 +211,12 @@ pub(crate) async fn accept_own(
             let global = &mut server.borrow_mut().global;
             global.clients.admit(&global.config, client)
         };
-        spawn_connection(Rc::clone(&server), Accepted::Unix(socket), client);
+        spawn_connection(
+            Rc::clone(&server),
+            Accepted::Unix(socket),
+            Vec::new(),
+            client,
+        );
     }
 }
 
@@ -215,12 +224,13 @@ pub(crate) async fn accept_own(
 fn spawn_connection(
     server: ServerHandle,
     socket: Accepted,
+    input: Vec<u8>,
     client: Result<Rc<Client>, AdmitError>,
 ) {
     // An error of one client's connection has no effect on others.
     spawn_local(async move {
         match client {
-            Ok(client) => connection::serve(server, socket, client).await.ok(),
+            Ok(client) => connection::serve(server, socket, input, client).await.ok(),
             Err(error) => connection::refuse(server, socket, &error.to_string())
                 .await
                 .ok(),

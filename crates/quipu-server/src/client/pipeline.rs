@@ -45,6 +45,8 @@ pub(super) enum Stop {
     Script(u16, Box<Script>),
     /// The next command waits in a range: for another client's script, the disk, or the end of a pause.
     Retry(u16),
+    /// The next command sets up the connection, and waits for the end of a temporary error.
+    Outage,
     /// The next command waits for room in the queues of published messages.
     Throttle,
     /// The next command waits for results of the forwarded commands before it.
@@ -60,7 +62,12 @@ impl Stop {
     const fn consumed(&self, length: usize) -> usize {
         if matches!(
             self,
-            Self::Retry(_) | Self::Throttle | Self::BeforeExec | Self::Drain | Self::DrainOrCarry
+            Self::Retry(_)
+                | Self::Outage
+                | Self::Throttle
+                | Self::BeforeExec
+                | Self::Drain
+                | Self::DrainOrCarry
         ) {
             0
         } else {

@@ -313,16 +313,11 @@ impl Session {
     }
 
     /// Joins or leaves topics, and confirms each.
-    pub(super) fn change_subscriptions(
-        &mut self,
-        server: &mut Server,
-        call: SubscriptionCall<'_>,
-    ) -> commands::Result<()> {
+    pub(super) fn change_subscriptions(&mut self, server: &mut Server, call: SubscriptionCall<'_>) {
         self.subscriptions
-            .change(server, call, self.transaction.is_running(), &mut self.out)?;
+            .change(server, call, self.transaction.is_running(), &mut self.out);
         self.has_messages = true;
         self.report_state();
-        Ok(())
     }
 
     /// Joins a channel for a client over HTTP, without a confirmation. Fails with the error reply.
@@ -347,7 +342,7 @@ impl Session {
             names: &[channel],
         };
         self.subscriptions
-            .change(server, call, true, &mut Writer::default())?;
+            .change(server, call, true, &mut Writer::default());
         self.report_state();
         Ok(())
     }
@@ -359,9 +354,7 @@ impl Session {
             joins: false,
             names: &[channel],
         };
-        // Only joining can be refused.
-        let _ = self
-            .subscriptions
+        self.subscriptions
             .change(server, call, true, &mut Writer::default());
         self.report_state();
     }

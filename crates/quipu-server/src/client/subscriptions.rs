@@ -12,11 +12,11 @@ use quipu_site::forwarding::ForwardError;
 use quipu_site::{TopicHomes, TopicKind};
 use quipu_store::{CommandSpec, ELECTED, Output, flag};
 
-use super::commands::Result;
 use crate::net::resp::Writer;
 use crate::pubsub::confirmations::SubscriptionChange;
 use crate::registry::Client;
 use crate::server::Server;
+use crate::shard::Shard;
 
 /// The maximum memory of a client's deferred changes, in bytes. Beyond it, further changes wait.
 const MAX_DEFERRED: usize = 1 << 20;
@@ -59,7 +59,7 @@ impl Subscriptions {
         call: SubscriptionCall<'_>,
         is_in_transaction: bool,
         out: &mut Writer,
-    ) -> Result<()> {
+    ) {
         let SubscriptionCall { kind, joins, .. } = call;
         let names: Vec<Vec<u8>> = match call.names {
             [] => self.topics[kind as usize].iter().cloned().collect(),
@@ -68,7 +68,7 @@ impl Subscriptions {
         let homes = if is_in_transaction {
             BTreeSet::new()
         } else {
-            homes_to_ask(server, call, &names)?
+            homes_to_ask(server, kind, &names)
         };
 
         let start = out.bytes.len();
@@ -105,7 +105,6 @@ impl Subscriptions {
             server.global.broker.apply(&self.client, &change);
         }
         wake_links(server);
-        Ok(())
     }
 
     /// Removes all subscriptions without a reply.
@@ -225,46 +224,60 @@ impl Subscriptions {
     }
 }
 
-/// Returns the other sites that must confirm a change of these topics: their reachable homes. Fails if the client
-/// subscribes to a topic whose *required* home is unreachable: the home of a strong channel, or of the strong prefix
-/// that contains a pattern's literal prefix. The homes of other strong channels that a pattern matches are *optional*.
-fn homes_to_ask(
+/// Fails if a command subscribes to a topic whose *required* home is unreachable: the home of a strong channel, or of the
+/// strong prefix that contains a pattern's literal prefix. The homes of other strong channels that a pattern matches are
+/// *optional*.
+pub(super) fn check_homes(
     server: &Server,
-    call: SubscriptionCall<'_>,
-    names: &[Vec<u8>],
-) -> Result<BTreeSet<NodeName>> {
+    command: &CommandSpec,
+    names: &[&[u8]],
+) -> Result<(), ForwardError> {
+    let kind = match command.name {
+        "subscribe" => TopicKind::Channel,
+        "psubscribe" => TopicKind::Pattern,
+        "ssubscribe" => TopicKind::ShardChannel,
+        _ => return Ok(()),
+    };
+
+    let shard = server.shards.first();
+    let mut required = names
+        .iter()
+        .filter_map(|name| shard.host.site().homes_of_topic(kind, name).required);
+    match required.find(|home| confirming_site(shard, *home).is_none()) {
+        Some(home) => Err(ForwardError::Unreachable(home.to_string())),
+        None => Ok(()),
+    }
+}
+
+/// Returns the other sites that must confirm a change of these topics: their reachable homes.
+fn homes_to_ask(server: &Server, kind: TopicKind, names: &[Vec<u8>]) -> BTreeSet<NodeName> {
     let shard = server.shards.first();
     let site = shard.host.site();
 
-    // The leader confirms for an elected home. Published messages are not relayed, so it must be linked.
-    let is_reachable =
-        |home: &NodeName| home.as_str() != ELECTED && site.is_reachable(home.as_str());
-    let leader = shard.election.linked_leader();
-    let resolve = |home: NodeName| match leader {
-        Some(leader) if home.as_str() == ELECTED => leader,
-        _ => home,
-    };
-
     let mut homes = BTreeSet::new();
     for name in names {
-        let TopicHomes { required, optional } = site.homes_of_topic(call.kind, name);
-        if call.joins
-            && let Some(home) = required.map(resolve)
-            && !is_reachable(&home)
-        {
-            return Err(ForwardError::Unreachable(home.to_string()).into());
-        }
-        homes.extend(
-            required
-                .into_iter()
-                .chain(optional)
-                .map(resolve)
-                .filter(is_reachable),
-        );
+        let TopicHomes { required, optional } = site.homes_of_topic(kind, name);
+        let all = required.into_iter().chain(optional);
+        homes.extend(all.filter_map(|home| confirming_site(shard, home)));
     }
 
     homes.remove(&site.name());
-    Ok(homes)
+    homes
+}
+
+/// Returns the site that confirms subscriptions for a home, if it can be reached. For an elected home, that is the
+/// leader. Published messages are not relayed, so it must be linked.
+fn confirming_site(shard: &Shard, home: NodeName) -> Option<NodeName> {
+    let site = if home.as_str() == ELECTED {
+        shard.election.linked_leader()?
+    } else {
+        home
+    };
+    shard
+        .host
+        .site()
+        .is_reachable(site.as_str())
+        .then_some(site)
 }
 
 /// Lets the links send the new numbers of subscribers.

@@ -480,6 +480,8 @@ pub(crate) struct Tunables {
     pub(crate) has_replica_role: bool,
     /// `sentinel-no-master-error`: true if a site that names no master replies with an error instead of null.
     pub(crate) has_no_master_error: bool,
+    /// `sentinel-minority-master`: true if a site that has lost the home names itself as the master in any case.
+    pub(crate) is_minority_master: bool,
     /// `masteruser`: the user as which `REPLICAOF` logs in.
     pub(crate) source_user: String,
     /// `masterauth`: the password of that user.
@@ -505,6 +507,7 @@ impl Default for Tunables {
             master_name: "mymaster".to_owned(),
             has_replica_role: false,
             has_no_master_error: false,
+            is_minority_master: false,
             source_user: String::new(),
             source_password: String::new(),
             stored: BTreeMap::new(),

@@ -11,7 +11,6 @@ use tokio::time::{MissedTickBehavior, sleep};
 use super::ownership;
 use super::start::OpenedShard;
 use crate::clock::{delay, instant};
-use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, probe, shared_log};
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
@@ -236,17 +235,14 @@ fn note_omissions(shard: &mut Shard, chunk: &mut Vec<u8>) {
     }
 }
 
-/// Reads the certificates again when their files change.
+/// Reads the certificates again when their files change. After a failure, it keeps trying.
 async fn reload_certificates(server: ServerHandle) {
-    let mut seen = modification_times(&server.borrow().global.config.tls);
     loop {
         sleep(delay(RELOAD_INTERVAL)).await;
         let mut server = server.borrow_mut();
-        let times = modification_times(&server.global.config.tls);
-        // A failure is logged. If only some of the files were replaced so far, the next one causes another attempt.
-        let has_changed = times != seen;
-        seen = times;
-        if has_changed && server.reload_certificates().is_ok() {
+        if server.certificates.is_current(&server.global.config.tls) {
+            server.certificate_error = None;
+        } else if server.reload_certificates().is_ok() {
             server
                 .global
                 .logger

@@ -190,7 +190,9 @@ pub(crate) fn explain_first_reply(error: io::Error, foreign: &str) -> io::Error 
         // The other end checks this one's certificate after the TLS handshake has ended here.
         Some(cause) if cause.is::<tokio_rustls::rustls::Error>() => io::Error::new(
             ErrorKind::PermissionDenied,
-            format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"),
+            format!(
+                "no TLS: {error}; the other site refuses this one's certificate, and its log has the cause"
+            ),
         ),
         _ if error.kind() == ErrorKind::InvalidData => {
             io::Error::new(ErrorKind::Unsupported, foreign)

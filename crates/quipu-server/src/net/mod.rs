@@ -1,7 +1,8 @@
 //! Sockets and wire formats, without any state of the server.
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
-//! - `pem.rs`: the files of certificates. `error.rs`: their errors. `unix.rs`: the Unix socket.
+//! - `pem.rs`: the files of certificates. `validity.rs`: their limits. `error.rs`: their errors.
+//! - `unix.rs`: the Unix socket.
 //! - `remote.rs`: the blocking client of a Redis-compatible server. `remote_error.rs`: the causes of its errors.
 //! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
@@ -21,3 +22,4 @@ pub(crate) mod signal;
 pub(crate) mod stream;
 pub(crate) mod tls;
 pub(crate) mod unix;
+pub(crate) mod validity;

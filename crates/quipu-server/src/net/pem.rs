@@ -80,14 +80,7 @@ pub(super) fn read_identity(cert_file: &Path, key_file: &Path) -> Result<Certifi
 pub(super) fn read_authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for path in paths {
-        let found = match fs::read_dir(path) {
-            Ok(files) => files
-                .flatten()
-                .flat_map(|file| read_certificates(&file.path()))
-                .flatten()
-                .collect(),
-            Err(_) => read_certificates(path)?,
-        };
+        let found = read_authority_certificates(path)?;
         if roots.add_parsable_certificates(found).0 == 0 {
             return Err(TlsError::file(path, PemError::NoValidCertificate));
         }
@@ -95,8 +88,22 @@ pub(super) fn read_authorities(paths: &[&Path]) -> Result<RootCertStore, TlsErro
     Ok(roots)
 }
 
+/// Reads a file with at least one certificate, or the readable PEM files of a directory.
+pub(super) fn read_authority_certificates(
+    path: &Path,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    match fs::read_dir(path) {
+        Ok(files) => Ok(files
+            .flatten()
+            .flat_map(|file| read_certificates(&file.path()))
+            .flatten()
+            .collect()),
+        Err(_) => read_certificates(path),
+    }
+}
+
 /// Reads a file with at least one certificate.
-fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(file)?;
     let reason =
         match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {

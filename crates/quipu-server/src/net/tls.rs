@@ -2,13 +2,12 @@
 //!
 //! They are read again when the files change, so a renewed certificate needs no restart.
 
-use std::collections::BTreeMap;
-use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::{fs, io};
 
+use sha2::{Digest, Sha256};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
@@ -28,6 +27,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::error::{PemError, RandomError, TlsError};
 use super::pem::{self, explain_certificate_error};
+use super::validity::{self, Validity};
 use crate::config::Config;
 use crate::config::network::{Tls, TlsRule};
 
@@ -74,12 +74,17 @@ impl TlsAcceptor {
 pub(crate) struct Certificates {
     acceptor: Option<TlsAcceptor>,
     connector: Option<TlsConnector>,
+    validities: Vec<Validity>,
+    /// The [`digest`] of the files from which these were read.
+    digest: [u8; 32],
 }
 
 impl Certificates {
     /// Reads and checks the certificates and keys that the settings name. The authorities are read only if this server
     /// verifies its clients or other sites.
     pub(crate) fn load(tls: &Tls) -> Result<Self, TlsError> {
+        // This comes first, so that a change during the reading causes another one.
+        let digest = digest(tls);
         match (&tls.client_cert_file, &tls.client_key_file) {
             (Some(cert), Some(key)) => _ = pem::read_identity(cert, key)?,
             (None, None) => {}
@@ -89,7 +94,11 @@ impl Certificates {
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
             (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
-                return Ok(Self::default());
+                return Ok(Self {
+                    validities: validity::read_all(tls)?,
+                    digest,
+                    ..Self::default()
+                });
             }
             _ => return Err(TlsError::NoIdentity),
         };
@@ -114,7 +123,18 @@ impl Certificates {
         Ok(Self {
             acceptor,
             connector,
+            validities: validity::read_all(tls)?,
+            digest,
         })
+    }
+
+    /// Returns true if the files still have the content from which the certificates were read.
+    pub(crate) fn is_current(&self, tls: &Tls) -> bool {
+        self.digest == digest(tls)
+    }
+
+    pub(crate) fn validities(&self) -> &[Validity] {
+        &self.validities
     }
 
     /// Returns the acceptor of encrypted connections, if there is a certificate.
@@ -180,9 +200,8 @@ fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, TlsErro
     }
 }
 
-/// Returns the times at which the files of certificates and keys were last changed, including the files in the
-/// directory of authorities. Missing files are left out.
-pub(crate) fn modification_times(tls: &Tls) -> BTreeMap<PathBuf, SystemTime> {
+/// Returns a hash of the readable files of certificates and keys, including those in the directory of authorities.
+fn digest(tls: &Tls) -> [u8; 32] {
     let configured = [
         &tls.cert_file,
         &tls.key_file,
@@ -192,21 +211,20 @@ pub(crate) fn modification_times(tls: &Tls) -> BTreeMap<PathBuf, SystemTime> {
         &tls.client_key_file,
     ];
     let mut paths: Vec<PathBuf> = configured.into_iter().flatten().cloned().collect();
-
-    // Overwriting a file does not change the time of its directory.
     for authority in tls.authorities() {
-        if let Ok(files) = std::fs::read_dir(authority) {
+        if let Ok(files) = fs::read_dir(authority) {
             paths.extend(files.flatten().map(|file| file.path()));
         }
     }
+    paths.sort();
 
-    paths
-        .into_iter()
-        .filter_map(|path| {
-            let time = path.metadata().ok()?.modified().ok()?;
-            Some((path, time))
-        })
-        .collect()
+    // A second read of a pipe would block.
+    let files = paths.iter().filter(|path| path.is_file());
+    let mut hash = Sha256::new();
+    for content in files.flat_map(fs::read) {
+        hash.update(content);
+    }
+    hash.finalize().into()
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -408,29 +426,21 @@ impl ServerCertVerifier for AnyCertificate {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, File};
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
     fn a_file_overwritten_in_the_directory_of_authorities_is_noticed() {
-        let directory =
-            std::env::temp_dir().join(format!("quipu-authorities-{}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
-        let file = File::create(directory.join("ca.pem")).unwrap();
+        let directory = quipu_testkit::temp_dir();
+        let file = directory.path().join("ca.pem");
+        fs::write(&file, "old").unwrap();
         let tls = Tls {
-            ca_cert_dir: Some(directory.clone()),
+            ca_cert_dir: Some(directory.path().to_owned()),
             ..Tls::default()
         };
 
-        let before = modification_times(&tls);
-        assert_eq!(modification_times(&tls), before);
-        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_001))
-            .unwrap();
-        assert_ne!(modification_times(&tls), before);
-
-        drop(file);
-        fs::remove_dir_all(directory).unwrap();
+        let certificates = Certificates::load(&tls).unwrap();
+        assert!(certificates.is_current(&tls));
+        fs::write(&file, "new").unwrap();
+        assert!(!certificates.is_current(&tls));
     }
 }

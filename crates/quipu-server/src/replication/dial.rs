@@ -96,14 +96,14 @@ async fn begin_tls(
 ) -> io::Result<(ReadEnd, WriteEnd)> {
     let stream = with_timeout(connector.connect(name_of(address), socket)).await;
     let stream = stream.map_err(|error| {
-        let cause = explain_certificate_error(&error)
-            .map(|cause| format!(" ({cause})"))
-            .unwrap_or_default();
+        // The error for an expired certificate has the current time, so the log would show each attempt.
+        let cause =
+            explain_certificate_error(&error).map_or_else(|| error.to_string(), str::to_owned);
         let kind = match error.kind() {
             ErrorKind::InvalidData => ErrorKind::PermissionDenied,
             kind => kind,
         };
-        io::Error::new(kind, format!("no TLS: {error}{cause}"))
+        io::Error::new(kind, format!("no TLS: {cause}"))
     })?;
 
     let (reader, mut writer) = encrypted(stream.into())?;

@@ -4,9 +4,10 @@
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
 //! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of HTTP clients.
-//! - `probes.rs`: the state of the routes to other servers.
+//! - `probes.rs`: the state of the routes to other servers. `drift`: settings that differ from the truth.
 
 mod configured_users;
+pub(crate) mod drift;
 pub(crate) mod eviction;
 pub(crate) mod handle;
 pub(crate) mod probes;
@@ -46,6 +47,7 @@ use crate::pubsub::tracking::TrackingMode;
 use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
+use drift::DriftWatch;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use probes::Probes;
 use quotas::Quotas;
@@ -65,6 +67,8 @@ pub(crate) struct Server {
     pub(crate) secret_check: SecretCheck,
     pub(crate) acl: Acl,
     pub(crate) certificates: Certificates,
+    /// The reason why the present files of the certificates are not in use.
+    pub(crate) certificate_error: Option<String>,
     pub(crate) monitors: Monitors,
     pub(crate) slow_log: SlowLog,
     pub(crate) command_stats: CommandStats,
@@ -83,6 +87,7 @@ pub(crate) struct Server {
     /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
     sentinel: Sentinel,
+    drift: DriftWatch,
 }
 
 /// Values that are fixed when the server starts.
@@ -126,6 +131,7 @@ impl Server {
             secret_check: SecretCheck::new(clock::monotonic()),
             acl: Acl::new(catalog),
             certificates,
+            certificate_error: None,
             monitors: Monitors::default(),
             slow_log: SlowLog::default(),
             command_stats: CommandStats::default(),
@@ -139,6 +145,7 @@ impl Server {
             merged: Vec::new(),
             pending_users: BTreeMap::new(),
             sentinel: Sentinel::default(),
+            drift: DriftWatch::default(),
         }
     }
 
@@ -178,6 +185,7 @@ impl Server {
             self.refresh_users();
             self.tick_migration();
             self.tick_clients();
+            drift::log_changes(self);
             (self.global.config.purge_thread)();
         }
 
@@ -348,13 +356,20 @@ impl Server {
             });
     }
 
-    /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
+    /// Reads the certificates again. If that fails, the former ones stay in use, and a new reason is logged.
     pub(crate) fn reload_certificates(&mut self) -> Result<(), TlsError> {
-        self.certificates = Certificates::load(&self.global.config.tls).inspect_err(|error| {
+        let result = Certificates::load(&self.global.config.tls);
+        let error = result.as_ref().err().map(ToString::to_string);
+        if let Some(error) = &error
+            && self.certificate_error.as_ref() != Some(error)
+        {
             self.global.logger.warn(format!(
                 "TLS: {error}; the previous certificate stays in use"
             ));
-        })?;
+        }
+
+        self.certificate_error = error;
+        self.certificates = result?;
         Ok(())
     }
 

@@ -90,12 +90,14 @@ pub(super) fn tick(server: &mut Server) {
 ///
 /// This site names itself if there is no home, or if a fixed home has been unreachable for [`DOWN_AFTER`] and this site
 /// [can stand in](can_stand_in) for it. In both cases it must accept writes. A read replica, a witness and a site that
-/// is loading name no master.
+/// is loading or outnumbered name no master.
+///
+/// With `sentinel-minority-master`, it also stands in for an elected home, and without a majority.
 fn choose_master(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = shard.host.site();
     // A read replica has no links, so it would never notice that the home is lost.
-    if site.is_read_replica() || site.is_witness() || site.is_loading() {
+    if site.is_read_replica() || site.is_witness() || site.is_loading() || site.is_outnumbered() {
         return None;
     }
 
@@ -124,6 +126,9 @@ fn choose_master(server: &mut Server) -> Option<Member> {
     match member {
         Some((name, _)) if name == site.name().as_str() => (!is_lost).then(|| this_site(server)),
         Some((name, address)) => Some(Member::new(name, &address)),
+        None if has_timed_out && server.tunables.is_minority_master && has_local_keys(site) => {
+            accepts_writes(server).then(|| this_site(server))
+        }
         // Either the majority has elected another leader, or this site cannot stand in for the home.
         None if is_lost && (is_elected || !can_stand_in(site)) => None,
         None => accepts_writes(server).then(|| this_site(server)),
@@ -139,13 +144,19 @@ fn can_stand_in(site: &Site) -> bool {
         .keys()
         .filter(|name| site.is_reachable(name))
         .count();
-    let modes = || site.home_map().modes().map(|(_, mode)| mode);
-    let needed = if modes().any(|mode| mode == Mode::Strong) {
+    let mut modes = site.home_map().modes();
+    let needed = if modes.any(|(_, mode)| mode == Mode::Strong) {
         members.len() / 2 + 1
     } else {
         members.len().div_ceil(2)
     };
-    reached >= needed && modes().any(|mode| mode != Mode::Strong)
+    reached >= needed && has_local_keys(site)
+}
+
+/// Returns true if some commands on keys work without the home.
+fn has_local_keys(site: &Site) -> bool {
+    let mut modes = site.home_map().modes();
+    modes.any(|(_, mode)| mode != Mode::Strong)
 }
 
 /// Returns true if the named master is a home that this site cannot use.

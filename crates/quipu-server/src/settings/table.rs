@@ -204,6 +204,12 @@ const FAILOVER: &[Setting] = &[
         .help("Reply with an error instead of null while the site names no master, so that Redisson asks the next site")
         .default("no")
         .field(live!(server.tunables.has_no_master_error, yes_no)),
+
+    switch("sentinel-minority-master")
+        .help("Name this site as the master while it has no majority, so that Sentinel clients can use its local keys")
+        .default("no")
+        .see("[Sentinel](homes.md#sentinel)")
+        .field(live!(server.tunables.is_minority_master, yes_no)),
 ];
 
 #[rustfmt::skip]

@@ -15,18 +15,11 @@ use crate::logging::Logger;
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
 
-/// The time for which subscriptions wait for a leader, in milliseconds. Decisions wait equally long.
-const MAX_VACANCY: u64 = 5000;
-
 /// The time for which advice about a fixed home must apply before it is logged.
 const ADVISE_AFTER: Duration = Duration::from_secs(5);
 
-const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exists with a fixed home: run \
-    `quipu home --auto` to elect the home, or remove the flag";
 const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it is down: for automatic \
     failover, run `quipu home --auto`";
-const AWAITS_VOTERS: &str =
-    "the home is fixed until there are three voters: add sites, or a --witness";
 
 /// The problem that is reported when an elected home has become fixed because too few sites are left.
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
@@ -45,15 +38,13 @@ pub(crate) struct ElectionWatch {
     latest: Option<(NodeName, Term)>,
     /// The leader with its term, while it is this site or linked to it.
     linked: Option<(NodeName, Term)>,
-    /// The monotonic time since which an elected home has no such leader.
-    vacant_since: Option<u64>,
     /// The voters that were logged last. There are none while the home is fixed.
     voters: Vec<Voter>,
     /// The number of new leaders since the start, and the monotonic times at which the recent ones appeared.
     changes: u64,
     recent: VecDeque<u64>,
-    /// The advice about a fixed home, and the monotonic time since which it applies.
-    advice: Option<(&'static str, u64)>,
+    /// The monotonic time since which a fixed home could be an elected one.
+    electable_since: Option<u64>,
 }
 
 impl ElectionWatch {
@@ -65,14 +56,6 @@ impl ElectionWatch {
     /// Returns the leader, if it is this site or linked to it.
     pub(crate) fn linked_leader(&self) -> Option<NodeName> {
         self.linked.map(|(leader, _)| leader)
-    }
-
-    /// Returns true if no leader is linked, and subscriptions still wait for one.
-    pub(crate) fn awaits_leader(&self) -> bool {
-        self.linked.is_none()
-            && self
-                .vacant_since
-                .is_none_or(|since| monotonic() - since < MAX_VACANCY)
     }
 
     /// Returns the number of new leaders since the start, and that of the recent ones.
@@ -95,14 +78,11 @@ impl ElectionWatch {
             global.broker.channels().disconnect_topics(&is_elected);
         }
 
-        let is_vacant = status.is_some() && linked.is_none();
-        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(monotonic));
-
         if status.is_some() {
             // An operator who ends the elections needs no advice.
             global.has_advised = true;
-        } else if !global.has_advised {
-            global.has_advised = self.advise(site, global.config.failover.elects, logger);
+        } else if !global.has_advised && !global.config.failover.elects {
+            global.has_advised = self.advise(site, logger);
         }
 
         self.log_voters(
@@ -138,28 +118,20 @@ impl ElectionWatch {
         self.voters = voters;
     }
 
-    /// Logs advice on turning a fixed home into an elected one, once it has applied for [`ADVISE_AFTER`]. `has_flag` is
-    /// true if `--failover` is set. Returns true if the advice was logged.
-    fn advise(&mut self, site: &Site, has_flag: bool, logger: &Logger) -> bool {
-        let advice = match (site.awaited_election().is_some(), has_flag) {
-            _ if site.is_loading() || site.is_read_replica() => None,
-            (true, _) => Some(AWAITS_VOTERS),
-            (false, true) => Some(IGNORED_FLAG),
-            (false, false) => site.can_elect().then_some(FIXED),
-        };
+    /// Logs advice on turning a fixed home into an elected one, once it has applied for [`ADVISE_AFTER`]. Returns true
+    /// if the advice was logged.
+    fn advise(&mut self, site: &Site, logger: &Logger) -> bool {
+        let is_member = !site.is_loading() && !site.is_read_replica();
+        let is_electable = is_member && site.can_elect() && site.awaited_election().is_none();
+        self.electable_since = is_electable.then(|| self.electable_since.unwrap_or_else(monotonic));
 
-        let unchanged = self.advice.filter(|(text, _)| Some(*text) == advice);
-        self.advice = advice.map(|text| unchanged.unwrap_or_else(|| (text, monotonic())));
-
-        match self
-            .advice
-            .filter(|(_, since)| Duration::from_millis(monotonic() - since) >= delay(ADVISE_AFTER))
-        {
-            Some((IGNORED_FLAG, _)) => logger.warn(IGNORED_FLAG),
-            Some((text, _)) => logger.notice(text),
-            None => return false,
+        let is_due = self
+            .electable_since
+            .is_some_and(|since| Duration::from_millis(monotonic() - since) >= delay(ADVISE_AFTER));
+        if is_due {
+            logger.notice(FIXED);
         }
-        true
+        is_due
     }
 }
 

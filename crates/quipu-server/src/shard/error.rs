@@ -14,6 +14,11 @@ pub(crate) enum Unavailable {
     Bootstrapping,
     #[error("LOADING this site is receiving a snapshot from its cluster")]
     Loading,
+    /// Only commands that need a home fail.
+    #[error(
+        "LOADING this site decides nothing, because its peers belong to another cluster: `quipu doctor` shows the cure"
+    )]
+    Outnumbered,
     /// Only commands that need more memory fail.
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,

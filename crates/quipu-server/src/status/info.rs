@@ -19,7 +19,7 @@ use crate::metrics::process::{available_memory, cpu_times, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
-use crate::server::{Server, Shards};
+use crate::server::{Server, Shards, drift};
 use crate::shard::Shard;
 use crate::slots::format_ranges;
 use crate::storage::loading::LoadStatus;
@@ -616,6 +616,10 @@ fn replication(server: &Server, info: &mut Info) {
     info.add("site", site.name());
     info.add("site_role", role_name(global.config.role()));
     info.add("format", site.format());
+    let awaited: Vec<_> = site.awaited_peers().collect();
+    if !awaited.is_empty() {
+        info.add("bootstrap_awaits", awaited.join(","));
+    }
     if let Some([first, second]) = site.stream_id_collision() {
         info.add("stream_id_collision", format!("{first},{second}"));
     }
@@ -792,7 +796,7 @@ fn queues(server: &Server, info: &mut Info) {
     }
 }
 
-/// Writes the settings that protect the data, without any secret.
+/// Writes the settings that protect the data, without any secret, and those that differ from the truth.
 fn safety(server: &Server, info: &mut Info) {
     let config = &server.global.config;
     // A server that listens on loopback and announces another address is behind a proxy or a tunnel.
@@ -808,6 +812,16 @@ fn safety(server: &Server, info: &mut Info) {
     info.add("cluster_secret_ids", config.secret_ids());
     info.add_flag("tls_certificate", config.tls.cert_file.is_some());
     info.add("fsync", config.fsync);
+
+    let on_one_line = |text: &str| text.replace(['\r', '\n'], " ");
+    for (index, drift) in drift::find(server).iter().enumerate() {
+        info.add(&format!("drift{index}"), drift.check.name());
+        info.add(
+            &format!("drift{index}_problem"),
+            on_one_line(&drift.problem),
+        );
+        info.add(&format!("drift{index}_cure"), on_one_line(&drift.cure));
+    }
 }
 
 /// Returns true if `HOST:PORT` names this machine.

@@ -17,6 +17,7 @@ use crate::metrics::counters::HttpCounters;
 use crate::metrics::process::thread_cpu_time;
 use crate::pubsub::broker::Broker;
 use crate::registry::Client;
+use crate::server::drift::{self, Check};
 use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
@@ -63,6 +64,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     election(server, &mut page);
     clocks(&server.shards, &mut page);
     race_counts(&server.shards, &mut page);
+    settings(server, &mut page);
     page.text
 }
 
@@ -510,6 +512,27 @@ fn clocks(shards: &Shards, page: &mut Page) {
     );
     for (site, is_wrong) in peer_clocks(shards) {
         page.labelled("site", site.as_str(), u8::from(!is_wrong));
+    }
+}
+
+/// Writes the settings that differ from the truth, and the ends of the loaded certificates.
+fn settings(server: &Server, page: &mut Page) {
+    let found = drift::find(server);
+    page.metric(
+        "quipu_config_drift",
+        "1 if the settings differ from the truth; quipu doctor has the cure",
+    );
+    for check in Check::ALL {
+        let differs = found.iter().any(|drift| drift.check == check);
+        page.labelled("check", check.name(), u8::from(differs));
+    }
+
+    page.metric(
+        "quipu_certificate_expiry_timestamp_seconds",
+        "End of a loaded certificate, in seconds since 1970",
+    );
+    for validity in server.certificates.validities() {
+        page.labelled("certificate", validity.purpose.name(), validity.not_after);
     }
 }
 

@@ -56,6 +56,9 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
         return Ok(first.check_can_read()?);
     }
     first.check_can_write()?;
+    if first.host.site().is_outnumbered() {
+        return Err(Unavailable::Outnumbered.into());
+    }
 
     // A range that is moving here has another holder meanwhile.
     let serving = || {

@@ -137,6 +137,12 @@ impl Bootstrap {
         self.paused_until.is_none() && is_lowest && are_distinct && have_answered_twice
     }
 
+    /// Returns the addresses that have not answered as a new site with the same list.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &str> {
+        let missing = self.sites.iter().filter(|(_, answers)| answers.is_none());
+        missing.map(|(address, _)| address.as_str())
+    }
+
     /// Returns [`Hello::bootstrap`] for this site while it has neither a cluster nor a link.
     pub(crate) const fn offered_checksum(&self) -> u32 {
         if self.paused_until.is_none() {

@@ -65,7 +65,7 @@ use crate::site::Site;
 pub use batch::{BatchResult, Cleanup, Delivery, SentRequest, Step};
 use batch::{Batches, Slot};
 pub use error::ForwardError;
-pub use route::{Context, Destination, LeaderStatus, QueuedCommand};
+pub use route::{Context, Destination, QueuedCommand};
 use route::{changes_functions, uses_script_cache};
 
 /// The first format whose releases run `SELECT`, `SCRIPT`, `PING` and `TIME` for other sites.
@@ -134,8 +134,6 @@ pub enum Wait {
     /// The next result of a pending batch, unless [`Forwarder::look_ahead`] finds a later command that carries the
     /// waiting command to the home.
     ResultOrCarrier,
-    /// The end of an election.
-    Leader,
 }
 
 /// The effect of a later command in the input on a local command that waits.
@@ -171,9 +169,6 @@ impl Forwarder {
         let is_queued = cx.queue.is_some() && !command.has(flag::NO_QUEUE);
         if is_queued || !command.takes(args.len()) {
             return Plan::Local;
-        }
-        if cx.awaits_leader(site, command, args) {
-            return Plan::Wait(Wait::Leader);
         }
 
         match (cx.destination(site, command, args), barrier) {

@@ -12,7 +12,6 @@ use quipu_store::{CommandSpec, ELECTED, Mode, PoppedKeys, Routing, flag};
 
 use super::ForwardError;
 use crate::home::routing::Placement;
-use crate::protocol::TopicKind;
 use crate::site::Site;
 
 /// Maximum size of the strings that a carried read may fetch from the home, in bytes.
@@ -36,20 +35,8 @@ pub struct Context<'a> {
     pub queue: Option<&'a [QueuedCommand]>,
     /// The stored names of the watched keys. Only `EXEC` needs them.
     pub watched: &'a [&'a [u8]],
-    /// The leader of the elected home. Only Pub/Sub commands need it.
-    pub leader: LeaderStatus,
-}
-
-/// The state of the elected home's leader, as seen from this site.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LeaderStatus {
-    /// The leader is this site, or is linked to it.
-    Linked,
-    /// No leader is linked, but an election is likely to produce one soon.
-    Awaited,
-    /// No leader is linked or expected.
-    #[default]
-    Absent,
+    /// True if the leader of the elected home is this site, or is linked to it. Only Pub/Sub commands need it.
+    pub has_linked_leader: bool,
 }
 
 /// The destination of a command that cannot simply run here.
@@ -166,23 +153,6 @@ impl Context<'_> {
             && expected_reply_size(site, self.database, command, args) <= MAX_CARRIED_REPLY
     }
 
-    /// Returns true for a subscription that the elected home must confirm, while its voters elect a leader.
-    pub(super) fn awaits_leader(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
-        if self.leader != LeaderStatus::Awaited {
-            return false;
-        }
-        let kind = match command.name {
-            "subscribe" => TopicKind::Channel,
-            "psubscribe" => TopicKind::Pattern,
-            "ssubscribe" => TopicKind::ShardChannel,
-            _ => return false,
-        };
-
-        args[1..]
-            .iter()
-            .any(|name| site.homes_of_topic(kind, name).required == Some(ELECTED.into()))
-    }
-
     /// Returns the common placement of the queued commands and the watched keys.
     fn placement_of_transaction(&self, site: &Site) -> Placement {
         let queue = self.queue.unwrap_or_default();
@@ -231,7 +201,7 @@ impl Context<'_> {
     /// subscribers, so the site then answers itself.
     fn placement_of_numsub(&self, site: &Site, args: &[&[u8]]) -> Placement {
         let is_linked = |home: &str| match home {
-            ELECTED => self.leader == LeaderStatus::Linked,
+            ELECTED => self.has_linked_leader,
             fixed => site.is_reachable(fixed),
         };
 

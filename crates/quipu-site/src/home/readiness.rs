@@ -343,6 +343,7 @@ impl Readiness {
         (self.is_ready && !store.homes.is_forced() || self.has_started && !store.homes.has_own())
             && !self.is_clock_frozen
             && !replica.clock().is_unverified()
+            && !replica.foreign_peers.is_outnumbered()
     }
 
     /// Returns true if some commands may have to be forwarded or to wait: another site is a home, or this site cannot
@@ -353,7 +354,8 @@ impl Readiness {
         (store.homes.has_others()
             || !self.is_ready
             || self.is_clock_frozen
-            || store.homes.is_forced())
+            || store.homes.is_forced()
+            || replica.foreign_peers.is_outnumbered())
             && !replica.is_read_replica()
     }
 

@@ -4,6 +4,7 @@
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
+//! - `foreign_peers.rs`: listed peers that belong to another cluster.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
 //! no longer keeps in memory.
@@ -13,6 +14,7 @@ mod causal_buffer;
 pub(crate) mod configured_modes;
 mod confirmed;
 mod crash_loop;
+mod foreign_peers;
 mod holdback;
 pub(crate) mod members;
 mod time;
@@ -33,6 +35,7 @@ pub use causal_buffer::CausalBuffer;
 pub(crate) use causal_buffer::is_early;
 use confirmed::Confirmed;
 use crash_loop::CrashLoop;
+use foreign_peers::ForeignPeers;
 use holdback::Holdback;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
@@ -59,6 +62,7 @@ pub enum Rejection {
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Replica {
     pub(crate) admission: Admission,
+    pub(crate) foreign_peers: ForeignPeers,
     settings: Settings,
     rng: fastrand::Rng,
     clock: Clock,
@@ -92,6 +96,7 @@ impl Replica {
         let is_read_only = settings.address == ON_SHARED_LOG;
         let mut replica = Self {
             admission: Admission::new(store, uses_shared_log && !is_read_only),
+            foreign_peers: ForeignPeers::default(),
             rng: fastrand::Rng::with_seed(seed),
             clock: Clock::default(),
             confirmed: Confirmed::new(store.version()),
@@ -224,6 +229,11 @@ impl Replica {
         self.rejection
             .filter(|rejection| *rejection == Rejection::Loading || grows)
             .or((self.is_disk_full && grows).then_some(Rejection::DiskFull))
+    }
+
+    /// Decides whether the listed peers of other clusters [outnumber](ForeignPeers) this site's cluster.
+    pub(crate) fn count_foreign_peers(&mut self, store: &Store) {
+        self.foreign_peers.update(&self.settings.peers, store);
     }
 
     pub(crate) const fn is_disk_full(&self) -> bool {

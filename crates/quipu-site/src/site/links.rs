@@ -45,10 +45,32 @@ impl Site {
         self.bootstrap.on_hello(theirs, now.monotonic);
     }
 
-    /// Passes the handshake of an authenticated peer to the bootstrap. This site dialled `address` at the time `asked`.
+    /// Records the handshake of an authenticated peer. This site dialled `address` at the time `asked`.
     pub fn on_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
         self.bootstrap
             .on_answer(address, theirs, asked.monotonic, now.monotonic);
+        self.replica
+            .foreign_peers
+            .on_answer(address, theirs, &self.store);
+        self.replica.count_foreign_peers(&self.store);
+    }
+
+    /// Returns the listed peers that have answered as servers of another cluster.
+    pub fn foreign_peers(&self) -> impl Iterator<Item = &str> {
+        let listed = self.replica.settings().peers.iter().map(String::as_str);
+        listed.filter(|address| self.replica.foreign_peers.contains(address))
+    }
+
+    /// Returns true if the site decides nothing, because its cluster has no more servers than it has
+    /// [foreign peers](Self::foreign_peers).
+    #[inline]
+    pub const fn is_outnumbered(&self) -> bool {
+        self.replica.foreign_peers.is_outnumbered()
+    }
+
+    /// Returns the listed peers that keep new sites from forming their cluster.
+    pub fn awaited_peers(&self) -> impl Iterator<Item = &str> {
+        self.bootstrap.missing().filter(|_| self.is_bootstrapping())
     }
 
     /// Returns true if a site may dial this one with the [legacy handshake](Hello::has_legacy_handshake). That is so
@@ -91,6 +113,7 @@ impl Site {
 
         if is_new {
             self.election.link(name);
+            self.replica.foreign_peers.on_link(theirs);
         }
         // A merge takes three snapshots, which one link may be too short for.
         let stays_diverged = is_same && self.snapshots.rejoin.has_refused(name);

@@ -547,6 +547,7 @@ impl Site {
         self.tick_snapshots(io);
         self.open_if_complete();
         self.replica.register(&mut self.store);
+        self.replica.count_foreign_peers(&self.store);
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.commit();

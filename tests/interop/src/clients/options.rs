@@ -54,6 +54,8 @@ pub(crate) struct Options {
     pub(crate) runs: Vec<Run>,
     /// True if the sites elect their home.
     pub(crate) has_failover: bool,
+    /// True if the job queues meet the outages of the production configuration.
+    pub(crate) has_outages: bool,
     /// False if `--program` has named an existing build.
     must_build: bool,
     /// The number of scripts that run at the same time.
@@ -70,6 +72,7 @@ impl Options {
             consistency: None,
             runs: Run::ALL.to_vec(),
             has_failover: false,
+            has_outages: false,
             must_build: true,
             // Scripts mostly wait.
             parallel: 2 * cores(),
@@ -109,6 +112,19 @@ impl Options {
             args.iter().partition(|arg| **arg == "--failover");
         let mut options = Self::parse(root, &others)?;
         options.has_failover = !failover.is_empty();
+        Ok(options)
+    }
+
+    /// Like [`Self::parse_with_failover`], and also accepts `--outages`, which implies the production configuration.
+    pub(crate) fn parse_for_jobs(root: &Path, args: &[&str]) -> Result<Self> {
+        let (outages, others): (Vec<&str>, Vec<&str>) =
+            args.iter().partition(|arg| **arg == "--outages");
+        let mut options = Self::parse_with_failover(root, &others)?;
+        if !outages.is_empty() {
+            options.has_outages = true;
+            options.has_failover = true;
+            options.consistency = Some("strong,cart:=local".to_owned());
+        }
         Ok(options)
     }
 

@@ -124,6 +124,27 @@ impl Site {
         self.wait_for("PING", "+PONG")
     }
 
+    /// Writes this many small keys, whose prefix is `cart:`.
+    pub(crate) fn fill(&self, keys: usize) -> Result<()> {
+        const BATCH: usize = 1000;
+        for first in (0..keys).step_by(BATCH) {
+            let pairs = (first..first + BATCH).map(|key| format!("cart:{key} {key:060}"));
+            let command = format!("MSET {}", pairs.collect::<Vec<_>>().join(" "));
+            let mut client = Client::try_connect(self.port)?;
+            client.try_send(&[command.split(' ').collect::<Vec<_>>()])?;
+            client.try_reply()?.flatten()?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the latest start took long enough to answer clients with `LOADING`.
+    pub(crate) fn has_loaded_slowly(&self) -> bool {
+        self.server
+            .process
+            .log()
+            .contains("loaded the data directory")
+    }
+
     /// Runs `quipu home` with these arguments against this site.
     pub(crate) fn run_home_command(&self, args: &[&str]) -> Result<()> {
         let mut home = Command::new(&self.program);

@@ -1,6 +1,7 @@
 //! `cargo xtask jobs`: runs popular job queues at two distant sites while the link is cut and each site is killed. It
 //! checks that each job runs once, apart from the few that a queue may lose or repeat in a fault (see `tolerance`).
-//! With `--failover`, three sites elect their home, which is killed and never restarted.
+//! With `--failover`, three sites elect their home, which is killed and never restarted. With `--outages`, they have
+//! strong keys, and the site of all workers restarts with much data, and then has no majority for ten seconds.
 //!
 //! Each queue has a script `jobs_NAME` in `tests/interop/packages`. The arguments `work NUMBER` run a worker, and
 //! `add FIRST COUNT` adds jobs. A job writes its number into the file that the variable `DONE` names.
@@ -31,20 +32,27 @@ const AT_MOST_ONCE_QUEUES: [&str; 2] = ["celery", "sidekiq"];
 /// killed.
 const REDELIVERING_QUEUES: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
+/// Queues whose workers exit when a command on keys fails, and expect a service manager to restart them. With
+/// `--outages`, the workers of all other queues must survive.
+const EXITING_QUEUES: [&str; 0] = [];
+
 /// Runs the queues, and returns a table. Fails, with the table, if a queue exceeds its [`tolerance`].
 pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<String> {
     scripts::install_for(root, scripts)?;
 
     let counts = options.run_each(scripts, |script| {
         let trial = Trial::new(root, options, script)?;
-        if options.has_failover {
+        if options.has_outages {
+            trial.run_with_outages(EXITING_QUEUES.contains(&&*script.package))
+        } else if options.has_failover {
             trial.run_with_failover(REDELIVERING_QUEUES.contains(&&*script.package))
         } else {
             trial.run_with_restarts()
         }
     });
 
-    let header = if options.has_failover {
+    let kills_home = options.has_failover && !options.has_outages;
+    let header = if kills_home {
         "| queue | jobs | lost | run twice | outage |\n|---|---|---|---|---|\n"
     } else {
         "| queue | jobs | lost | run twice |\n|---|---|---|---|\n"
@@ -60,7 +68,7 @@ pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<
                 repeated,
                 outage,
             }) => {
-                let (may_lose, may_repeat) = tolerance(package, options.has_failover);
+                let (may_lose, may_repeat) = tolerance(package, kills_home);
                 has_passed &= missing.len() <= may_lose && repeated.len() <= may_repeat;
 
                 let lost = missing.len();
@@ -86,8 +94,8 @@ pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<
 }
 
 /// Returns the numbers of jobs that a queue may lose and repeat.
-fn tolerance(package: &str, has_failover: bool) -> (usize, usize) {
-    if has_failover {
+fn tolerance(package: &str, kills_home: bool) -> (usize, usize) {
+    if kills_home {
         // The worker at the killed home cannot acknowledge its job.
         (0, usize::from(REDELIVERING_QUEUES.contains(&package)))
     } else {

@@ -28,6 +28,12 @@ const STALL_TIMEOUT: Duration = Duration::from_mins(3);
 /// can have prefetched.
 const JOBS_AFTER_OUTAGE: usize = 12;
 
+/// The number of keys with which a site restarts, so that its clients find it loading.
+const STORED_KEYS: usize = 100_000;
+
+/// The time without a majority. Subscribers are disconnected meanwhile, and subscribe again by themselves.
+const OUTAGE: Duration = Duration::from_secs(10);
+
 /// The outcome of a trial.
 pub(super) struct Count {
     pub(super) added: usize,
@@ -46,9 +52,9 @@ pub(super) struct Trial<'a> {
     script: &'a Script,
     data: PathBuf,
     cluster: Cluster,
-    workers: Vec<Child>,
-    /// True if workers that exit are restarted, as by a service manager. The worker with index `n` must then be at site
-    /// `n`.
+    /// The workers, each with its site.
+    workers: Vec<(usize, Child)>,
+    /// True if workers that exit are restarted, as by a service manager.
     restarts_workers: bool,
     /// The number of jobs given to producers so far. Jobs are numbered from 0.
     added: usize,
@@ -56,14 +62,18 @@ pub(super) struct Trial<'a> {
 
 impl Drop for Trial<'_> {
     fn drop(&mut self) {
-        self.workers.iter_mut().for_each(scripts::stop);
+        for (_, worker) in &mut self.workers {
+            scripts::stop(worker);
+        }
     }
 }
 
 impl<'a> Trial<'a> {
     /// Starts the cluster in a new directory.
     pub(super) fn new(root: &'a Path, options: &Options, script: &'a Script) -> Result<Self> {
-        let run = if options.has_failover {
+        let run = if options.has_outages {
+            "outages"
+        } else if options.has_failover {
             "failover"
         } else {
             "faults"
@@ -131,10 +141,49 @@ impl<'a> Trial<'a> {
         self.finish(Some(outage))
     }
 
+    /// Restarts the site of both workers with [`STORED_KEYS`] keys, and then cuts all links for [`OUTAGE`]. Fails if a
+    /// worker exits, unless it `may_exit`.
+    pub(super) fn run_with_outages(mut self, may_exit: bool) -> Result<Count> {
+        self.restarts_workers = may_exit;
+        self.cluster.sites[0].wait_until_leader()?;
+        self.cluster.sites[1].fill(STORED_KEYS)?;
+        self.start_workers(&[1, 1])?;
+
+        self.add_jobs(&[0, 0])?;
+        self.wait_for_share(0.5)?;
+        let site = &mut self.cluster.sites[1];
+        site.kill();
+        site.restart()?;
+        ensure!(site.has_loaded_slowly(), "the restart was too quick");
+        self.resume("the restart")?;
+
+        self.cluster.partition(OUTAGE);
+        self.resume("the outage")?;
+        self.finish(None)
+    }
+
+    /// Waits until the cluster works again, and until the workers have taken some new jobs.
+    fn resume(&mut self, fault: &str) -> Result<()> {
+        for site in &self.cluster.sites {
+            site.wait_for("SET probe 1", "+OK")?;
+        }
+        let first = self.added;
+        self.add_jobs(&[0])?;
+
+        let mut workers = self.workers.iter_mut();
+        let are_running = workers.all(|(_, worker)| matches!(worker.try_wait(), Ok(None)));
+        ensure!(
+            are_running || self.restarts_workers,
+            "a worker has exited after {fault}: see the logs in {}",
+            self.data.display()
+        );
+        self.wait_until(|done| done.keys().any(|job| *job >= first))
+    }
+
     fn start_workers(&mut self, sites: &[usize]) -> Result<()> {
         for site in sites {
             let worker = self.start_worker(*site, self.workers.len())?;
-            self.workers.push(worker);
+            self.workers.push((*site, worker));
         }
         Ok(())
     }
@@ -202,9 +251,11 @@ impl<'a> Trial<'a> {
 
     /// Restarts the workers that have exited, as some do when their server is killed.
     fn restart_exited_workers(&mut self) -> Result<()> {
-        for site in 0..self.workers.len() {
-            if !matches!(self.workers[site].try_wait(), Ok(None)) {
-                self.workers[site] = self.start_worker(site, site)?;
+        for number in 0..self.workers.len() {
+            let (site, worker) = &mut self.workers[number];
+            let site = *site;
+            if !matches!(worker.try_wait(), Ok(None)) {
+                self.workers[number].1 = self.start_worker(site, number)?;
             }
         }
         Ok(())

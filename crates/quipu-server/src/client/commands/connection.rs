@@ -2,7 +2,7 @@
 //!
 //! A [`Session`] is the state of one client's connection.
 
-use quipu_store::Output;
+use quipu_store::{DATABASES, Output};
 
 use super::client::checked_name;
 use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
@@ -42,7 +42,11 @@ pub(super) fn select(
     args: &[&[u8]],
 ) -> Result {
     let database = usize::try_from(integer(args[0])?).unwrap_or(usize::MAX);
-    server.site(range)?.database(database)?;
+    // A site that still waits for its cluster does not know the format yet.
+    let site = server.site(range)?;
+    if !site.is_loading() || database >= DATABASES {
+        site.database(database)?;
+    }
     session.select(database);
     OK
 }

@@ -24,7 +24,7 @@ pub(super) fn subscribe(
             joins: true,
             names,
         },
-    )?;
+    );
     Ok(Response::Written)
 }
 
@@ -41,7 +41,7 @@ pub(super) fn unsubscribe(
             joins: false,
             names,
         },
-    )?;
+    );
     Ok(Response::Written)
 }
 

@@ -6,7 +6,7 @@
 //! 4. `perform` forwards it to its home, or calls its handler.
 
 use quipu_site::CommandClient;
-use quipu_store::{CommandSpec, Output, flag, reject_unknown};
+use quipu_store::{CommandSpec, Output, Routing, flag, reject_unknown};
 
 use super::Session;
 use crate::acl::Renaming;
@@ -128,6 +128,9 @@ impl Session {
         match admit(server, self, call)? {
             Admission::Wait => self.postpone(server, Stop::Retry(range)),
             Admission::Throttle => self.postpone(server, Stop::Throttle),
+            Admission::Refuse(error) if error.is_temporary() && self.is_setup(command) => {
+                self.postpone(server, Stop::Outage);
+            }
             Admission::Refuse(error) => {
                 if !sites::move_home_unlogged(server, self, call, &error) {
                     self.refuse(server, command, &error.to_string());
@@ -146,9 +149,47 @@ impl Session {
                 self.postpone(server, Stop::BeforeExec);
             }
             Admission::Run if self.needs_barrier() => self.send_barrier(server, range)?,
-            Admission::Run => self.route(server, call)?,
+            Admission::Run => {
+                if command.routing != Routing::ByKey {
+                    self.log_flushes(server, command);
+                }
+                self.route(server, call)?;
+            }
         }
         Ok(())
+    }
+
+    /// Returns true for a command that client libraries send by themselves, to set up a connection or to restore it. No
+    /// application could repeat such a command, so it never gets a temporary error.
+    fn is_setup(&self, command: &CommandSpec) -> bool {
+        const NAMES: &str = "auth client hello psubscribe punsubscribe readonly readwrite select ssubscribe \
+                             subscribe sunsubscribe unsubscribe";
+        let name = command.name.split('|').next();
+        self.gets_messages
+            && !self.transaction.is_open()
+            && NAMES.split(' ').any(|setup| name == Some(setup))
+    }
+
+    /// Logs a call of `FLUSHALL` or `FLUSHDB`, also in a transaction. The time shows which backup still has the keys.
+    fn log_flushes(&self, server: &Server, command: &CommandSpec) {
+        let log = |command: &CommandSpec| {
+            if matches!(command.name, "flushall" | "flushdb") && !self.is_fanning_out() {
+                server.global.logger.notice(format!(
+                    "the user {} at {} has sent {}",
+                    self.client.user().escape_debug(),
+                    self.client.address,
+                    command.name.to_ascii_uppercase()
+                ));
+            }
+        };
+
+        if command.has(flag::RUNS_QUEUE) {
+            self.transaction
+                .commands()
+                .for_each(|(queued, _)| log(queued));
+        } else {
+            log(command);
+        }
     }
 
     /// Stops the pipeline at a command that is dispatched again later. Only its last attempt counts towards the total of

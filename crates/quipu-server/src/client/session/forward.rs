@@ -6,8 +6,8 @@
 //! A popped element whose reply cannot reach the client is *put back*: it returns to its position in the list.
 
 use quipu_site::forwarding::{
-    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, LeaderStatus,
-    Lookahead, Plan, SentRequest, Step, Wait, divide_transaction, to_owned_args,
+    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, Lookahead, Plan,
+    SentRequest, Step, Wait, divide_transaction, to_owned_args,
 };
 use quipu_site::{Outcome, Task};
 use quipu_store::{CommandSpec, Output, elements_of, flag, play, split_replies};
@@ -88,7 +88,7 @@ impl Session {
             cx.queue = Some(self.transaction.commands().as_slice());
         }
         if command.has(flag::PUBSUB) {
-            cx.leader = leader_of(shard);
+            cx.has_linked_leader = shard.election.linked_leader().is_some();
         }
 
         self.destination = None;
@@ -97,7 +97,6 @@ impl Session {
             Plan::Forward(destination) => self.destination = Some(destination),
             Plan::Wait(Wait::Result) => self.stop = Some(Stop::Drain),
             Plan::Wait(Wait::ResultOrCarrier) => self.stop = Some(Stop::DrainOrCarry),
-            Plan::Wait(Wait::Leader) => self.stop = Some(Stop::Retry(range)),
         }
         Ok(self.stop.is_none())
     }
@@ -508,16 +507,5 @@ impl Session {
     /// Returns true if `CLIENT REPLY` has switched off the reply to the running command.
     const fn is_muted(&self) -> bool {
         matches!(self.reply_mode, ReplyMode::Skip | ReplyMode::Off)
-    }
-}
-
-/// Returns whether this site has a link to the leader of the elected home, or expects one.
-fn leader_of(shard: &Shard) -> LeaderStatus {
-    if shard.election.linked_leader().is_some() {
-        LeaderStatus::Linked
-    } else if shard.election.awaits_leader() {
-        LeaderStatus::Awaited
-    } else {
-        LeaderStatus::Absent
     }
 }
