@@ -203,10 +203,8 @@ fn run(
     let runtime = tasks::event_loop()?;
     let _context = runtime.enter();
     let (listeners, port) = runtime.block_on(listen::listen(&config))?;
-    let (http_listeners, http) = runtime.block_on(http::listen(
-        &config.http,
-        certificates.acceptor().is_some(),
-    ))?;
+    let (http_listeners, http) =
+        runtime.block_on(http::listen(&config, certificates.acceptor().is_some()))?;
 
     let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
@@ -227,7 +225,6 @@ fn run(
             .map(http::HttpListener::socket)
             .collect(),
         acceptor: certificates.acceptor(),
-        has_only_tls: config.has_only_tls(),
         max_clients: config.max_clients,
     };
     let ranges = start::initial_ranges(&config);

@@ -33,9 +33,9 @@ const LINGER: Duration = Duration::from_millis(200);
 /// The sockets on which clients connect.
 pub(crate) struct Ports<'a> {
     pub(crate) clients: &'a [Listener],
-    pub(crate) http: Vec<&'a TcpListener>,
+    /// The sockets for HTTP, each with true if it accepts only TLS.
+    pub(crate) http: Vec<(&'a TcpListener, bool)>,
     pub(crate) acceptor: Option<TlsAcceptor>,
-    pub(crate) has_only_tls: bool,
     pub(crate) max_clients: usize,
 }
 
@@ -154,12 +154,11 @@ async fn answer_all(
             }
         }));
     }
-    for listener in &ports.http {
+    for &(listener, requires_tls) in &ports.http {
         tasks.push(Box::pin(async move {
             loop {
                 let (socket, _) = accept(listener).await;
-                let connection =
-                    http::loading::serve(socket, ports.acceptor.clone(), ports.has_only_tls);
+                let connection = http::loading::serve(socket, ports.acceptor.clone(), requires_tls);
                 begin(Box::pin(connection.map(|()| None)));
             }
         }));

@@ -75,7 +75,7 @@ use self::gateway::Gateway;
 use self::guard::Rules;
 use self::timeouts::TimedWriter;
 pub use self::token::Claims;
-use crate::config::network::Http;
+use crate::config::Config;
 use crate::error::StartError;
 use crate::net::stream::{ReadEnd, accept, open, plain};
 use crate::registry::{Buffers, Client};
@@ -94,6 +94,7 @@ pub(crate) struct HttpListener {
     listener: TcpListener,
     router: Router,
     rules: Rc<Rules>,
+    requires_tls: bool,
 }
 
 fn endpoints() -> Vec<Endpoint> {
@@ -108,13 +109,15 @@ fn endpoints() -> Vec<Endpoint> {
 }
 
 /// Listens on the addresses. Also returns a log line for each. `has_tls` is true if there is a certificate.
+///
+/// The address for metrics always accepts plain HTTP, which Prometheus and probes speak. It takes no password.
 pub(crate) async fn listen(
-    http: &Http,
+    config: &Config,
     has_tls: bool,
 ) -> Result<(Vec<HttpListener>, Vec<String>), StartError> {
     let mut listeners = Vec::new();
     let mut lines = Vec::new();
-    let scheme = if has_tls { "https" } else { "http" };
+    let http = &config.http;
 
     for (address, is_for_metrics) in [(http.address, false), (http.metrics, true)] {
         let Some(address) = address else { continue };
@@ -126,6 +129,11 @@ pub(crate) async fn listen(
             (Vec::from(status::endpoints()), Vec::new(), "metrics")
         } else {
             (endpoints(), http.origins.clone(), "openapi.json")
+        };
+        let scheme = if has_tls && !is_for_metrics {
+            "https"
+        } else {
+            "http"
         };
         lines.push(format!("http   {scheme}://{address}/{path}"));
 
@@ -139,14 +147,16 @@ pub(crate) async fn listen(
             listener,
             router: endpoint::router(&endpoints),
             rules: Rc::new(rules),
+            requires_tls: config.has_only_tls() && !is_for_metrics,
         });
     }
     Ok((listeners, lines))
 }
 
 impl HttpListener {
-    pub(crate) const fn socket(&self) -> &TcpListener {
-        &self.listener
+    /// Returns the socket, and true if it accepts only TLS.
+    pub(crate) const fn socket(&self) -> (&TcpListener, bool) {
+        (&self.listener, self.requires_tls)
     }
 
     pub(crate) async fn accept_all(self, server: ServerHandle) {
@@ -166,12 +176,12 @@ impl HttpListener {
     /// connection by the HTTP timeout.
     async fn serve(self: Rc<Self>, server: ServerHandle, socket: TcpStream, client: Rc<Client>) {
         let acceptor = server.borrow().certificates.acceptor();
-        let is_encrypted = server.borrow().global.config.has_only_tls();
         let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
 
         // A failure is harmless: responses are only slower.
         let _ = socket.set_nodelay(true);
-        let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await
+        let Ok(Ok((reader, writer))) =
+            timeout(limit, open(socket, acceptor, self.requires_tls)).await
         else {
             return server.borrow_mut().global.clients.remove(&client);
         };
