@@ -4,6 +4,7 @@ WORKDIR /quipu
 COPY Cargo.toml Cargo.lock ./
 COPY bench/programs bench/programs
 COPY crates crates
+COPY deploy deploy
 COPY fuzz fuzz
 COPY tests tests
 COPY xtask xtask
@@ -13,10 +14,11 @@ FROM debian:trixie-slim
 # The system's authorities verify NATS, and Redis during a migration.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=build /quipu/target/release/quipu /usr/local/bin/quipu
-RUN useradd --system quipu && install --directory --owner=quipu --mode=700 /data
+# The settings of `quipu init` name /var/lib/quipu. A new volume gets the owner of the directory that it covers.
+RUN useradd --system quipu && install --directory --owner=quipu --mode=700 /data /backups && ln -s /data /var/lib/quipu
 USER quipu
 VOLUME /data
-EXPOSE 6379
-ENV QUIPU_DEFAULT_BIND=0.0.0.0 QUIPU_DEFAULT_PORT=6379 QUIPU_DEFAULT_DATA=/data
+EXPOSE 6379 9100
+ENV QUIPU_DEFAULT_BIND=0.0.0.0 QUIPU_DEFAULT_PORT=6379 QUIPU_DEFAULT_DATA=/data QUIPU_DEFAULT_CONFIG=/etc/quipu/quipu.conf
 ENTRYPOINT ["quipu"]
 CMD ["serve"]

@@ -1,6 +1,4 @@
-# Three sites from one template, on the ports 7001 to 7003. docs/server/deploy.md explains it.
-#   docker build --file deploy/Dockerfile --tag quipu .
-#   QUIPU_REQUIREPASS=PASSWORD QUIPU_SECRET=SECRET docker compose --file deploy/compose.yaml up --wait
+# Three sites with the files of `quipu init`, on the ports 7001 to 7003. docs/server/deploy.md#compose has the commands.
 name: quipu
 
 x-site: &site
@@ -8,16 +6,8 @@ x-site: &site
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 1m
-  environment:
-    QUIPU_PEER: paris:6379,tokyo:6379,oslo:6379
-    QUIPU_FAILOVER: "yes"
-    # A majority has each acknowledged write. List the prefixes that must work in a partition instead.
-    QUIPU_CONSISTENCY: strong,likes:=local,cart:=local
-    QUIPU_METRICS: 0.0.0.0:9100
-    QUIPU_CONFIG: /etc/quipu/private.conf
-    QUIPU_SECRET_FILE: /etc/quipu/secret
-  configs: [{ source: private.conf, target: /etc/quipu/private.conf }]
-  secrets: [{ source: secret, target: /etc/quipu/secret }]
+  # The image's user reads the mounted files through their group.
+  group_add: ["${CLUSTER_GID:?set it to the group of the files}"]
   healthcheck:
     # The image has no HTTP client.
     test:
@@ -32,30 +22,22 @@ x-site: &site
 services:
   paris:
     <<: *site
-    command: [serve, --site, paris, --announce, "paris:6379"]
     ports: ["127.0.0.1:7001:6379"]
-    volumes: ["paris:/data"]
+    volumes:
+      - ${CLUSTER_DIR:?set it to the absolute path of the directory of quipu init}/paris:/etc/quipu:ro
+      - paris:/data
+      - backups:/backups
   tokyo:
     <<: *site
-    command: [serve, --site, tokyo, --announce, "tokyo:6379"]
     ports: ["127.0.0.1:7002:6379"]
-    volumes: ["tokyo:/data"]
+    volumes: ["${CLUSTER_DIR}/tokyo:/etc/quipu:ro", "tokyo:/data", "backups:/backups"]
   oslo:
     <<: *site
-    command: [serve, --site, oslo, --announce, "oslo:6379"]
     ports: ["127.0.0.1:7003:6379"]
-    volumes: ["oslo:/data"]
-
-# Files keep the secrets out of the process list and of `docker inspect`. This needs Compose 2.23.1 or later.
-configs:
-  private.conf:
-    content: |
-      requirepass '${QUIPU_REQUIREPASS:?set the password of clients}'
-
-secrets:
-  secret: { environment: QUIPU_SECRET }
+    volumes: ["${CLUSTER_DIR}/oslo:/etc/quipu:ro", "oslo:/data", "backups:/backups"]
 
 volumes:
   paris:
   tokyo:
   oslo:
+  backups:

@@ -1,7 +1,4 @@
-# Three sites from one template. docs/server/deploy.md explains it.
-#   (umask 077; for name in password secret; do printf %s "$(openssl rand -hex 32)" > $name; done)
-#   kubectl create secret generic quipu --from-file=password --from-file=secret
-#   kubectl apply --filename deploy/kubernetes.yaml
+# Three sites with the files of `quipu init`, each in a secret. docs/server/deploy.md#kubernetes has the commands.
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,6 +21,7 @@ spec:
   selector: { app: quipu }
   ports:
     - { name: redis, port: 6379, targetPort: redis }
+    - { name: metrics, port: 9100, targetPort: metrics }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -50,6 +48,8 @@ spec:
       labels: { app: quipu }
     spec:
       terminationGracePeriodSeconds: 60
+      # The service `quipu` would set QUIPU_PORT, and so override the settings.
+      enableServiceLinks: false
       securityContext: { runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999 }
       topologySpreadConstraints:
         - maxSkew: 1
@@ -57,70 +57,64 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: quipu }
+      # All pods have one template, so each links its own site's files. The links follow a change of the secret.
+      initContainers:
+        - name: settings
+          # Build it from deploy/Dockerfile, and put the name in your registry here.
+          image: &image quipu
+          imagePullPolicy: IfNotPresent
+          command: [sh, -c, 'ln -sf "/sites/$SITE"/* /etc/quipu']
+          env:
+            - name: SITE
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts: &mounts
+            - { name: data, mountPath: /data }
+            - { name: backups, mountPath: /backups }
+            - { name: settings, mountPath: /etc/quipu }
+            - { name: quipu-0, mountPath: /sites/quipu-0, readOnly: true }
+            - { name: quipu-1, mountPath: /sites/quipu-1, readOnly: true }
+            - { name: quipu-2, mountPath: /sites/quipu-2, readOnly: true }
       containers:
         - name: quipu
-          # Build it from deploy/Dockerfile, and put the name in your registry here.
-          image: quipu
+          image: *image
           imagePullPolicy: IfNotPresent
-          args: [serve]
-          # Kubernetes first evicts the pods that use more than they request. Adjust the memory to your data.
+          args: [serve, /etc/quipu/quipu.conf]
+          # Kubernetes first evicts the pods that use more than they request. Keep this above `maxmemory`.
           resources:
-            requests: { cpu: "1", memory: 2Gi }
-          env:
-            - name: QUIPU_SITE
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: NAMESPACE
-              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            # Sentinel clients get this address, also those in other namespaces.
-            - name: QUIPU_ANNOUNCE
-              value: $(QUIPU_SITE).quipu-sites.$(NAMESPACE).svc:6379
-            # List every replica.
-            - name: QUIPU_PEER
-              value: quipu-0.quipu-sites.$(NAMESPACE).svc:6379,quipu-1.quipu-sites.$(NAMESPACE).svc:6379,quipu-2.quipu-sites.$(NAMESPACE).svc:6379
-            - name: QUIPU_FAILOVER
-              value: "yes"
-            # A majority has each acknowledged write. List the prefixes that must never wait instead.
-            - name: QUIPU_CONSISTENCY
-              value: strong,likes:=local,cart:=local
-            - name: QUIPU_PORT
-              value: "6379"
-            - name: QUIPU_METRICS
-              value: 0.0.0.0:9100
-            - name: QUIPU_REQUIREPASS
-              valueFrom: { secretKeyRef: { name: quipu, key: password } }
-            # Kubernetes updates the file, so the secret can be rotated without a restart.
-            - name: QUIPU_SECRET_FILE
-              value: /etc/quipu/secret
+            requests: { cpu: "1", memory: 3Gi }
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: metrics, containerPort: 9100 }
-          # Releases up to 0.1.4 answer only after they have read their data directory. This allows an hour for that.
-          startupProbe:
-            httpGet: { path: /health, port: metrics }
-            periodSeconds: 2
-            failureThreshold: 1800
           livenessProbe:
             httpGet: { path: /health, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 12
-          # The service sends no client to a site that is cut off from the leader.
+          # A site without a majority stays in the service, because its local keys work. If your clients use only strong
+          # keys, `/ready?needs=home` sends them to the other sites.
           readinessProbe:
-            httpGet: { path: "/ready?needs=home", port: metrics }
+            httpGet: { path: /ready, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 2
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: data, mountPath: /data }
-            - { name: secret, mountPath: /etc/quipu, readOnly: true }
+          securityContext: *restricted
+          volumeMounts: *mounts
       volumes:
-        - name: secret
-          secret: { secretName: quipu, defaultMode: 0440, items: [{ key: secret, path: secret }] }
+        - { name: settings, emptyDir: {} }
+        - { name: quipu-0, secret: { secretName: quipu-0, defaultMode: 0440 } }
+        - { name: quipu-1, secret: { secretName: quipu-1, defaultMode: 0440 } }
+        - { name: quipu-2, secret: { secretName: quipu-2, defaultMode: 0440 } }
   volumeClaimTemplates:
     - metadata:
         name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }
+    - metadata:
+        name: backups
       spec:
         accessModes: [ReadWriteOnce]
         resources:

@@ -1,6 +1,5 @@
 """Three regions of real servers, in each of the tested setups."""
 
-import hashlib
 import os
 import re
 import signal
@@ -22,12 +21,11 @@ from waiting import PATIENCE, each, eventually
 NAMES = ["paris", "tokyo", "oslo"]
 REGIONS = range(len(NAMES))
 RANGES, CORES = 4, 2
-PASSWORD = "only-for-this-test"
 
 
 @dataclass(frozen=True)
 class Setup:
-    # The modes of a cluster with `deploy/quipu.conf`. Without them, all settings have their defaults.
+    # The modes of a cluster from `quipu init`. Without them, all settings have their defaults.
     modes: str | None = None
     is_sharded: bool = False
 
@@ -60,10 +58,10 @@ class Cluster:
             "retry": Retry(NoBackoff(), 0),
         }
         if setup.modes:
-            install_production(folder)
+            install_production(quipu, folder)
             self.options |= {
                 "username": "app",
-                "password": PASSWORD,
+                "password": (folder / "app.password").read_text(),
                 "ssl": True,
                 "ssl_ca_certs": str(folder / "ca.crt"),
             }
@@ -171,19 +169,11 @@ class Cluster:
             )
 
 
-def install_production(folder: Path) -> None:
-    """Writes the files of `deploy/` for the loopback address, with certificates, passwords and a secret."""
-    config = (page.ROOT / "deploy/quipu.conf").read_text().replace("/etc/quipu", str(folder))
-    (folder / "quipu.conf").write_text(re.sub(r"(?m)^(bind|metrics) .*$", "", config))
-    users = (page.ROOT / "deploy/users.acl").read_text()
-    (folder / "users.acl").write_text(re.sub(r"SHA256_OF_\w+", hashlib.sha256(PASSWORD.encode()).hexdigest(), users))
-    (folder / "secrets").write_text(os.urandom(32).hex() + "\n")
-
-    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
-    signed = f"-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:{HOST}"
-    for name, flags in [("ca", "-addext keyUsage=keyCertSign"), ("site", signed)]:
-        command = f"{new} -subj /CN={name} -keyout {name}.key -out {name}.crt {flags}"
-        subprocess.run(command.split(), cwd=folder, check=True, capture_output=True)
+def install_production(quipu: Path, folder: Path) -> None:
+    """Writes the files of one site with `quipu init`. All sites share them, so flags give each its name and address."""
+    subprocess.run([quipu, "init", "--dir", folder, f"site={HOST}"], check=True, capture_output=True)
+    config = (folder / "site/quipu.conf").read_text()
+    (folder / "quipu.conf").write_text(re.sub(r"(?m)^(announce|metrics|peer) .*$", "", config))
 
     # Otherwise the client loads all of the system's authorities for each connection.
     os.environ["SSL_CERT_FILE"] = str(folder / "ca.crt")

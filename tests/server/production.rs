@@ -1,10 +1,10 @@
-//! The production configuration of `deploy/`, for the tests of whole clusters.
+//! The files of `quipu init`, for the tests of whole clusters.
 //!
-//! Only addresses, paths and passwords are replaced. The password of each user is its name followed by `-password`.
+//! All sites share one directory, so flags give them their names and addresses.
+//! The password of each user is its name followed by `-password`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -13,14 +13,13 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock, Mutex};
 
 use quipu_testkit::{Client, Stream, root, temp_dir, tool_command, try_connect};
-use sha2::{Digest, Sha256};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned, crypto, version,
 };
 
-use crate::tls::create_certificates;
+use crate::run_quipu;
 
 /// The flags with which a command such as `quipu move` logs in, in a directory that has the configuration.
 pub(crate) const ADMIN_FLAGS: &str = "--cacert ca.crt --user admin --requirepass admin-password";
@@ -29,12 +28,43 @@ pub(crate) const DOCTOR_FLAGS: &str = "--cacert ca.crt --user doctor --requirepa
 /// The release of NATS that the templates use.
 const NATS: &str = "nats-server-2.12";
 
-/// The names and contents of the files for TLS, beginning with the authority. All clusters of a process share them.
-static CERTIFICATES: LazyLock<[(&str, Vec<u8>); 5]> = LazyLock::new(|| {
+/// The settings that the flags of each test replace.
+const OF_ONE_SITE: [&str; 6] = [
+    "site ",
+    "announce ",
+    "shared-log ",
+    "data ",
+    "tls-port ",
+    "metrics ",
+];
+
+/// The names and contents of the files of one site and one NATS server. All clusters of a process share them.
+static FILES: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
     let dir = temp_dir();
-    create_certificates(dir.path(), &["site", "nats"]);
-    ["ca.crt", "site.crt", "site.key", "nats.crt", "nats.key"]
-        .map(|name| (name, fs::read(dir.path().join(name)).unwrap()))
+    write_passwords(dir.path());
+    let (code, printed) = run_quipu(&dir, "init --dir . site=127.0.0.1 --nats nats=127.0.0.1");
+    assert_eq!(code, Some(0), "{printed}");
+
+    let read = |path: &str| fs::read_to_string(dir.path().join(path)).unwrap();
+    let paths = [
+        "ca.crt",
+        "ca.key",
+        "site/site.crt",
+        "site/site.key",
+        "site/secrets",
+        "site/users.acl",
+        "nats/nats.crt",
+        "nats/nats.key",
+    ];
+    let mut files =
+        BTreeMap::from(paths.map(|path| (path.rsplit('/').next().unwrap(), read(path))));
+
+    let own_directory = format!("{}/site/", dir.path().canonicalize().unwrap().display());
+    let settings = read("site/quipu.conf").replace(&own_directory, "");
+    let is_shared = |line: &&str| !OF_ONE_SITE.iter().any(|name| line.starts_with(name));
+    let shared: String = settings.split_inclusive('\n').filter(is_shared).collect();
+    files.insert("quipu.conf", shared + "metrics 127.0.0.1:0\n");
+    files
 });
 
 /// The TLS settings for each port, with its latest session.
@@ -43,7 +73,7 @@ static TLS: Mutex<BTreeMap<u16, Arc<ClientConfig>>> = Mutex::new(BTreeMap::new()
 /// Tests open thousands of connections. TLS 1.2 resumes a session without a key exchange, which is slow unoptimized.
 fn tls_config() -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    let authority = CertificateDer::from_pem_slice(&CERTIFICATES[0].1).unwrap();
+    let authority = CertificateDer::from_pem_slice(FILES["ca.crt"].as_bytes()).unwrap();
     roots.add(authority).unwrap();
 
     let builder = ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
@@ -54,33 +84,30 @@ fn tls_config() -> Arc<ClientConfig> {
         .into()
 }
 
-fn template(name: &str) -> String {
-    fs::read_to_string(root().join("deploy").join(name)).unwrap()
-}
-
 /// Writes `quipu.conf` and the files that it names. A server in that directory needs `--config` and `--tls-port`.
 pub(crate) fn install(dir: &Path) {
-    let write = |name, content: &[u8]| fs::write(dir.join(name), content).unwrap();
-    for (name, content) in &*CERTIFICATES {
-        write(*name, content);
+    for (name, content) in &*FILES {
+        fs::write(dir.join(name), content).unwrap();
     }
-    write("secrets", b"the-secret-of-the-cluster\n");
+}
 
-    let settings = template("quipu.conf")
-        .replace("/etc/quipu/", "")
-        .replace("0.0.0.0", "127.0.0.1")
-        .replace(":9100", ":0");
-    write("quipu.conf", settings.as_bytes());
+/// Prepares a new directory for `quipu init`, so that the clients of this module can connect to its sites.
+pub(crate) fn provide_authority_and_passwords(dir: &Path) {
+    fs::create_dir(dir).unwrap();
+    write_passwords(dir);
+    for name in ["ca.crt", "ca.key"] {
+        fs::write(dir.join(name), &FILES[name]).unwrap();
+    }
+}
 
-    let mut users = template("users.acl");
+fn write_passwords(dir: &Path) {
     for user in ["admin", "app", "doctor"] {
-        let mut hash = String::new();
-        for byte in Sha256::digest(format!("{user}-password")) {
-            write!(hash, "{byte:02x}").unwrap();
-        }
-        users = users.replace(&format!("SHA256_OF_{user}"), &hash);
+        fs::write(
+            dir.join(format!("{user}.password")),
+            format!("{user}-password\n"),
+        )
+        .unwrap();
     }
-    write("users.acl", users.as_bytes());
 }
 
 /// Returns the command for a NATS server with `deploy/nats.conf` in a new directory. It still needs `--port`.
@@ -166,12 +193,4 @@ pub(crate) fn call_as_app(port: u16, command: &str) -> io::Result<String> {
         pool.insert(port, client);
         Ok(reply)
     })
-}
-
-#[test]
-fn the_manual_shows_the_configuration() {
-    let manual = fs::read_to_string(root().join("docs/server/deploy.md")).unwrap();
-    let settings = template("quipu.conf");
-    let (_title, settings) = settings.split_once('\n').unwrap();
-    assert!(manual.contains(settings) && manual.contains(&template("users.acl")));
 }

@@ -38,7 +38,7 @@ client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, te
   client.disconnect();
 });";
 
-/// Creates `NAME.crt` and `NAME.key` for each name, as `docs/server/deploy.md` does. They are signed by `ca.crt`,
+/// Creates `NAME.crt` and `NAME.key` for each name with OpenSSL. They are signed by `ca.crt`,
 /// which is created if it is missing.
 pub(crate) fn create_certificates(dir: &Path, names: &[&str]) {
     let make = |name: &str, more: &str| {

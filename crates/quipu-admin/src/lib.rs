@@ -17,6 +17,7 @@
 //! # Code map
 //! - `connection.rs`: the address and login of a running server. `error.rs`: the failures of an operation on it.
 //! - `sites/`: members, homes, elections and range moves. `doctor/`: the checks of a cluster.
+//! - `init/`: writes the settings, certificates and passwords of a cluster.
 //! - `import.rs`: loads the files of Redis. `data_dir.rs`: backup, restore and repair.
 //! - `service/`: runs a server with its log, its pid file and its worker processes.
 //! - `dashboard/`: `quipu demo --sites`.
@@ -28,6 +29,7 @@ pub mod data_dir;
 pub mod doctor;
 mod error;
 pub mod import;
+pub mod init;
 pub mod service;
 pub mod sites;
 mod units;

@@ -35,6 +35,7 @@ macro_rules! stand_ins {
 
 stand_ins! {
     ServeCommand: "serve", "Run a Redis-compatible server";
+    InitCommand: "init", "Write the files of a cluster";
     ImportCommand: "import", "Import RDB or AOF files";
     BackupCommand: "backup", "Back up a data directory";
     RestoreCommand: "restore", "Restore a data directory";

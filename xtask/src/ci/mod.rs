@@ -11,6 +11,7 @@
 //! new step should therefore select its tests with `--workspace --test NAME`.
 
 mod counting;
+mod deployment;
 mod determinism;
 mod end_to_end;
 mod inputs;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::inputs::Inputs;
 use super::rust_tests::groups::{self, Group};
 use super::{
-    Action, QUIPU, Step, counting, determinism, end_to_end, lessons, macos, readme,
+    Action, QUIPU, Step, counting, deployment, determinism, end_to_end, lessons, macos, readme,
     released_examples, runtimes, rust_tests, study, views,
 };
 use crate::command::{cargo, run};
@@ -125,6 +125,7 @@ const COURSE: Inputs = HARNESS.with(&[
     "npm/tests/watchdog.js",
     "crates/quipu-admin/src/dashboard",
 ]);
+const DEPLOYMENT: Inputs = SERVER.with(&["docs/server/deploy.md"]);
 const PACKAGE: Inputs = SERVER.with(&["npm", "docs/library/browser.md"]);
 
 /// The step that runs before all others but those of [`STYLE`].
@@ -162,7 +163,7 @@ pub(super) const TEST: &[Step] = &[
     step("views", "Count the events of examples/views while its consumers are killed",
         &[NATS, PYTHON, PYTHON_CLIENTS], views::check).reading(SERVER),
     step("counting", "Run the manual's counting recipes against exact models, under faults",
-        &[NATS, PYTHON, PYTHON_CLIENTS, Tool::Debian("openssl", "openssl")], counting::check)
+        &[NATS, PYTHON, PYTHON_CLIENTS], counting::check)
         .reading(SERVER.with(&["docs/server/counting.md"])),
     tests("lesson-tests", "Test the course's tasks and their grader", Group::Lessons)
         .reading(Inputs::of(groups::LESSONS)),
@@ -185,6 +186,8 @@ pub(super) const CHECK: &[Step] = &[
         &[GO, NODE, PYTHON], runtimes::check).reading(HARNESS),
     step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
+    step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
+        deployment::TOOLS, deployment::check).reading(DEPLOYMENT),
     step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility)
         .reading(Inputs::of(&["quipu"]).with(&["crates", "npm"])),
     step("old-examples", "Run the Rust programs of each release's manual", &[], released_examples::check)

@@ -57,6 +57,12 @@ fn is_unchanged(root: &Path, commit: &str, paths: &[&str]) -> bool {
         && lists_nothing(&["ls-files", "--others", "--exclude-standard"])
 }
 
+/// Returns the program of the [`LATEST`] release. Builds it first unless it is cached.
+pub(crate) fn latest_program(root: &Path) -> Result<PathBuf> {
+    install(root, LATEST)?;
+    Ok(program(root, LATEST))
+}
+
 /// The path of a release's program in `target/tools/bin`.
 fn program(root: &Path, commit: &str) -> PathBuf {
     root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))

@@ -353,6 +353,13 @@ fn quote_if_needed(value: &str) -> String {
     format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
+/// Returns the name, the value and the comment of a line that sets something, for programs that edit a file.
+pub fn split_line(text: &str) -> Option<(String, String, &str)> {
+    let line = parse(text).ok()??;
+    let comment = trailing_comment(text, &line.value);
+    Some((line.name, line.value, comment))
+}
+
 /// Returns the comment at the end of a line, with the space before it.
 fn trailing_comment<'a>(line: &'a str, value: &str) -> &'a str {
     let is_value = |text: &str| {

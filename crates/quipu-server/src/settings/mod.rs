@@ -27,7 +27,7 @@ mod values;
 
 pub use error::LoadError;
 pub(crate) use error::SettingError;
-pub use file::ReadText;
+pub use file::{ReadText, split_line};
 pub use setting::{Arity, Privacy, Section, Setting};
 pub use sources::{Loaded, Sources, load};
 pub use table::{SECTIONS, find, is_credential};

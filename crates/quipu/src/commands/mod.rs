@@ -53,6 +53,7 @@ pub struct Cli {
 )]
 pub enum Command {
     Serve(Box<server::ServeCommand>),
+    Init(server::InitCommand),
     Members(server::MembersCommand),
     Doctor(server::DoctorCommand),
     Forget(server::ForgetCommand),
@@ -98,6 +99,7 @@ impl Cli {
     pub fn run(self) -> Result<ExitCode, Exit> {
         let status = match self.command {
             Command::Serve(command) => return command.run(),
+            Command::Init(command) => return command.run(),
             Command::Members(command) => return command.run(),
             Command::Doctor(command) => return command.run(),
             Command::Reclaim(command) => return command.run(),

@@ -18,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Studies", &["demo", "compare", "rates"]),
     (
         "Server",
-        &["import", "backup", "restore", "repair", "token"],
+        &["init", "import", "backup", "restore", "repair", "token"],
     ),
     (
         "Cluster",

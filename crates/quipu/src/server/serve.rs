@@ -79,6 +79,7 @@ impl ServeCommand {
         // As for all settings, an empty value counts as unset.
         let config_flag = self.config.filter(|path| !path.is_empty());
         let file = self.file.or_else(|| config_flag.map(PathBuf::from));
+        let file = file.or_else(default_file);
         reject_url(
             file.as_slice(),
             "write --peer before each address of a site",
@@ -113,4 +114,12 @@ impl ServeCommand {
             }
         })
     }
+}
+
+/// Returns the file that a unit or an image names, unless it is missing. One that cannot be looked up must stop the
+/// start, because a server without its settings could create a cluster of its own.
+fn default_file() -> Option<PathBuf> {
+    let path = PathBuf::from(env::var_os("QUIPU_DEFAULT_CONFIG")?);
+    let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+    (!path.symlink_metadata().is_err_and(is_missing)).then_some(path)
 }

@@ -1,0 +1,398 @@
+//! The files that `quipu init` writes, keeps and refuses to write.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use quipu_testkit::{Run, TempDir, quipu_command, temp_dir, tool_command};
+use serde_json::{Value, json};
+
+use crate::{printed, run_quipu};
+
+/// An operator's working directory. The names of files are relative to `cluster` in it.
+struct Desk(TempDir);
+
+impl Desk {
+    fn with(arguments: &str) -> Self {
+        let desk = Self(temp_dir());
+        desk.init(arguments);
+        desk
+    }
+
+    fn init(&self, arguments: &str) -> Value {
+        let (code, text) = run_quipu(&self.0, &format!("init {arguments} --json"));
+        assert_eq!(code, Some(0), "{arguments}: {text}");
+        serde_json::from_str(&text).unwrap()
+    }
+
+    /// Checks that a command is refused with this message, and changes nothing.
+    fn refuses(&self, arguments: &str, message: &str) {
+        let before = files(self.0.path());
+        let (code, text) = run_quipu(&self.0, &format!("init {arguments}"));
+        assert!(
+            code == Some(254) && text.contains(message),
+            "{arguments}: {text}"
+        );
+        assert_eq!(files(self.0.path()), before, "{arguments}");
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("cluster").join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn edit(&self, name: &str, old: &str, new: &str) {
+        let text = self.read(name);
+        assert!(text.contains(old), "{text}");
+        fs::write(self.path(name), text.replace(old, new)).unwrap();
+    }
+
+    fn expect_lines(&self, name: &str, lines: &[&str]) {
+        let text = self.read(name);
+        for line in lines {
+            assert!(
+                text.lines().any(|own| own.trim() == *line),
+                "{name} lacks `{line}`:\n{text}"
+            );
+        }
+    }
+
+    /// Runs `init`, and returns the existing files that it has changed.
+    fn changes(&self, arguments: &str) -> String {
+        let before = files(&self.path(""));
+        self.init(arguments);
+        let after = files(&self.path(""));
+        let changed = before
+            .iter()
+            .filter(|(path, bytes)| after.get(*path) != Some(bytes));
+        let names =
+            changed.map(|(path, _)| path.strip_prefix(self.path("")).unwrap().to_str().unwrap());
+        names.collect::<Vec<_>>().join(" ")
+    }
+
+    fn openssl(&self, arguments: &str) -> bool {
+        let mut command = tool_command("openssl");
+        command
+            .args(arguments.split(' '))
+            .current_dir(self.path(""));
+        command.run().status.success()
+    }
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        if path.is_dir() {
+            found.append(&mut files(&path));
+        } else {
+            found.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    found
+}
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
+}
+
+#[test]
+fn each_site_gets_its_addresses_and_private_files() {
+    let desk = Desk::with("paris.example.com tokyo=192.0.2.5:6380 oslo=[2001:db8::1]");
+    let peers = "peer paris.example.com:6379 192.0.2.5:6380 [2001:db8::1]:6379";
+    let paris = [
+        "site paris",
+        "announce paris.example.com:6379",
+        "data /var/lib/quipu",
+        peers,
+    ];
+    desk.expect_lines("paris/quipu.conf", &paris);
+    desk.expect_lines(
+        "tokyo/quipu.conf",
+        &["tls-port 6380", "metrics 0.0.0.0:9101", peers],
+    );
+    desk.expect_lines("oslo/quipu.conf", &["bind ::", "metrics [::]:9100", peers]);
+    let targets =
+        r#"- targets: ["paris.example.com:9100", "192.0.2.5:9101", "[2001:db8::1]:9100"]"#;
+    desk.expect_lines("prometheus.yml", &[targets]);
+
+    assert_eq!(
+        [mode(&desk.path("")), mode(&desk.path("paris"))],
+        [0o700; 2]
+    );
+    for path in files(&desk.path("")).keys() {
+        let is_public = path
+            .extension()
+            .is_some_and(|kind| kind == "crt" || kind == "yml");
+        assert!(is_public || mode(path) == 0o600, "{path:?}");
+    }
+    assert_ne!(desk.read("paris/site.key"), desk.read("tokyo/site.key"));
+    assert_ne!(desk.read("app.password"), desk.read("admin.password"));
+    assert_ne!(
+        desk.read("paris/secrets"),
+        Desk::with("paris").read("paris/secrets")
+    );
+}
+
+#[test]
+fn local_sites_get_consecutive_ports_and_run_from_their_directories() {
+    let desk = Desk(temp_dir());
+    let mut command = quipu_command("init --local paris tokyo --dir");
+    let text = printed(&command.arg("my #1").current_dir(&desk.0).run());
+    assert!(
+        text.contains("quipu serve 'my #1/tokyo/quipu.conf' &")
+            && text.contains("needs three sites"),
+        "{text}"
+    );
+
+    fs::rename(desk.0.path().join("my #1"), desk.path("")).unwrap();
+    assert!(
+        desk.read("tokyo/quipu.conf")
+            .contains("/my #1/tokyo/data\"\n")
+    );
+    let oslo = &desk.init("oslo")["sites"][2];
+    assert_eq!(
+        [&oslo["address"], &oslo["metrics"]],
+        ["127.0.0.1:7003", "127.0.0.1:17003"]
+    );
+    desk.expect_lines("oslo/quipu.conf", &["bind 127.0.0.1"]);
+}
+
+#[test]
+fn a_further_site_keeps_all_secrets_and_edits_and_inherits_them() {
+    let desk = Desk::with("paris tokyo oslo");
+    assert_eq!(desk.changes("paris tokyo oslo"), "");
+    desk.edit(
+        "oslo/quipu.conf",
+        "maxmemory 2gb",
+        "maxmemory = 8gb  # measured",
+    );
+    desk.edit(
+        "oslo/quipu.conf",
+        "tokyo:6379 oslo:6379",
+        "\npeer tokyo:6379 # Japan\npeer oslo:6379 rome:1 # all",
+    );
+    desk.edit(
+        "oslo/users.acl",
+        "user default off\n",
+        "user default off\nuser ada off\n",
+    );
+    desk.edit("oslo/secrets", "\n", "\nthe-next-secret\n");
+    desk.edit(
+        "prometheus.yml",
+        "\"oslo:9100\"]",
+        "'oslo:9100', 'mine:1']  # [ours]",
+    );
+
+    assert_eq!(
+        desk.changes("lima"),
+        "oslo/quipu.conf paris/quipu.conf prometheus.yml tokyo/quipu.conf"
+    );
+    let edits = [
+        "maxmemory = 8gb  # measured",
+        "# Japan",
+        "peer paris:6379 tokyo:6379 oslo:6379 rome:1 lima:6379 # all",
+    ];
+    desk.expect_lines("oslo/quipu.conf", &edits);
+    desk.expect_lines("lima/quipu.conf", &edits);
+    desk.expect_lines("lima/quipu.conf", &["site lima", "announce lima:6379"]);
+    for name in ["users.acl", "secrets", "ca.crt"] {
+        assert_eq!(
+            desk.read(&format!("lima/{name}")),
+            desk.read(&format!("oslo/{name}"))
+        );
+    }
+    let targets =
+        r#"- targets: ["paris:9100", "tokyo:9100", "oslo:9100", "mine:1", "lima:9100"]  # [ours]"#;
+    desk.expect_lines("prometheus.yml", &[targets]);
+
+    let notes = desk.init("cairo")["notes"].to_string();
+    assert!(
+        notes.contains("differ in `maxmemory`") && notes.contains("differ in `secrets`"),
+        "{notes}"
+    );
+
+    desk.init("--remove lima --remove cairo --set maxmemory=1gb --set maxmemory-policy=");
+    desk.expect_lines(
+        "paris/quipu.conf",
+        &["peer paris:6379 tokyo:6379 oslo:6379", "maxmemory 1gb"],
+    );
+    desk.expect_lines("oslo/quipu.conf", &["maxmemory 1gb  # measured"]);
+    assert!(
+        !desk.read("oslo/quipu.conf").contains("policy")
+            && !desk.read("prometheus.yml").contains("lima")
+    );
+    assert!(desk.path("lima.removed/site.key").exists());
+    assert_eq!(desk.init("")["sites"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn a_renewal_changes_only_certificates_and_keeps_their_modes() {
+    let desk = Desk::with("paris tokyo --days 1");
+    let expiry = || {
+        desk.init("")["sites"][0]["certificate_expires"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let before = expiry();
+    fs::set_permissions(
+        desk.path("paris/site.crt"),
+        fs::Permissions::from_mode(0o640),
+    )
+    .unwrap();
+
+    assert_eq!(desk.changes("--renew tokyo"), "tokyo/site.crt");
+    assert_eq!(desk.changes("--renew"), "paris/site.crt tokyo/site.crt");
+    assert_eq!(
+        desk.changes("--renew-ca"),
+        "ca.crt paris/ca.crt tokyo/ca.crt"
+    );
+    assert!(expiry() > before && mode(&desk.path("paris/site.crt")) == 0o640);
+
+    fs::remove_file(desk.path("tokyo/site.key")).unwrap();
+    assert_eq!(desk.changes(""), "tokyo/site.crt");
+    assert!(
+        desk.init("--renew --days 4000")["notes"]
+            .to_string()
+            .contains("--renew-ca")
+    );
+}
+
+#[test]
+fn an_interrupted_run_is_completed_with_the_same_secrets() {
+    let desk = Desk::with("paris tokyo oslo");
+    let before = files(&desk.path(""));
+    for name in [
+        "paris/quipu.conf",
+        "tokyo/quipu.conf",
+        "oslo/quipu.conf",
+        "oslo/secrets",
+    ] {
+        fs::remove_file(desk.path(name)).unwrap();
+    }
+    assert_eq!(desk.init("paris tokyo oslo")["updated"], json!([]));
+    assert_eq!(files(&desk.path("")), before);
+}
+
+#[test]
+fn mistakes_in_a_first_command_write_nothing() {
+    let desk = Desk(temp_dir());
+    for (arguments, message) in [
+        ("", "quipu init paris tokyo oslo"),
+        ("--renew", "--dir"),
+        ("paris,tokyo,oslo", "with spaces"),
+        ("rediss://paris:6379", "not a URL"),
+        ("paris Paris", "two servers"),
+        ("db.paris.example db.tokyo.example", "NAME=HOST"),
+        ("../paris=paris", "cannot name a directory"),
+        ("ca.key=paris", "ca.key"),
+        ("paris=0.0.0.0", "others can connect to"),
+        ("paris=192.0.2.300", "neither a host name"),
+        ("paris:70000", "not a port"),
+        ("a=host b=host", "both listen on host:6379"),
+        (
+            "--local a b --metrics-port 7002",
+            "both listen on 127.0.0.1:7002",
+        ),
+        ("a b:6380 --metrics-port 65535", "--metrics-port"),
+        ("paris tokyo=127.0.0.1", "paris cannot reach tokyo"),
+        ("paris --set maxmemroy=1gb", "no setting `maxmemroy`"),
+        ("paris --set consistency=fast", "`consistency`"),
+        ("paris --set data=here", "differs between sites"),
+        ("paris tokyo --set cores=2", "--nats"),
+    ] {
+        desk.refuses(arguments, message);
+    }
+}
+
+#[test]
+fn mistakes_with_an_existing_cluster_change_nothing() {
+    let desk = Desk::with("paris tokyo");
+    desk.refuses("--renew pariss", "only paris, tokyo");
+    desk.refuses("paris=192.0.2.1", "--remove paris");
+    desk.refuses("--remove paris --remove tokyo", "last site");
+    desk.refuses("lima --nats nats", "only to a new cluster");
+    desk.refuses("lima --dir cluster/ca.crt", "in the way");
+    let inside = quipu_command("init lima").current_dir(desk.path("")).run();
+    assert!(printed(&inside).contains("--dir ."));
+
+    let lock = fs::File::open(desk.path("")).unwrap();
+    lock.lock().unwrap();
+    desk.refuses("lima", "another `quipu init`");
+    lock.unlock().unwrap();
+
+    let other = Desk::with("tokyo");
+    fs::copy(other.path("tokyo/site.crt"), desk.path("tokyo/site.crt")).unwrap();
+    desk.refuses("--renew", "its own CA");
+    fs::copy(other.path("ca.key"), desk.path("ca.key")).unwrap();
+    desk.refuses("lima", "for the key in `ca.key`");
+    fs::remove_file(desk.path("ca.key")).unwrap();
+    desk.refuses("lima", "ca.key` is missing");
+
+    // New secrets would not fit the sites that run elsewhere.
+    fs::remove_dir_all(other.path("tokyo")).unwrap();
+    other.refuses("lima", "copy a site's directory back");
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn certificates_pass_strict_verification_with_all_their_names() {
+    let desk = Desk::with("paris=192.0.2.1 tokyo.example.com --alt-name quipu.example.com");
+    desk.init("oslo --alt-name only.example.com");
+    desk.init("--renew");
+    desk.init("lima");
+
+    for (site, name, is_valid) in [
+        ("paris", "ip 192.0.2.1", true),
+        ("paris", "hostname paris", true),
+        ("tokyo", "hostname tokyo.example.com", true),
+        ("oslo", "hostname only.example.com", true),
+        ("lima", "hostname quipu.example.com", true),
+        ("lima", "hostname only.example.com", false),
+        ("lima", "hostname paris", false),
+    ] {
+        for purpose in ["sslserver", "sslclient"] {
+            let line = format!(
+                "verify -x509_strict -CAfile ca.crt -purpose {purpose} -verify_{name} {site}/site.crt"
+            );
+            assert_eq!(desk.openssl(&line), is_valid, "{line}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn an_operators_own_authority_signs_and_can_gain_a_key_usage() {
+    for key in ["rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256"] {
+        let desk = Desk(temp_dir());
+        fs::create_dir(desk.path("")).unwrap();
+        assert!(desk.openssl(&format!(
+            "req -x509 -newkey {key} -nodes -days 999 -subj /CN=ca -keyout ca.key -out ca.crt"
+        )));
+        assert!(desk.init("paris")["notes"].to_string().contains("Python"));
+
+        let verify = "verify -x509_strict -CAfile paris/ca.crt paris/site.crt";
+        assert!(!desk.openssl(verify));
+        desk.init("--renew-ca");
+        assert!(desk.openssl(verify));
+    }
+}
+
+#[test]
+fn certificates_of_an_authority_without_its_key_are_kept() {
+    let (desk, authority) = (Desk(temp_dir()), Desk::with("paris"));
+    fs::create_dir_all(desk.path("paris")).unwrap();
+    for name in ["ca.crt", "paris/site.crt", "paris/site.key"] {
+        fs::copy(authority.path(name), desk.path(name)).unwrap();
+    }
+    desk.refuses("paris tokyo", "from your own CA");
+    assert_eq!(desk.changes("paris"), "");
+    assert_eq!(desk.read("paris/ca.crt"), authority.read("ca.crt"));
+}
