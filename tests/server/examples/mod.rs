@@ -47,6 +47,8 @@ fn every_request_in_the_manual_is_recorded() {
     let recorded: String = recordings().into_iter().map(read).collect();
     let manual: String = files(&root().join("docs"), "md")
         .into_iter()
+        // The requests of this guide go to the example service of `quipu-replica`, and not to the server.
+        .filter(|page| !page.ends_with("library/rust.md"))
         .map(read)
         .collect();
 
