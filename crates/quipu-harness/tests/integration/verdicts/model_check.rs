@@ -322,7 +322,7 @@ fn a_blind_retry_is_wrong_only_if_answers_are_lost_or_slow() {
 /// In a search, n1's clock is 50 ms ahead. A failure that needs this is dismissed by the replay.
 #[test]
 fn a_shortcut_of_the_search_never_refuses_a_node() {
-    let make = map_replies(NodeKind::Versioned, |(), cx, reply| match reply {
+    let make = map_replies(NodeKind::Cas, |(), cx, reply| match reply {
         Reply::Counter(sum)
             if (Time::from_millis(50)..Time::from_millis(100)).contains(&cx.now()) =>
         {
@@ -330,9 +330,12 @@ fn a_shortcut_of_the_search_never_refuses_a_node() {
         }
         reply => Some(reply),
     });
+    // Stale final reads would rightly refuse the counter that this node wraps.
+    let mut spec = task(Workload::GCounter, 3, Faults::default());
+    spec.stale_final_reads = false;
     let result = searched(
         &make,
-        &task(Workload::GCounter, 3, Faults::default()),
+        &spec,
         Limits {
             depth: 4,
             ..SHALLOW
