@@ -229,7 +229,7 @@ def shards(options: Namespace) -> None:
 
 
 def kubernetes(_: Namespace) -> None:
-    start, renewal, backup, restoration = blocks("Kubernetes")
+    start, renewal, backup, verification, restoration = blocks("Kubernetes")
     hosts = [f"{pod}.quipu-sites.shop.svc" for pod in PODS]
     shell(start)
     until_healthy(hosts)
@@ -244,7 +244,7 @@ def kubernetes(_: Namespace) -> None:
 
     load = Load(hosts)
     renew(renewal, hosts, load)
-    restore(backup, restoration, "--replicas=0", hosts, load)
+    restore(backup, verification + restoration, "--replicas=0", hosts, load)
 
     # The survivor of two failures stays in the service, and serves its local keys.
     for pod in PODS[1:]:

@@ -52,16 +52,16 @@ impl Packager<'_> {
         })
     }
 
-    /// Packs the program, the maintainer scripts of the directory `scripts`, and the files that `fill` adds.
+    /// Packs the program, the maintainer scripts of the directory `scripts`, and the files that `add_files` adds.
     fn pack(
         &self,
         version: &str,
         scripts: &str,
-        fill: impl Fn(&Path) -> Result<()>,
+        add_files: impl Fn(&Path) -> Result<()>,
     ) -> Result<PathBuf> {
         let content = self.directory.join("package");
         copy_program(self.program, &content.join("usr/bin"))?;
-        fill(&content)?;
+        add_files(&content)?;
         for name in SCRIPTS {
             let path = self.root.join(scripts).join(name);
             let text = fs::read_to_string(&path)

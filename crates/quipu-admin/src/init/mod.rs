@@ -114,7 +114,7 @@ pub fn init(request: &InitRequest<'_>) -> Result<Initialized, InitError> {
     }
 
     let log = nats::create(&mut files, request, is_new_cluster)?;
-    let settings = Vec::from_iter(log.iter().chain(request.settings).cloned());
+    let settings: Vec<_> = log.iter().chain(request.settings).cloned().collect();
     site::add_and_configure(&mut files, &mut sites, request, &settings)?;
     credentials::provide(&mut files, &sites)?;
     provide_certificates(&mut files, &sites, request)?;

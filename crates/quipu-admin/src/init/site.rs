@@ -167,9 +167,9 @@ pub(super) fn add_and_configure(
             file.set(assignment.name, &assignment.value);
         }
     };
-    sites
-        .iter_mut()
-        .for_each(|site| configure(&mut site.settings));
+    for site in &mut *sites {
+        configure(&mut site.settings);
+    }
 
     let is_witness = |site: &&Site| {
         site.settings

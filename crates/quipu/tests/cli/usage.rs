@@ -360,7 +360,7 @@ fn the_overview_groups_the_commands_at_any_width() {
         for group in [
             "Start here:\n  learn",
             "More commands:\n  Testing",
-            "Server     import",
+            "Server     init",
             "Cluster    members",
         ] {
             assert!(page.contains(group), "{page}");
