@@ -331,6 +331,19 @@ tests:
             exp_annotations:
               summary: paris remembers no IDs
               description: Each retry of QUIPU.ONCE or QUIPU.INCRBY counts again. Raise remember-ids.
+  # The clock of a test starts at 0, so this certificate expires after three days and ten minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="paris"}', values: "259800x20" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: QuipuCertificateExpiring }
+      - eval_time: 11m
+        alertname: QuipuCertificateExpiring
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: paris }
+            exp_annotations:
+              summary: A certificate of paris expires in less than three days
+              description: Clients and sites are about to lose their connections. Run quipu init --renew, and copy the new files.
   - interval: 1m
     input_series:
       - { series: 'quipu_slots_unserved{instance="paris"}', values: "0 4096 0 4096x5" }

@@ -79,6 +79,12 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends within 30 days, or cannot be used"
           description: After its end, clients and sites cannot connect. Run quipu init --renew, and copy the new files. quipu doctor names the file and the cause.
+      - alert: QuipuCertificateExpiring
+        expr: quipu_certificate_expiry_timestamp_seconds - time() < 3 * 24 * 3600
+        labels: { severity: critical }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires in less than three days"
+          description: Clients and sites are about to lose their connections. Run quipu init --renew, and copy the new files.
       - alert: QuipuIdsForgotten
         expr: quipu_config_drift{check="ids"} == 1
         for: 5m
