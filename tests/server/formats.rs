@@ -10,21 +10,23 @@
 //! | `elected` | since format 6: the directories of two voters and a witness, with decisions, a lock and an outbox |
 //!
 //! The fixtures of one format are a *set*. Each fixture contains all data types of its release. A set never changes;
-//! `cargo xtask record` adds one.
+//! `cargo xtask record` adds one. `formats/stopped.rs` describes `recorded/stopped`.
 
 mod elected;
 pub(crate) mod link;
 mod record;
+pub(crate) mod stopped;
 
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
+use quipu_server::OLDEST_WRITTEN;
 use quipu_testkit::{Site, TIMEOUT, accept, root, temp_dir, wait_for};
 
 use crate::nats::Nats;
 use crate::{check_concurrently, run_quipu};
-use link::{replay_accepted, replay_dialled};
+use link::{replay_accepted, replay_dialled, replay_hello};
 
 /// Announces an address that nobody can connect to, so that sites started from a fixture dial no recorded peer.
 const ANNOUNCE_NOTHING: &str = "--announce 127.0.0.1:0";
@@ -39,7 +41,7 @@ fn directories_of_earlier_releases_are_read_completely() {
 
 #[test]
 #[ignore = "slow: starts many processes"]
-fn links_of_earlier_releases_replicate_all_data() {
+fn links_of_earlier_releases_replicate_all_data_or_are_refused() {
     check_sets_with("link-accepted", check_link);
 }
 
@@ -118,7 +120,8 @@ fn check_directory(set: &Path) {
         .expect(&[("GET new", "\"here\""), ("SCARD tags", ":4")]);
 }
 
-/// Replays both recorded ends of the link to a new site, and compares its replies with the recorded ones.
+/// Replays both recorded ends of the link to a new site, and compares its replies with the recorded ones. The site
+/// must refuse a release before the previous one.
 fn check_link(set: &Path) {
     let accepted = fs::read(set.join("link-accepted")).unwrap();
     let dialled = fs::read(set.join("link-dialled")).unwrap();
@@ -130,7 +133,17 @@ fn check_link(set: &Path) {
         &format!("{ANNOUNCE_NOTHING} --peer 127.0.0.1:{port}"),
     );
 
-    let _paris = replay_accepted(&accept(&listener), &accepted);
+    let paris = accept(&listener);
+    let format = set
+        .file_name()
+        .and_then(|name| name.to_str()?.parse::<u8>().ok());
+    if format.is_some_and(|format| format < OLDEST_WRITTEN) {
+        replay_hello(&paris, &accepted);
+        site.process
+            .until_logged("upgrade all sites to 0.1.6 first, or stop all sites");
+        return;
+    }
+    let _paris = replay_accepted(&paris, &accepted);
 
     // A site that has started slowly takes the recorded clock readings for stale ones. It then holds its clients for
     // 30 seconds, while it waits for a fresh one.

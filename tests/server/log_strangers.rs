@@ -7,22 +7,14 @@ use quipu_crdt::ReplicaId;
 use quipu_site::{Hello, Role};
 use quipu_testkit::{Site, connect};
 
-use crate::formats::link::compute_proof;
-use crate::log_secret::{store, until_info, until_stored};
+use crate::log_secret::store;
 use crate::nats::Nats;
 
 const SECRET: &str = "sesame";
 const REFUSAL: &str = "does not sign with the cluster's secret";
 
-/// A connection to NATS that plays a server without signatures. It has the proofs that members hand out to anyone.
+/// A connection to NATS that plays a server without signatures.
 struct UnsignedPeer(BufReader<TcpStream>);
-
-/// A message of NATS.
-struct Delivery {
-    reply: String,
-    headers: String,
-    payload: Vec<u8>,
-}
 
 impl UnsignedPeer {
     /// Connects, and listens for calls to `name`.
@@ -43,30 +35,21 @@ impl UnsignedPeer {
         self.0.get_mut().write_all(&message).unwrap();
     }
 
-    /// Waits for a message whose subject has this beginning.
-    fn receive(&mut self, prefix: &str) -> Delivery {
+    /// Waits for a message, and returns its payload.
+    fn receive(&mut self) -> Vec<u8> {
         loop {
             let mut line = String::new();
             assert!(self.0.read_line(&mut line).unwrap() > 0);
             let words: Vec<_> = line.split_whitespace().collect();
-            let (subject, reply, header_size, size) = match words[..] {
-                ["MSG", subject, _, ref reply @ .., size] => (subject, reply, "0", size),
-                ["HMSG", subject, _, ref reply @ .., headers, size] => {
-                    (subject, reply, headers, size)
-                }
+            let (header_size, size) = match words[..] {
+                ["MSG", .., size] => ("0", size),
+                ["HMSG", .., headers, size] => (headers, size),
                 _ => continue,
             };
 
             let mut bytes = vec![0; size.parse().unwrap()];
             self.0.read_exact(&mut bytes).unwrap();
-            let payload = bytes.split_off(header_size.parse().unwrap());
-            if subject.starts_with(prefix) {
-                return Delivery {
-                    reply: reply.concat(),
-                    headers: String::from_utf8(bytes).unwrap(),
-                    payload,
-                };
-            }
+            return bytes.split_off(header_size.parse().unwrap());
         }
     }
 
@@ -81,27 +64,6 @@ impl UnsignedPeer {
         );
         let message = [head.as_bytes(), &body, b"\r\n"].concat();
         self.0.get_mut().write_all(&message).unwrap();
-    }
-
-    /// Answers the next call with a hello and a proof. Returns the caller's inbox if it then sends its own proof.
-    fn answer(&mut self, hello: &Hello, secret: &str) -> Option<String> {
-        let call = self.receive("shop.dial.");
-        let mut headers = call.headers.lines();
-        let tunnel = headers.find_map(|line| line.strip_prefix("Quipu-Inbox: "));
-        let tunnel = tunnel.unwrap();
-        let inbox = format!("_INBOX.peer.{}", fastrand::u64(..));
-        self.publish(&call.reply, inbox.as_bytes());
-
-        let hello = Hello {
-            proof: compute_proof(secret, &call.payload).into(),
-            ..hello.clone()
-        };
-        let frame = postcard::to_extend(&hello.encode(), Vec::new()).unwrap();
-        let length = u32::try_from(frame.len()).unwrap().to_le_bytes();
-        self.publish(tunnel, &[&[0; 4][..], &length[..], &frame[..]].concat());
-
-        let is_linked = !self.receive(&inbox).payload.is_empty();
-        is_linked.then(|| tunnel.to_owned())
     }
 }
 
@@ -142,44 +104,5 @@ fn a_new_cluster_neither_calls_nor_answers_a_server_that_does_not_sign() {
     store(&paris, "after");
 
     rome.publish("shop.dial.rome", b"first");
-    assert_eq!(rome.receive("").payload, b"first");
-}
-
-#[test]
-#[ignore = "needs nats-server"]
-fn only_a_witness_from_before_the_upgrade_links_without_signatures() {
-    let nats = Nats::start();
-    let mut paris = Site::start("paris", &nats.option());
-    store(&paris, "k");
-
-    let older = hello("oslo", Role::Witness, 8);
-    let mut oslo = UnsignedPeer::connect(&nats, "oslo");
-    oslo.publish("shop.witnesses", older.address.as_bytes());
-    assert!(oslo.answer(&older, "").is_some());
-    until_stored(&paris, b"witness:oslo");
-    paris.stop();
-    drop(oslo);
-
-    paris.options = format!("--secret {SECRET} {}", nats.option());
-    paris.restart();
-    until_info(&paris, "shared_log_signed:1");
-
-    let mut oslo = UnsignedPeer::connect(&nats, "oslo");
-    for other in [
-        hello("oslo", Role::Voter, 8),
-        hello("rome", Role::Witness, 8),
-        hello("oslo", Role::Witness, 9),
-    ] {
-        assert_eq!(oslo.answer(&other, SECRET), None, "{other:?}");
-    }
-    let tunnel = oslo.answer(&older, SECRET).unwrap();
-    oslo.publish(&tunnel, b"");
-    drop(oslo);
-
-    let mut upgraded = start(&nats, "oslo", "--witness");
-    until_stored(&paris, b"signing witness:oslo");
-    upgraded.stop();
-    let mut oslo = UnsignedPeer::connect(&nats, "oslo");
-    oslo.call(&older);
-    paris.process.until_logged(REFUSAL);
+    assert_eq!(rome.receive(), b"first");
 }

@@ -65,22 +65,21 @@ pub(crate) fn expect_refused_legacy_handshake(server: &Site) {
     let hello = hello.encode();
     let head = format!("*2\r\n$10\r\nQUIPU.LINK\r\n${}\r\n", hello.len());
 
-    // A witness learns of the end of an upgrade shortly after the sites.
-    wait_for("the refusal", || {
-        let mut stream = connect(server.port);
-        stream
-            .write_all(&[head.as_bytes(), &hello, b"\r\n"].concat())
-            .unwrap();
-        let proof = compute_proof("sesame", &read_message(&mut stream));
-        let lengths = [33, 0, 0, 0, 32];
-        stream.write_all(&[&lengths[..], &proof].concat()).unwrap();
+    let mut stream = connect(server.port);
+    stream
+        .write_all(&[head.as_bytes(), &hello, b"\r\n"].concat())
+        .unwrap();
+    let proof = compute_proof("sesame", &read_message(&mut stream));
+    let lengths = [33, 0, 0, 0, 32];
+    stream.write_all(&[&lengths[..], &proof].concat()).unwrap();
 
-        stream.read_to_end(&mut Vec::new()).unwrap();
-        server
-            .log()
-            .contains("the handshake of releases up to 0.1.4 is refused")
-            .then_some(())
-    });
+    let mut rest = Vec::new();
+    stream.read_to_end(&mut rest).unwrap();
+
+    assert!(String::from_utf8_lossy(&rest).contains("cairo runs a release before 0.1.6"));
+    server
+        .process
+        .until_logged("refused, because it runs a release before 0.1.6");
 }
 
 #[test]

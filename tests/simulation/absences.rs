@@ -2,7 +2,7 @@
 
 use quipu_site::Role::Voter;
 use quipu_site::{Rejection, Site};
-use quipu_store::{RETURN_WINDOW_MS, Standing, TOMBSTONES};
+use quipu_store::{RETURN_WINDOW_MS, Standing};
 
 use crate::cluster::Cluster;
 use crate::cluster::disk::Disk;
@@ -252,53 +252,73 @@ fn no_metadata_waits_for_a_site_that_has_left_in_order() {
     );
 }
 
+/// Like [`diverge`], but no site has been linked to all members since the cluster has left format 8.
+fn diverge_during_upgrade(cluster: &mut Cluster) -> Result<(), String> {
+    count(cluster)?;
+    cluster.disconnect(&[ABSENT]);
+    cluster.run_until_goal(|cluster| {
+        let has_link = cluster
+            .site(ABSENT)
+            .peers()
+            .any(|(_, peer)| peer.is_linked());
+        ensure(!has_link, || "a link lasts".to_owned())
+    })?;
+    cluster.site(ABSENT).set_metadata(b"\0older format", &[8]);
+    write_apart(cluster)
+}
+
+/// Checks that the minority of a partition refuses writes on a full disk, and later passes on all that it has accepted.
+fn refuse_writes(
+    cluster: &mut Cluster,
+    diverge: fn(&mut Cluster) -> Result<(), String>,
+) -> Result<(), String> {
+    diverge(cluster)?;
+    let acknowledged = read(cluster, ABSENT, "GET filled").expect("the disk is full");
+    overwrite(cluster, 0)?;
+    cluster.run(40_000)?;
+    assert_eq!(
+        cluster.site(ABSENT).rejection(true),
+        Some(Rejection::DiskFull)
+    );
+    assert_eq!(cluster.site(ABSENT).rejection(false), None);
+    if cluster.rng.bool() {
+        cluster.crash(ABSENT, false, Some(1));
+    }
+
+    cluster.heal();
+    expect(cluster, &[("GET n", "1"), ("GET filled", &acknowledged)])?;
+    assert!(!cluster.nemesis.has_merged);
+    cluster.run_until_goal(|cluster| {
+        let rejection = cluster.site(ABSENT).rejection(true);
+        ensure(rejection.is_none(), || format!("{rejection:?} lasts"))
+    })
+}
+
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_minority_that_cannot_merge_exactly_refuses_writes_and_loses_none() {
     let profile = Profile {
         disk: SMALL_DISK,
         min_wal_limit: 0,
-        scenario: |cluster| {
-            diverge(cluster)?;
-            let acknowledged = read(cluster, ABSENT, "GET filled").expect("the disk is full");
-            overwrite(cluster, 0)?;
-            cluster.run(40_000)?;
-            assert_eq!(
-                cluster.site(ABSENT).rejection(true),
-                Some(Rejection::DiskFull)
-            );
-            assert_eq!(cluster.site(ABSENT).rejection(false), None);
-            if cluster.rng.bool() {
-                cluster.crash(ABSENT, false, Some(1));
-            }
-
-            cluster.heal();
-            expect(cluster, &[("GET n", "1"), ("GET filled", &acknowledged)])?;
-            assert!(!cluster.nemesis.has_merged);
-            cluster.run_until_goal(|cluster| {
-                let rejection = cluster.site(ABSENT).rejection(true);
-                ensure(rejection.is_none(), || format!("{rejection:?} lasts"))
-            })
-        },
+        scenario: |cluster| refuse_writes(cluster, diverge),
         ..SHARED_LOG
     };
-    let old_format = Profile {
+    let upgraded = Profile {
         uses_shared_log: false,
-        format: TOMBSTONES - 1,
+        scenario: |cluster| refuse_writes(cluster, diverge_during_upgrade),
         ..profile
     };
-    search(8, &[profile, old_format]);
+    search(8, &[profile, upgraded]);
 }
 
 #[test]
 #[ignore = "slow: long simulation"]
-fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_on_a_full_disk() {
+fn a_site_that_forgets_the_majority_during_an_upgrade_keeps_its_frames_on_a_full_disk() {
     let profile = Profile {
         disk: SMALL_DISK,
         min_wal_limit: 0,
-        format: TOMBSTONES - 1,
         scenario: |cluster| {
-            diverge(cluster)?;
+            diverge_during_upgrade(cluster)?;
             for other in ["s0", "s1"] {
                 assert_eq!(cluster.site(ABSENT).forget(other), Ok(true));
             }
@@ -381,6 +401,10 @@ fn count(cluster: &mut Cluster) -> Result<(), String> {
 fn diverge(cluster: &mut Cluster) -> Result<(), String> {
     count(cluster)?;
     cluster.disconnect(&[ABSENT]);
+    write_apart(cluster)
+}
+
+fn write_apart(cluster: &mut Cluster) -> Result<(), String> {
     cluster.call_and_commit(0, "DEL n");
     cluster.call_and_commit(ABSENT, "INCR n");
     cluster.call_and_commit(ABSENT, "INCR own");

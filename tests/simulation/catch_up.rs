@@ -4,7 +4,7 @@
 
 use quipu_site::Role::Voter;
 use quipu_site::{Site, SpaceSettings};
-use quipu_store::{FORMAT, Policy, Store, Version};
+use quipu_store::{Policy, Store, Version};
 
 use crate::class::FIXED;
 use crate::cluster::Cluster;
@@ -18,9 +18,6 @@ use crate::search::search;
 use crate::workloads::{Workload, text};
 
 const SEEDS: u64 = 40;
-
-/// The newest format of the releases that cannot resume a transfer.
-pub(crate) const LAST_UNRESUMABLE_FORMAT: u8 = 8;
 
 /// The size of the dataset in chunks. A flaky link breaks several times within it.
 const CHUNKS: usize = 150;
@@ -54,12 +51,6 @@ const ONE_COPY: Profile = Profile {
         bytes: 120_000,
         policy: Policy::None,
     }),
-    ..TWO_SITES
-};
-
-const OLD_RELEASE: Profile = Profile {
-    name: "a site that catches up from an older release",
-    format: LAST_UNRESUMABLE_FORMAT,
     ..TWO_SITES
 };
 
@@ -129,18 +120,17 @@ fn a_transfer_outlasts_long_outages_and_the_limit_of_the_wal() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn a_voter_catches_up_while_its_links_fail() {
-    let profiles = [FORMAT, LAST_UNRESUMABLE_FORMAT].map(|format| Profile {
+    let profile = Profile {
         name: "a voter that catches up",
         scenario: cut_in_any_phase,
-        format,
         chunk: THREE_SITES.chunk,
         segment: THREE_SITES.segment,
         snapshots: THREE_SITES.snapshots,
         syncs: &[2],
         interval: 300,
         ..USUAL
-    });
-    search(SEEDS / 2, &profiles);
+    };
+    search(SEEDS / 2, &[profile]);
 }
 
 #[test]
@@ -166,7 +156,7 @@ fn diverged_sites_merge_over_flaky_links() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn a_site_serves_after_a_cut_in_any_phase() {
-    let profiles = [TWO_SITES, OLD_RELEASE, ALL_TYPES, ONE_COPY].map(|profile| Profile {
+    let profiles = [TWO_SITES, ALL_TYPES, ONE_COPY].map(|profile| Profile {
         scenario: cut_in_any_phase,
         ..profile
     });

@@ -2,13 +2,12 @@
 
 use quipu_site::Durability;
 use quipu_site::Role::Voter;
-use quipu_store::{FORMAT, OLDEST};
+use quipu_store::{FORMAT, OLDEST_WRITTEN};
 
-use crate::catch_up::LAST_UNRESUMABLE_FORMAT;
 use crate::cluster::Cluster;
 use crate::faults::Fault::{self, *};
 use crate::faults::directories;
-use crate::faults::releases::{self, LAST_PATCH_FORMAT};
+use crate::faults::releases;
 use crate::profile::{NEVER, Profile};
 use crate::search::{sample, search};
 use crate::workloads::Workload;
@@ -174,22 +173,12 @@ const SHARED_LOG: Profile = Profile {
     ..FIXED
 };
 
-/// Returns three profiles with long strings: for the last release that writes patches, for a rolling upgrade from it,
-/// and for the current release.
-const fn with_strings(profile: &Profile) -> [Profile; 3] {
-    let current = Profile {
+/// Returns the profile with long strings.
+const fn with_strings(profile: &Profile) -> [Profile; 1] {
+    [Profile {
         workload: Workload::Strings,
         ..*profile
-    };
-    let old = Profile {
-        format: LAST_PATCH_FORMAT,
-        ..current
-    };
-    let upgrade = Profile {
-        scenario: releases::rolling_upgrade,
-        ..old
-    };
-    [old, upgrade, current]
+    }]
 }
 
 #[test]
@@ -254,12 +243,7 @@ fn disk_errors() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn corruption() {
-    let old = Profile {
-        name: "corrupt records, and snapshots that arrive before their frames",
-        format: LAST_UNRESUMABLE_FORMAT,
-        ..CORRUPTION
-    };
-    search(SEEDS, &[CORRUPTION, old]);
+    search(SEEDS, &[CORRUPTION]);
 }
 
 #[test]
@@ -368,13 +352,12 @@ fn joins() {
 fn clocks() {
     let profile = Profile {
         name: "clocks that jump, and partitions",
-        format: OLDEST,
         tick: 200,
         duration: 8000,
         interval: 120,
         pause: (50, 900),
         faults: &[Kill, JumpClock, JumpClock, CutOff, Heal],
-        workload: Workload::OldExpiry,
+        workload: Workload::Purges,
         ..FIXED
     };
     let late = Profile {
@@ -421,14 +404,13 @@ fn wrong_clock_and_shared_log() {
 fn upgrades() {
     let profile = Profile {
         name: "releases that change one site at a time",
-        format: OLDEST,
+        format: OLDEST_WRITTEN,
         scenario: releases::mix_releases,
         faults: &[SwitchRelease],
         ..FIXED
     };
     let latest = Profile {
-        name: "the two latest formats, with counts that are taken",
-        format: FORMAT - 1,
+        name: "releases that change, with counts that are taken",
         workload: Workload::Counts,
         ..profile
     };

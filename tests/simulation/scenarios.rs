@@ -6,7 +6,6 @@ use quipu_site::Role::Voter;
 use quipu_site::{Barrier, Durability, Wal as _};
 use quipu_store::{Policy, Reply};
 
-use crate::catch_up::LAST_UNRESUMABLE_FORMAT;
 use crate::class::FIXED;
 use crate::cluster::Cluster;
 use crate::cluster::memory::MemoryLimit;
@@ -199,9 +198,7 @@ fn a_joining_site_turns_to_another_source_if_the_first_is_lost() {
             })
         })
     };
-    for format in [SCRIPTED.format, LAST_UNRESUMABLE_FORMAT] {
-        play(&Profile { format, ..SCRIPTED }, scenario);
-    }
+    play(&SCRIPTED, scenario);
 }
 
 #[test]

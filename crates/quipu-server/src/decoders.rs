@@ -6,7 +6,7 @@ use std::iter::successors;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
-use quipu_site::{CausalBuffer, Hello, Message, MonotonicTime};
+use quipu_site::{CausalBuffer, DeltaHeartbeat, Hello, Message, MonotonicTime};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, Version};
 use serde_bytes::Bytes;
 
@@ -241,9 +241,7 @@ impl FuzzSite {
                 self.has_snapshot = true;
                 let _ = self.store.add_chunk(chunk);
             }
-            Message::Heartbeat { version, .. }
-            | Message::Requests { version, .. }
-            | Message::SnapshotEnd(version) => {
+            Message::Requests { version, .. } | Message::SnapshotEnd(version) => {
                 if let Ok(version) = Version::decode(version) {
                     self.store.knows(&version);
                 }
@@ -267,7 +265,8 @@ impl FuzzSite {
             | Message::Diverged(_)
             | Message::EscrowRequest { .. }
             | Message::EscrowGrant { .. }
-            | Message::Subscribers(_)
+            | Message::RetiredHeartbeat
+            | Message::RetiredSubscribers
             | Message::SyncRequest(_)
             | Message::Synced(_)
             | Message::Subscriptions { .. }
@@ -416,13 +415,12 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());
 
-    let heartbeat = Message::Heartbeat {
-        incarnation: id("oslo"),
-        version,
-        time: 1,
-        sent: MonotonicTime(1),
-        arrived: MonotonicTime::ZERO,
-    };
+    let heartbeat = Message::DeltaHeartbeat(DeltaHeartbeat::of_version(
+        id("oslo"),
+        &store.version(),
+        1,
+        MonotonicTime(1),
+    ));
     let frames = frames
         .iter()
         .flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());

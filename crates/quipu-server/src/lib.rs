@@ -98,10 +98,7 @@ pub use config::network::{
 };
 pub use config::service::{LogFormat, ServiceConfig};
 pub use config::url::{Location, ParseUrlError, ServerUrl};
-pub use config::{
-    Config, DEFAULT_PORT, Fsync, LegacyCredentials, ParseFsyncError, PreviousSite, SettingsFile,
-    size,
-};
+pub use config::{Config, DEFAULT_PORT, Fsync, ParseFsyncError, PreviousSite, SettingsFile, size};
 pub use error::StartError;
 pub use http::{Claims, serve_router};
 pub use lifecycle::ownership::start::{check_layout, plan_ranges};
@@ -116,8 +113,8 @@ pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
 pub use quipu_site::ownership::LayoutError;
 pub use quipu_store::{
-    ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, glob_matches, prefix_of, prefix_warning,
-    presets,
+    ELECTED, FORMAT, Mode, OLDEST_WRITTEN, Policy, Preset, RaceKind, glob_matches, prefix_of,
+    prefix_warning, presets,
 };
 use server::Server;
 pub use shell::shell_quote;

@@ -4,12 +4,10 @@ use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Database, Frame, Replies, Reply, Store, Version, execute};
-use serde_bytes::{ByteBuf, Bytes};
+use quipu_store::{Database, FORMAT, Frame, Replies, Reply, Store, Version, execute};
+use serde_bytes::ByteBuf;
 
-use crate::protocol::{
-    Base, CatchUp, DeltaHeartbeat, LinkStatus, MonotonicTime, WalOffset, WallTime,
-};
+use crate::protocol::{CatchUp, DeltaHeartbeat, LinkStatus, MonotonicTime, WalOffset, WallTime};
 use crate::replica::Cx;
 use crate::{
     Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
@@ -169,17 +167,16 @@ impl TestSite {
 
         if cluster == 0 {
             let request = DeltaHeartbeat {
-                incarnation: hello.incarnation,
-                base: Base::Empty,
-                entries: Vec::new(),
-                time: self.now.wall.0,
-                sent: self.now.monotonic,
-                arrived: MonotonicTime::ZERO,
-                lacks_base: false,
                 status: LinkStatus {
                     request: Some((CatchUp::Snapshot, 1)),
                     ..LinkStatus::default()
                 },
+                ..DeltaHeartbeat::of_version(
+                    hello.incarnation,
+                    &Version::default(),
+                    self.now.wall.0,
+                    self.now.monotonic,
+                )
             };
             self.receive(name, &[Message::DeltaHeartbeat(request).encode()]);
         }
@@ -258,15 +255,12 @@ impl TestSite {
         version: &Version,
         time: u64,
     ) {
-        let version = version.encode();
-        let version = Bytes::new(&version);
-        let heartbeat = Message::Heartbeat {
+        let heartbeat = Message::DeltaHeartbeat(DeltaHeartbeat::of_version(
             incarnation,
             version,
             time,
-            sent: self.now.monotonic,
-            arrived: MonotonicTime(0),
-        };
+            self.now.monotonic,
+        ));
         self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
     }
 
@@ -293,7 +287,9 @@ impl DerefMut for TestSite {
 }
 
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
-    Store::new(ReplicaId::new(name.into(), incarnation), 7)
+    let mut store = Store::new(ReplicaId::new(name.into(), incarnation), 7);
+    store.upgrade_format(FORMAT);
+    store
 }
 
 pub(crate) fn call(store: &mut Store, database: Database, line: &str) -> Reply {

@@ -61,7 +61,7 @@
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
 //! - `store/`: [`Store`], which creates and applies changes. Three of its parts are kept with their features:
-//!   `draft/state/`, `script/state/` and `replay/state.rs`.
+//!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy.rs` reads the formats of earlier releases.
 //! - `revisions.rs`: users and function libraries, which all ranges of a server share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
@@ -111,9 +111,7 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, reject_unknown, run};
-pub use format::{
-    EDITS, ELECTIONS, FORMAT, HOMES, MODES, OLDEST, PREVIEWS, SCRIPT_READS, TOMBSTONES,
-};
+pub use format::{FORMAT, OLDEST, OLDEST_WRITTEN};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;

@@ -33,9 +33,6 @@ const TAG_BITS: u32 = 3;
 /// The tag of a number that follows in its [general](Number::pack) encoding.
 const GENERAL_TAG: u64 = (1 << TAG_BITS) - 1;
 
-/// The first format with numbers of any size.
-const WIDE: u8 = 5;
-
 /// Longest text that is parsed as a number, as in Redis.
 const MAX_TEXT_LEN: usize = 5119;
 
@@ -228,20 +225,6 @@ impl Number {
     /// Returns the shortest decimal of a double, rounded to 17 places. Returns `None` unless the double is finite.
     pub(crate) fn nearest(float: f64) -> Option<Self> {
         Self::parse(format!("{float:e}").as_bytes())
-    }
-
-    /// Returns true if a format can encode the number. Format 4 ends at 1.7 · 10^21.
-    pub(crate) fn fits(&self, format: u8) -> bool {
-        format >= WIDE || self.units().is_some()
-    }
-
-    /// Returns the nearest number that a format can encode.
-    pub(crate) fn fitted(self, format: u8) -> Self {
-        match self {
-            fitting if fitting.fits(format) => fitting,
-            negative if negative < Self::ZERO => Self::from_units(i128::MIN),
-            _ => Self::from_units(i128::MAX),
-        }
     }
 
     /// Parses `-12.5`, `1.25e3` or `0x1p3`, rounded to 17 places. Returns `None` if Redis refuses the text.
@@ -687,11 +670,9 @@ mod tests {
     }
 
     #[test]
-    fn format_4_keeps_its_range_and_encoding() {
+    fn numbers_of_format_4_keep_their_encoding() {
         let max = Number::from_units(i128::MAX);
         assert_eq!(postcard::to_allocvec(&max).unwrap()[0], 1);
-        assert!(max.fits(4) && !max.plus(&max).fits(4) && max.plus(&max).fits(5));
-        assert_eq!(max.plus(&max).fitted(4), max);
         assert_eq!(postcard::to_allocvec(&Number::from(3)).unwrap(), [0, 6]);
     }
 

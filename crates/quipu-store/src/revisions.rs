@@ -12,9 +12,6 @@ use crate::store::Store;
 /// The prefix of revisions in the reserved key. The time and the name of the changed field follow.
 const REVISION: &[u8] = b"\0revision ";
 
-/// The first format whose releases write revisions.
-const REVISIONS_FORMAT: u8 = 6;
-
 /// The maximum number of deletions that are remembered.
 const MAX_DELETIONS: usize = 1000;
 
@@ -66,10 +63,10 @@ fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
 }
 
 /// Sets or deletes the field of the reserved key that holds a user or a library. In the store of a range, this also
-/// writes a revision, if the store's format has them.
+/// writes a revision.
 pub fn set_shared_field(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
-    if !store.is_range() || store.format() < REVISIONS_FORMAT {
+    if !store.is_range() {
         return;
     }
 
@@ -101,10 +98,7 @@ pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
 
     for (field, revision) in &latest.0 {
         set_reserved(store, field, revision.value.as_deref());
-        if store.format() >= REVISIONS_FORMAT
-            && is_kept(revision)
-            && current.0.get(field) != Some(revision)
-        {
+        if is_kept(revision) && current.0.get(field) != Some(revision) {
             write_revision(store, field, revision);
         }
     }

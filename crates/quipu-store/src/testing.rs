@@ -79,9 +79,18 @@ pub(crate) fn receive_all(store: &mut Store, frames: &[Frame]) {
     }
 }
 
-/// Returns an empty store that writes the oldest format.
-pub(crate) fn old_store(name: &str) -> Store {
-    Store::new(id(name, 1), 7)
+/// Returns frames as a release with an older format has written them. Their changes must exist in that format.
+pub(crate) fn in_format(format: u8, frames: Vec<Frame>) -> Vec<Frame> {
+    let relabel =
+        |frame: Frame| Frame::from_bytes([&[format], &frame.bytes[1..]].concat()).unwrap();
+    frames.into_iter().map(relabel).collect()
+}
+
+/// Returns an empty store that takes itself for the only site, and so writes patches in place of edits.
+pub(crate) fn single_store(name: &str) -> Store {
+    let mut store = store(name, 1);
+    store.update_stable(&[]);
+    store
 }
 
 /// Passes the new frames of one store to another, and returns the receipts.

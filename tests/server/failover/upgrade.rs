@@ -1,10 +1,11 @@
 //! Clusters of earlier releases become clusters with an elected home.
 
-use quipu_testkit::{Site, program, root, temp_dir, wait_for};
+use quipu_testkit::{Site, root, temp_dir, wait_for};
 
-use super::{NAMES, add_jobs, quipu, replication_field, retry_while_loading, until_field};
+use super::{NAMES, add_jobs, quipu, retry_while_loading, until_field};
 use crate::formats::copy_directory;
 use crate::run_quipu_at;
+use crate::upgrade::previous;
 
 /// Switches the cluster to an elected home. Repeats `quipu home --auto` until it succeeds.
 fn elect(site: &Site) {
@@ -36,11 +37,10 @@ fn a_directory_of_format_5_opens_and_elects() {
         .expect(&[("SET new-lock other NX", "$-1"), ("SCARD tags", &tags)]);
 }
 
-/// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, all sites are new.
 #[test]
 #[ignore = "slow: waits in real time"]
 fn sites_of_the_previous_release_link_until_the_home_is_elected() {
-    let previous = std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program);
+    let previous = previous();
     let mut paris = Site::start_as(&previous, NAMES[0], "");
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     let mut others = [NAMES[1], NAMES[2]].map(|name| Site::start(name, &peer));
@@ -50,46 +50,30 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
         "\"0\""
     );
 
-    let is_older = replication_field(&paris, "format") == "5";
-    let refuses =
-        |site: &Site| !is_older || run_quipu_at(site, "home --auto").1.contains("older Quipu");
-    assert!(refuses(&paris) && refuses(&others[0]));
     quipu(&others[0], "home tokyo");
-    assert!(refuses(&others[0]));
     assert_eq!(
         retry_while_loading(&mut paris.client(), "LPOP jobs"),
         "\"1\""
     );
 
-    // Releases from format 6 on vote, so the cluster first runs decisions with voters of both releases.
-    if !is_older {
-        elect(&others[1]);
-        until_field(&paris, "home_spare_voters", "1");
-        quipu(&paris, "home paris");
-        assert_eq!(
-            retry_while_loading(&mut others[0].client(), "SETNX lock a"),
-            ":1"
-        );
-        quipu(&paris, "home oslo");
-        assert_eq!(
-            retry_while_loading(&mut paris.client(), "SETNX lock b"),
-            ":0"
-        );
-    }
+    // The cluster first runs decisions with voters of both releases.
+    elect(&others[1]);
+    until_field(&paris, "home_spare_voters", "1");
+    quipu(&paris, "home paris");
+    assert_eq!(
+        retry_while_loading(&mut others[0].client(), "SETNX lock a"),
+        ":1"
+    );
+    quipu(&paris, "home oslo");
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "SETNX lock b"),
+        ":0"
+    );
 
     paris.stop();
     paris.restart();
     elect(&others[1]);
     until_field(&paris, "home_spare_voters", "1");
-
-    if is_older {
-        let old = Site::start_as(
-            &previous,
-            "rome",
-            &format!("--peer 127.0.0.1:{}", paris.port),
-        );
-        old.until_reported("install the newer Quipu for rome");
-    }
 
     quipu(&paris, "home tokyo");
     others[0].kill();

@@ -79,6 +79,15 @@ pub(super) fn replay_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream 
     stream
 }
 
+/// Replays only the hello of a recorded accepting end.
+pub(super) fn replay_hello(mut stream: &TcpStream, recorded: &[u8]) {
+    let mut rest = recorded;
+    read_message(&mut rest);
+    stream
+        .write_all(&recorded[..recorded.len() - rest.len()])
+        .unwrap();
+}
+
 /// Connects to the site at `port`, and replays the recorded dialling end of a link. Only the proof is replaced.
 pub(super) fn replay_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     let mut stream = connect(port);

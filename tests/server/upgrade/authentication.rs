@@ -1,19 +1,13 @@
 //! The servers of two releases authenticate each other during an upgrade, and refuse strangers after it.
 
-use std::ffi::OsString;
-
 use quipu_testkit::{Site, free_port, program, temp_dir};
 
 use super::load::Load;
-use super::until_newest_format;
+use super::{previous, until_newest_format};
 use crate::http::HttpApi;
 use crate::nats::Nats;
 use crate::routes::check_delivery;
 use crate::secrets::{expect_refusal, expect_refused_legacy_handshake};
-
-fn previous() -> OsString {
-    std::env::var_os("QUIPU_PREVIOUS").unwrap_or_else(program)
-}
 
 /// Upgrades two sites and a witness under load, in this order of their indexes. Returns the flag for joining too.
 fn upgrade_with_witness(nats: Option<&Nats>, order: [usize; 3]) -> (Vec<Site>, String) {
@@ -39,7 +33,7 @@ fn upgrade_with_witness(nats: Option<&Nats>, order: [usize; 3]) -> (Vec<Site>, S
         start("oslo", &format!("{join} --witness")),
     ];
     until_all_vote(&servers[..2]);
-    let load = Load::of_all_counts(&servers[..2]);
+    let load = Load::prepare(&servers[..2]);
 
     for index in order {
         let mut changed = servers.remove(index);
@@ -94,10 +88,6 @@ fn linked_sites_and_their_witness_upgrade_and_then_refuse_strangers() {
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_and_a_witness_on_a_shared_log_upgrade_and_then_refuse_strangers() {
-    if is_before_0_1_5() {
-        return;
-    }
-
     let nats = Nats::start();
     let (mut servers, join) = upgrade_with_witness(Some(&nats), [0, 1, 2]);
     for site in &servers[..2] {
@@ -111,10 +101,6 @@ fn sites_and_a_witness_on_a_shared_log_upgrade_and_then_refuse_strangers() {
 #[test]
 #[ignore = "needs nats-server"]
 fn sharded_servers_of_two_releases_exchange_messages_and_requests() {
-    if is_before_0_1_5() {
-        return;
-    }
-
     for secret in ["", "--secret sesame"] {
         let nats = Nats::start();
         let servers =
@@ -144,9 +130,4 @@ fn sharded_servers_of_two_releases_exchange_messages_and_requests() {
             assert_eq!(response.status, 200, "{}", response.body);
         }
     }
-}
-
-/// Returns true for the releases of the step `old-upgrades`, which lack some of the features under test.
-fn is_before_0_1_5() -> bool {
-    Site::start_as(&previous(), "paris", "").info("format") < 8
 }

@@ -55,25 +55,16 @@ const COUNTERS: [Counter; 4] = [
 /// The acknowledged commands of all clients.
 #[derive(Default)]
 pub(super) struct Load {
-    counters: &'static [Counter],
     /// The number of increments of each counter.
     rounds: AtomicU64,
     taken: [AtomicU64; COUNTERS.len()],
-    /// The unsold units, if there is a stock.
-    units: Option<AtomicU64>,
+    /// The unsold units of the stock.
+    units: AtomicU64,
 }
 
 impl Load {
-    /// Returns a load with only `INCR`, which the oldest release has.
-    pub(super) fn of_increments(_: &[Site]) -> Self {
-        Self {
-            counters: &COUNTERS[..1],
-            ..Self::default()
-        }
-    }
-
     /// Prepares a cluster for a load with all counters and a stock.
-    pub(super) fn of_all_counts(sites: &[Site]) -> Self {
+    pub(super) fn prepare(sites: &[Site]) -> Self {
         // A decision would have an unknown outcome while its home restarts.
         sites[0]
             .client()
@@ -87,8 +78,7 @@ impl Load {
             check_stock(sites, units);
         }
         Self {
-            counters: &COUNTERS,
-            units: Some(units.into()),
+            units: units.into(),
             ..Self::default()
         }
     }
@@ -126,7 +116,7 @@ impl Load {
 
     /// Waits until each site has exactly the increments that were not taken, and the units that were not sold.
     pub(super) fn check(&self, sites: &[Site]) {
-        for (counter, taken) in self.counters.iter().zip(&self.taken) {
+        for (counter, taken) in COUNTERS.iter().zip(&self.taken) {
             for site in sites {
                 site.client().until(counter.read, |reply| {
                     !reply.starts_with("-LOADING")
@@ -134,32 +124,28 @@ impl Load {
                 });
             }
         }
-        if let Some(units) = &self.units {
-            check_stock(sites, units.load(Relaxed));
-        }
+        check_stock(sites, self.units.load(Relaxed));
     }
 
     fn add_round(&self, client: &mut Client) {
-        for counter in self.counters {
+        for counter in &COUNTERS {
             number(&client.call(counter.increment));
         }
         self.rounds.fetch_add(1, Relaxed);
 
-        if let Some(units) = &self.units {
-            let reply = client.call("QUIPU.STOCK TAKE tickets 1");
-            if reply.starts_with(':') {
-                units.fetch_sub(1, Relaxed);
-            } else {
-                assert!(
-                    reply.ends_with("-1") || reply.starts_with("-UNREACHABLE"),
-                    "{reply}"
-                );
-            }
+        let reply = client.call("QUIPU.STOCK TAKE tickets 1");
+        if reply.starts_with(':') {
+            self.units.fetch_sub(1, Relaxed);
+        } else {
+            assert!(
+                reply.ends_with("-1") || reply.starts_with("-UNREACHABLE"),
+                "{reply}"
+            );
         }
     }
 
     fn take(&self, client: &mut Client) {
-        for (counter, taken) in self.counters.iter().zip(&self.taken) {
+        for (counter, taken) in COUNTERS.iter().zip(&self.taken) {
             let replies: Vec<_> = counter.take.iter().map(|line| client.call(line)).collect();
             taken.fetch_add(replies.last().map_or(0, |reply| number(reply)), Relaxed);
         }

@@ -1,7 +1,6 @@
 //! The invariant of catching up: a site that has data keeps serving it. It is checked after each tick.
 
 use quipu_site::Disk as _;
-use quipu_store::FORMAT;
 
 use super::Cluster;
 use crate::workloads::Workload;
@@ -53,14 +52,12 @@ impl Cluster {
 
     /// Returns true if a site has a reason to refuse its clients while it catches up.
     fn may_stop_serving(&self, at: usize) -> bool {
-        // Older releases send a snapshot without its frames.
-        let has_old_release = self.profile.format < FORMAT;
         // A site without other members writes patches, whose values must be saved together with a snapshot.
         let has_patches =
             self.profile.workload == Workload::Strings && self.profile.forgets_sites();
         let peak = self.machines[at].catch_up_peak;
         let lacks_memory = self.profile.memory.is_some_and(|limit| peak > limit.bytes);
 
-        lacks_memory || has_old_release || has_patches || self.machines[at].is_read_only
+        lacks_memory || has_patches || self.machines[at].is_read_only
     }
 }

@@ -371,9 +371,7 @@ impl Cluster {
     /// Checks that the receiver's release can read a frame. A vote is recorded, and may cause a fault of the voter.
     fn check_sent(&mut self, from: usize, to: usize, message: &[u8]) {
         match Message::decode(message) {
-            Some(Message::Frame(frame) | Message::SnapshotHead(frame))
-                if frame.first() > Some(&self.machines[to].format) =>
-            {
+            Some(Message::Frame(frame)) if frame.first() > Some(&self.machines[to].format) => {
                 self.fail(format!("s{to} cannot read what s{from} sends"));
             }
             Some(Message::Raft {
@@ -486,12 +484,6 @@ impl Cluster {
 fn is_part_of_snapshot(message: &[u8]) -> bool {
     matches!(
         Message::decode(message),
-        Some(
-            Message::SnapshotHead(_)
-                | Message::SnapshotChunk(_)
-                | Message::SnapshotEnd(_)
-                | Message::SnapshotPart(_)
-                | Message::Transfer(..)
-        )
+        Some(Message::SnapshotPart(_) | Message::Transfer(..))
     )
 }

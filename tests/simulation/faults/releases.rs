@@ -5,9 +5,6 @@ use quipu_store::FORMAT;
 use crate::cluster::Cluster;
 use crate::run::ensure;
 
-/// The last format in which sites with peers write patches.
-pub(crate) const LAST_PATCH_FORMAT: u8 = 6;
-
 /// A scenario: sites change their releases at random. Once all are upgraded, they must write the newer format.
 pub(crate) fn mix_releases(cluster: &mut Cluster) -> Result<(), String> {
     cluster.run_random_faults()?;
@@ -23,20 +20,6 @@ pub(crate) fn mix_releases(cluster: &mut Cluster) -> Result<(), String> {
             ensure(is_new, || format!("s{at} keeps the older format"))
         })
     })
-}
-
-/// A scenario: early in a run with random faults, one site after the other is upgraded.
-pub(crate) fn rolling_upgrade(cluster: &mut Cluster) -> Result<(), String> {
-    cluster.begin_work();
-    cluster.begin_faults();
-    cluster.run(600)?;
-
-    cluster.format = FORMAT;
-    for at in 0..cluster.machines.len() {
-        cluster.install(at, FORMAT);
-        cluster.run(30)?;
-    }
-    cluster.run_random_faults()
 }
 
 impl Cluster {

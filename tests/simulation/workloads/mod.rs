@@ -40,8 +40,8 @@ pub(crate) enum Workload {
     Strings,
     /// Mostly keys and fields with a TTL.
     Expiry,
-    /// Mostly counters with a TTL, under the rules of the oldest release.
-    OldExpiry,
+    /// Mostly counters with a TTL, none of which may be purged while another site can still extend it.
+    Purges,
     /// Commands that a home decides.
     Homes,
     /// Sales from stocks.
@@ -67,7 +67,7 @@ impl Workload {
     pub(crate) const fn has_history(self) -> bool {
         matches!(
             self,
-            Self::Random | Self::Counts | Self::Strings | Self::Expiry | Self::OldExpiry
+            Self::Random | Self::Counts | Self::Strings | Self::Expiry | Self::Purges
         )
     }
 }

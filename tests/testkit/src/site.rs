@@ -54,8 +54,9 @@ impl Site {
         site
     }
 
+    /// Starts a program in a directory, which may have data.
     #[track_caller]
-    fn new(program: &OsStr, dir: TempDir, name: &str, options: &str) -> Self {
+    pub fn new(program: &OsStr, dir: TempDir, name: &str, options: &str) -> Self {
         let (process, port) = launch(program, &dir, name, options);
         Self {
             process,

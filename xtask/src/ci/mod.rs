@@ -268,14 +268,8 @@ mod tests {
         let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
         assert!(!steps.is_empty());
         for name in steps {
-            // CI opens the recorded data of old releases, but does not build their programs.
-            let suite = if name == "old-upgrades" {
-                steps::RELEASE
-            } else {
-                steps::CHECK
-            };
             assert!(
-                suite.iter().any(|step| step.name == name),
+                steps::CHECK.iter().any(|step| step.name == name),
                 "`{name}` is not a step of `check`"
             );
         }

@@ -204,8 +204,6 @@ pub(super) const RELEASE: &[Step] = &[
         .reading(Inputs::of(groups::STORE)),
     step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)
         .reading(PACKAGE),
-    step("old-upgrades", "Upgrade clusters of the releases before the latest one",
-        &[GIT, NATS], previous::check_old_upgrades).reading(SERVER),
     step("outages", "Run popular job queues through a restart with data, and a time without a majority", &[], outages)
         .reading(SERVER.with(&["tests/interop"])),
     step("long-deployment", "Follow deploy.md with 100,000 keys, and upgrade the package of the latest release",

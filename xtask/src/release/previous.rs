@@ -1,4 +1,4 @@
-//! Builds the programs of earlier releases, for the tests of upgrades.
+//! Builds the program of the latest release, for the tests of upgrades.
 //!
 //! A release never changes, so its program is built once and kept in `~/.cache/quipu/releases`.
 
@@ -12,34 +12,15 @@ use crate::ci::rust_tests::{self, ignored};
 use crate::command::{cargo, compiled_files, run, run_quietly};
 use crate::{dirs, tools, tree};
 
-/// The oldest release. Some tests find its program as `target/tools/bin/quipu-a41cb8c`.
-const OLDEST: &str = "a41cb8c";
-
-/// The other releases before the latest one from which a running cluster is upgraded.
-const OLDER: [&str; 3] = ["1318f10", "27baa1b", "26a1567"];
-
 const LATEST: &str = "65d6dce";
 
 /// Step `upgrade`: runs the upgrade tests from the [`LATEST`] release.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
-    upgrade_from(root, LATEST, "upgrade")
-}
-
-/// Step `old-upgrades`: runs them from each of the [`OLDER`] releases, and also the tests with the [`OLDEST`] one.
-pub(crate) fn check_old_upgrades(root: &Path) -> Result<()> {
-    install(root, OLDEST)?;
-    for commit in OLDER {
-        upgrade_from(root, commit, "old-upgrades")?;
-    }
-    Ok(())
-}
-
-fn upgrade_from(root: &Path, commit: &str, step: &str) -> Result<()> {
-    install(root, commit)?;
+    install(root, LATEST)?;
     run(rust_tests::runner(root)?
         .arg("upgrade::")
-        .args(ignored::skip_arguments(root, step)?)
-        .env("QUIPU_PREVIOUS", program(root, commit)))
+        .args(ignored::skip_arguments(root, "upgrade")?)
+        .env("QUIPU_PREVIOUS", program(root, LATEST)))
 }
 
 /// True if these paths have not changed since the latest release, which has passed all checks. False without Git.

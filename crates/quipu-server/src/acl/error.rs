@@ -20,9 +20,6 @@ pub(crate) enum UserError {
     /// The site refuses all writes, with this error reply.
     #[error("{0}")]
     WritesRefused(ErrorReply),
-    /// The cluster still writes a format without users.
-    #[error("some sites of the cluster run an older Quipu, which has no users")]
-    OldFormat,
 }
 
 /// The error reply, with its code.

@@ -147,7 +147,7 @@ impl Users {
         let default = stored
             .entry(DEFAULT.to_owned())
             .or_insert_with(|| User::unlimited(catalog));
-        let passwords = [&config.password, &config.legacy.password]
+        let passwords = [&config.password, &config.legacy_password]
             .into_iter()
             .flatten();
         default.apply_site_passwords(passwords, config.is_local());

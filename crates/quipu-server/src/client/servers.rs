@@ -69,7 +69,5 @@ fn accepted_secrets(server: &Server, service: Service, reader: &ReadEnd) -> Vec<
         return Vec::new();
     }
 
-    let mut secrets = auth::secrets(config);
-    secrets.extend(config.legacy_proxy_secret());
-    secrets
+    auth::secrets(config)
 }

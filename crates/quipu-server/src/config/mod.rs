@@ -101,8 +101,9 @@ pub struct Config {
     /// A function that the event loop and the disk's threads call regularly, so that the allocator can release the
     /// memory that it keeps for each of them.
     pub purge_thread: fn(),
-    /// Password and secret as releases with format 4 read them.
-    pub legacy: LegacyCredentials,
+    /// The password as releases with format 4 read it from a settings file, with quotes and comment, if that differs.
+    /// Clients may still send it.
+    pub legacy_password: Option<String>,
     /// Encrypted connections.
     pub tls: Tls,
     /// The file of users.
@@ -157,7 +158,7 @@ impl Default for Config {
             previous_site: PreviousSite::default(),
             allocated: None,
             purge_thread: || {},
-            legacy: LegacyCredentials::default(),
+            legacy_password: None,
             tls: Tls::default(),
             acl_file: None,
             users: String::new(),
@@ -178,17 +179,6 @@ pub struct SettingsFile {
     pub path: PathBuf,
     /// False if some `user` lines come from an included file or from flags.
     pub has_all_users: bool,
-}
-
-/// Credentials as older releases read them from a settings file, with quotes and comments as part of the value. They
-/// are still accepted, so that sites that share a file stay linked in an upgrade. A field is `None` if both readings
-/// are equal.
-#[derive(Clone, Debug, Default)]
-pub struct LegacyCredentials {
-    /// The password of clients.
-    pub password: Option<String>,
-    /// The secret of the cluster.
-    pub secret: Option<String>,
 }
 
 /// The treatment of the previous site when a data directory is reused under a new name.
@@ -271,11 +261,6 @@ impl Config {
 
     pub(crate) fn has_secret(&self) -> bool {
         self.secrets().next().is_some()
-    }
-
-    /// Returns the password if there is no secret. The proxies of releases up to 0.1.5 prove it instead.
-    pub(crate) fn legacy_proxy_secret(&self) -> Option<String> {
-        self.password.clone().filter(|_| !self.has_secret())
     }
 
     /// Returns the [ids](secrets::id) of the secrets, separated by commas.

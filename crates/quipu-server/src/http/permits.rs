@@ -115,13 +115,8 @@ impl<'a> Permits<'a> {
 async fn measure(caller: &mut HttpClient, key: &[u8]) -> Result<usize, AccessError> {
     let command: &[&[u8]] = &[b"MEMORY", b"USAGE", key];
     caller.session.client().set_measuring(true);
-    let mut reply = caller.call(command).await;
+    let reply = caller.call(command).await;
     caller.session.client().set_measuring(false);
-
-    // A holder of release 0.1.5 measures keys only for users.
-    if matches!(&reply, Reply::Error(error) if error.starts_with("NOPERM")) {
-        reply = caller.call(command).await;
-    }
 
     match reply {
         Reply::Integer(used) => Ok(usize::try_from(used).unwrap_or(0)),

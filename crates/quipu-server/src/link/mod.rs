@@ -136,7 +136,7 @@ impl Links {
             previous
         };
 
-        let link = Link::new(theirs.formats.1, is_encrypted, previous);
+        let link = Link::new(is_encrypted, previous);
         if theirs.role == Role::Witness {
             self.witnesses.insert(name);
         } else if theirs.directory != 0 {

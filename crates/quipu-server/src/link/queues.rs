@@ -38,8 +38,6 @@ pub(crate) struct SendQueues {
     by_class: [SendQueue; Class::COUNT],
     /// The index in [`ROUND_ROBIN`] of the class whose turn is next.
     turn: usize,
-    /// True if the other end runs a release that does not support chunks.
-    sends_whole: bool,
     /// The beginning of a frame that the other end has in part, and the length of that part.
     resume: Option<(Vec<u8>, usize)>,
     /// The Pub/Sub messages whose writes may not be committed yet. They already count for their queue.
@@ -49,13 +47,6 @@ pub(crate) struct SendQueues {
 }
 
 impl SendQueues {
-    pub(crate) fn new(has_chunks: bool) -> Self {
-        Self {
-            sends_whole: !has_chunks,
-            ..Self::default()
-        }
-    }
-
     pub(crate) fn push(&mut self, class: Class, message: impl Into<Rope>) {
         let message = message.into();
         let queue = &mut self.by_class[class as usize];
@@ -178,7 +169,7 @@ impl SendQueues {
             return Ok(batch);
         };
 
-        let batch = if self.sends_whole || message.len() <= CHUNK {
+        let batch = if message.len() <= CHUNK {
             frame(batch, message)?
         } else {
             let matches_prefix = |(prefix, received): &mut (Vec<u8>, usize)| {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Audience, Backlog, Class, Message, Publication, Reason, TopicKind};
+use quipu_site::{Audience, Backlog, Class, Message, Publication, Reason};
 use quipu_store::Rope;
 use tokio::sync::Notify;
 
@@ -17,7 +17,7 @@ use super::queues::{CHUNK, SendQueues};
 use super::window::Window;
 use crate::clock::monotonic;
 use crate::net::framing::{corrupt_message, frame, link_error};
-use crate::net::signal::{SIGNALS, Signal};
+use crate::net::signal::Signal;
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::{BUSY, FULL, MAX_QUEUE, Pressure};
 use crate::pubsub::missed::{Missed, is_published};
@@ -38,9 +38,6 @@ const MAX_SMALL: usize = 32 << 20;
 /// The memory of a queue from which further periodic messages for it are skipped, in bytes.
 const MAX_PERIODIC: usize = 1 << 20;
 
-/// The maximum size of a message to a site that does not know chunks, in bytes.
-const MAX_WHOLE: usize = 1 << 30;
-
 /// The time without an acknowledgement after which publishers no longer wait for a link, in milliseconds.
 const STALL_TIMEOUT: u64 = 6000;
 
@@ -56,8 +53,6 @@ pub(crate) struct Link {
     may_evict: bool,
     /// The reason for which the link ends.
     end: Option<Reason>,
-    /// True if the other site's release supports [`Signal`]s: acknowledgements, chunks and stamps.
-    has_signals: bool,
     queues: SendQueues,
     window: Window,
     chunks: Chunks,
@@ -141,17 +136,10 @@ pub(crate) enum Received {
 }
 
 impl Link {
-    /// Begins a link to a site that reads formats up to `newest`. If that site supports signals, the link takes over
-    /// the missed messages and the interrupted frame of the `previous` one.
-    pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink) -> Self {
-        let has_signals = newest >= SIGNALS;
-        let EndedLink { missed, chunks, .. } = if has_signals {
-            previous
-        } else {
-            EndedLink::default()
-        };
-
-        let mut queues = SendQueues::new(has_signals);
+    /// Begins a link, which takes over the missed messages and the interrupted frame of the `previous` one.
+    pub(super) fn new(is_encrypted: bool, previous: EndedLink) -> Self {
+        let EndedLink { missed, chunks, .. } = previous;
+        let mut queues = SendQueues::default();
         if let Some(resume) = chunks.resume_signal() {
             queues.push(Class::Heartbeat, resume.encode());
         }
@@ -159,7 +147,6 @@ impl Link {
         Self {
             is_encrypted,
             may_evict: true,
-            has_signals,
             queues,
             window: Window::new(monotonic()),
             chunks,
@@ -267,22 +254,17 @@ impl Link {
         is_stalled && !was_stalled
     }
 
-    /// Queues a message for the other site. Skips a periodic message if its queue is long, and closes the link if the
-    /// message is too large for the other site's release.
+    /// Queues a message for the other site. Skips a periodic message if its queue is long.
     pub(crate) fn send(&mut self, message: Rope) {
         let beginning = message.piece_at(0);
         let class = Class::of(beginning);
-        if !self.has_signals && message.len() > MAX_WHOLE {
-            self.fail("a message exceeds 1 GB, which the site's release cannot receive: install the newer Quipu there");
-        } else if !(Message::is_periodic(beginning) && self.queues.memory_of(class) >= MAX_PERIODIC)
-        {
+        if !(Message::is_periodic(beginning) && self.queues.memory_of(class) >= MAX_PERIODIC) {
             self.queues.push(class, message);
         }
     }
 
     /// Queues a published message for the site `name`. From [`BUSY`] queued bytes on, a message without a known
-    /// receiver is skipped. So is one on a shard channel, if the site's release has no signals. If the queue is at its
-    /// limit, the message is dropped and recorded as missed.
+    /// receiver is skipped. If the queue is at its limit, the message is dropped and recorded as missed.
     pub(super) fn publish(
         &mut self,
         name: NodeName,
@@ -291,8 +273,7 @@ impl Link {
         channels: &Channels,
     ) {
         let Publication { kind, channel, .. } = message;
-        let is_unknown = kind == TopicKind::ShardChannel && !self.has_signals;
-        if is_unknown || (self.queued() >= BUSY && !audience.may_receive(name, kind, channel)) {
+        if self.queued() >= BUSY && !audience.may_receive(name, kind, channel) {
             return;
         }
 
@@ -307,9 +288,7 @@ impl Link {
 
     /// Confirms a [subscription barrier](Signal::Barrier) of the other site, after the messages published so far.
     pub(crate) fn confirm_barrier(&mut self, barrier: u64) {
-        if self.has_signals {
-            self.push_published(Signal::Barrier(barrier).encode());
-        }
+        self.push_published(Signal::Barrier(barrier).encode());
     }
 
     /// Queues a Pub/Sub message. Subscribers that missed an earlier one are disconnected before it arrives.
@@ -319,11 +298,9 @@ impl Link {
         self.wake.notify_one();
     }
 
-    /// Queues the list of dropped messages. It is discarded if the site's release has no signals.
+    /// Queues the list of dropped messages.
     fn push_missed(&mut self) {
-        if let Some(signal) = self.missed.take(monotonic)
-            && self.has_signals
-        {
+        if let Some(signal) = self.missed.take(monotonic) {
             self.queues.push_unstamped(signal);
         }
     }
@@ -339,16 +316,14 @@ impl Link {
 
     /// Lets the queued Pub/Sub messages be sent. `stamp` covers all writes that preceded them.
     pub(crate) fn stamp(&mut self, stamp: Rc<[u8]>) {
-        let is_new = self.has_signals && self.stamp.as_ref() != Some(&stamp);
+        let is_new = self.stamp.as_ref() != Some(&stamp);
         self.queues.stamp(is_new.then(|| stamp.to_vec()));
         self.stamp = Some(stamp);
     }
 
     /// Notifies the peer that this site is stopping, after the published messages that are still queued.
     pub(crate) fn announce_stop(&mut self) {
-        if self.has_signals {
-            self.push_published(Signal::Closing.encode());
-        }
+        self.push_published(Signal::Closing.encode());
     }
 
     /// Returns true if published messages are unacknowledged, and the other site has acknowledged something within
@@ -378,11 +353,7 @@ impl Link {
 
     /// Returns the number of bytes that may be sent now.
     pub(crate) fn room(&mut self, now: u64) -> usize {
-        if self.has_signals {
-            self.window.room(now)
-        } else {
-            usize::MAX
-        }
+        self.window.room(now)
     }
 
     /// Returns true if a regular heartbeat is due. Regular heartbeats bypass the window, but a full window allows no
@@ -392,11 +363,11 @@ impl Link {
     }
 
     /// Records that this site is being asked for messages to send. Returns the classes that have no room for new ones.
-    /// With signals, data has none until the other site has sent something.
+    /// Data has none until the other site has sent something.
     pub(crate) fn offer(&mut self, now: u64) -> Backlog {
         self.offered = now;
         // Send no data before the other site's first messages, which say what it already has.
-        let is_new = self.has_signals && self.received == 0;
+        let is_new = self.received == 0;
         let has_data = is_new || self.queues.has(Class::Data);
         Backlog {
             has_data,
@@ -405,8 +376,7 @@ impl Link {
     }
 
     /// Returns the next batch, and the writer's step after it. The batch has all heartbeats, other messages up to about
-    /// the smaller of `room` and twice `BATCH`, and an acknowledgement if the other site supports signals. Its bytes
-    /// count as in flight from now on.
+    /// the smaller of `room` and twice `BATCH`, and an acknowledgement. Its bytes count as in flight from now on.
     pub(crate) fn take_batch(
         &mut self,
         room: usize,
@@ -422,14 +392,14 @@ impl Link {
         } = status;
         let had_backlog = self.queues.has(Class::Data) || self.queues.has(Class::Request);
 
-        if self.has_signals && std::mem::replace(&mut self.held_here, held) != held {
+        if std::mem::replace(&mut self.held_here, held) != held {
             self.queues
                 .push(Class::Heartbeat, Signal::Holding(held as u64).encode());
         }
 
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
         let flags = [is_overloaded, is_busy, may_evict];
-        if self.has_signals && (!bytes.is_empty() || self.is_ack_due(flags, now)) {
+        if !bytes.is_empty() || self.is_ack_due(flags, now) {
             self.last_ack = Some((now, flags));
             self.acknowledged = self.received;
             let ack = Signal::Ack {
@@ -461,7 +431,7 @@ impl Link {
         self.received - self.acknowledged >= CHUNK as u64 || !self.last_ack.is_some_and(is_current)
     }
 
-    /// Returns the message that reports this site as alive but busy, if the peer's release supports it.
+    /// Returns the message that reports this site as alive but busy.
     pub(crate) fn keepalive(
         &self,
         SiteStatus {
@@ -470,10 +440,6 @@ impl Link {
             ..
         }: SiteStatus,
     ) -> Option<Vec<u8>> {
-        if !self.has_signals {
-            return None;
-        }
-
         let ack = Signal::Ack {
             received: self.acknowledged,
             is_overloaded,
@@ -490,16 +456,9 @@ impl Link {
         }
     }
 
-    /// Records that all but `unwritten` bytes of the batch are sent. Returns true if backpressure can change.
-    pub(crate) fn record_written(&mut self, unwritten: usize) -> bool {
-        if unwritten == 0 {
-            self.writing = 0;
-        }
-        if !self.has_signals {
-            // Older releases send no acknowledgements, so bytes count as acknowledged once the socket has taken them.
-            self.acknowledge(self.window.sent() - unwritten as u64);
-        }
-        !self.has_signals
+    /// Records that the whole batch is sent.
+    pub(crate) const fn record_written(&mut self) {
+        self.writing = 0;
     }
 
     fn acknowledge(&mut self, received: u64) {
@@ -512,7 +471,7 @@ impl Link {
     pub(crate) fn record_received(&mut self, size: usize) {
         let is_first = self.received == 0;
         self.received += size as u64;
-        if self.has_signals && (is_first || self.received - self.acknowledged >= CHUNK as u64) {
+        if is_first || self.received - self.acknowledged >= CHUNK as u64 {
             self.wake.notify_one();
         }
     }

@@ -48,7 +48,7 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
 
 #[test]
 fn small_messages_overtake_large_ones_of_other_classes() {
-    let mut queues = SendQueues::new(true);
+    let mut queues = SendQueues::default();
     let mut chunks = Chunks::default();
     let messages = [
         frame(20 * CHUNK),
@@ -79,20 +79,12 @@ fn small_messages_overtake_large_ones_of_other_classes() {
 }
 
 #[test]
-fn a_release_without_chunks_gets_whole_messages() {
-    let mut queues = SendQueues::new(false);
-    let message = frame(3 * CHUNK);
-    queues.push(Class::Data, message.clone());
-    assert_eq!(queues.take(1, 0).unwrap()[4..], message);
-}
-
-#[test]
 fn a_frame_crosses_links_that_each_carry_only_a_part() {
     let mut chunks = Chunks::default();
     let message = frame(20 * CHUNK);
 
     let arrived = (0..10).find_map(|_| {
-        let mut queues = SendQueues::new(true);
+        let mut queues = SendQueues::default();
         if let Some(Signal::Resume { prefix, received }) = chunks.resume_signal() {
             queues.set_resume_point(prefix, received);
         }
@@ -122,7 +114,7 @@ fn chunks_that_do_not_fit_are_refused() {
 
 #[test]
 fn unacknowledged_messages_and_signals_count_as_missed() {
-    let mut queues = SendQueues::new(true);
+    let mut queues = SendQueues::default();
     let mut missed = Missed::default();
 
     queues.push(Class::PubSub, published(b"acked", 1));

@@ -1,11 +1,8 @@
 //! *Signals*: the control messages of a link, such as acknowledgements and chunks. The server handles them itself, and
-//! the site's state machine never sees them. They exist since format 6.
+//! the site's state machine never sees them.
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
-
-/// The first format whose releases know signals.
-pub(crate) const SIGNALS: u8 = 6;
 
 /// The first byte of a signal. No [`Message`](quipu_site::Message) begins with it.
 const TAG: u8 = 0x7f;

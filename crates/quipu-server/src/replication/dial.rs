@@ -23,31 +23,12 @@ pub(crate) async fn open(
     address: &str,
     service: Service,
 ) -> io::Result<(ReadEnd, WriteEnd)> {
-    let attempt = async |secret: &str| {
-        let greeting = Greeting::Service(service).encode();
-        let (mut reader, mut writer) = connect(server, address, &greeting).await?;
-        auth::initiate(service, secret, &mut reader, &mut writer).await?;
-        io::Result::Ok((reader, writer))
-    };
-
-    let secrets = auth::secrets(&server.borrow().global.config);
-    let result = attempt(&secrets[0]).await;
-
-    let is_refused = matches!(&result, Err(error) if error.kind() == ErrorKind::PermissionDenied);
-    let legacy = server.borrow().global.config.legacy_proxy_secret();
-    match legacy {
-        Some(secret) if is_refused && service == Service::Proxy => attempt(&secret).await,
-        _ => result,
-    }
-}
-
-/// Connects to a server, and sends the first command.
-pub(super) async fn connect(
-    server: &ServerHandle,
-    address: &str,
-    command: &[u8],
-) -> io::Result<(ReadEnd, WriteEnd)> {
-    greet(server, connect_tcp(address).await?, address, command).await
+    let greeting = Greeting::Service(service).encode();
+    let (mut reader, mut writer) =
+        greet(server, connect_tcp(address).await?, address, &greeting).await?;
+    let secret = auth::secrets(&server.borrow().global.config).swap_remove(0);
+    auth::initiate(service, &secret, &mut reader, &mut writer).await?;
+    Ok((reader, writer))
 }
 
 /// Sends the first command on a new socket to `address`. It may wait for the reply, and replace the socket.

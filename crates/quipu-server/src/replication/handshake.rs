@@ -6,10 +6,7 @@
 //! During a rotation, a site has several secrets. The accepting site proves its first one, and the dialing site answers
 //! with the same, if it has it. The messages do not differ from those of a site with one secret.
 //!
-//! Before format 8, both ends used the same key, so a stranger could get the answer to its challenge on a second
-//! connection. A server accepts that handshake only with evidence that its cluster needs it. A site knows the format
-//! that it writes. A witness learns it from the linked sites, or from dialing an old site itself. It stores none of
-//! this, so it starts with the handshake closed.
+//! A release before 0.1.6 is refused whatever it proves, because the proof of the oldest ones can be forged.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -57,8 +54,6 @@ pub(crate) enum Transport {
     Socket(Option<TlsSession>),
     /// The connections of both sites to the shared log. They are as safe as the operator has made them.
     SharedLog,
-    /// Like [`Self::SharedLog`], but without signatures. It leads only to the witness with this name.
-    OlderWitness(NodeName),
 }
 
 impl Transport {
@@ -72,19 +67,6 @@ impl Transport {
 
     const fn is_tunnel(&self) -> bool {
         !matches!(self, Self::Socket(_))
-    }
-
-    /// Fails if the sender of a hello may not use this transport. A proof does not cover the rest of its hello, so on a
-    /// tunnel without signatures, a stranger can attach a member's proof to any hello.
-    fn admit(&self, theirs: &Hello) -> io::Result<()> {
-        let Self::OlderWitness(name) = self else {
-            return Ok(());
-        };
-        if theirs.site == name.as_str() && theirs.role == Role::Witness && !theirs.signs() {
-            return Ok(());
-        }
-        let error = "refused, because it does not sign its messages, and is not the older witness";
-        Err(io::Error::new(ErrorKind::PermissionDenied, error))
     }
 }
 
@@ -106,7 +88,6 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    transport.admit(&theirs)?;
     shard.get()?.host.site_mut().on_hello(&theirs, clock::now());
 
     if !transport.is_tunnel()
@@ -118,7 +99,7 @@ pub(crate) async fn accept(
         return Err(ErrorKind::PermissionDenied.into());
     }
 
-    let secret = secrets(&shard, &theirs).swap_remove(0);
+    let secret = auth::secrets(&shard.global().config).swap_remove(0);
     let answer = acceptor_proof(&secret, &theirs, transport).into_bytes();
     let ours = shard
         .get()?
@@ -129,17 +110,15 @@ pub(crate) async fn accept(
 
     // The other end receives no content unless it knows the secret.
     let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
-    if !dialer_proof(&secret, &theirs, &ours, transport).matches(&answer) {
+    if let Err(reason) = theirs.check_release(NodeName::new(&ours.site)) {
+        return refuse_release(&shard, reader, writer, &reason.text).await;
+    }
+    if !dialer_proof(&secret, &ours, transport).matches(&answer) {
         shard
             .get()?
             .logger
             .log_link_state(STRANGER, "refused, because it has another secret");
         return Err(ErrorKind::PermissionDenied.into());
-    }
-
-    let is_forgeable = theirs.has_legacy_handshake() && !secret.is_empty();
-    if is_forgeable && !shard.get()?.host.site().accepts_legacy_handshake() {
-        return refuse_legacy(&shard, reader, writer, &ours, &theirs).await;
     }
 
     record_match(&shard, &ours, &theirs);
@@ -149,25 +128,18 @@ pub(crate) async fn accept(
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
-/// Refuses the handshake of a release up to 0.1.4. An older server that the cluster still needs gets its link when
-/// this one dials it.
-async fn refuse_legacy(
+/// Sends a site of a release before 0.1.6 the reason for its refusal. This site logs it when it dials that one.
+async fn refuse_release(
     shard: &ShardHandle,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    ours: &Hello,
-    theirs: &Hello,
+    reason: &str,
 ) -> io::Result<()> {
-    let reason = format!(
-        "the handshake of releases up to 0.1.4 is refused: install the newer Quipu for {}",
-        theirs.site.escape_debug()
-    );
-    shard.get()?.logger.log_link_state(STRANGER, &reason);
-
-    // A link with a witness has no message for this.
-    if ![ours.role, theirs.role].contains(&Role::Witness) {
-        with_timeout(send_problem(&mut reader, &mut writer, &reason)).await?;
-    }
+    shard
+        .get()?
+        .logger
+        .log_link_state(STRANGER, "refused, because it runs a release before 0.1.6");
+    with_timeout(send_problem(&mut reader, &mut writer, reason)).await?;
     Err(ErrorKind::PermissionDenied.into())
 }
 
@@ -228,7 +200,8 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     if let Some((site, _)) = tunnel_address
         && shard.global().config.shared_log.is_some()
     {
-        let ((reader, writer), transport) = tunnel::dial(&shard, site, ours.encode()).await?;
+        let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
+        let transport = Transport::SharedLog;
         return authenticate(shard, address, reader, writer, transport, &ours, sent_at).await;
     }
 
@@ -269,12 +242,18 @@ async fn authenticate(
         .await
         .map_err(|error| auth::explain_first_reply(error, "this is not a Quipu server"))?;
     let theirs = read_hello(&theirs)?;
-    transport.admit(&theirs)?;
     shard.get()?.host.site_mut().on_hello(&theirs, clock::now());
+
+    theirs
+        .check_release(NodeName::new(&ours.site))
+        .map_err(link_error)?;
 
     let is_proven =
         |secret: &String| acceptor_proof(secret, ours, transport).matches(&theirs.proof);
-    let Some(secret) = secrets(&shard, &theirs).into_iter().find(is_proven) else {
+    let Some(secret) = auth::secrets(&shard.global().config)
+        .into_iter()
+        .find(is_proven)
+    else {
         record_mismatch(&shard, ours, &theirs)?;
         // An empty proof tells the other end that the secrets differ. It then closes the connection.
         send(&mut writer, &ByteBuf::new()).await?;
@@ -284,7 +263,7 @@ async fn authenticate(
         return Err(io::Error::new(ErrorKind::PermissionDenied, error));
     };
     record_match(&shard, ours, &theirs);
-    let answer = dialer_proof(&secret, ours, &theirs, transport);
+    let answer = dialer_proof(&secret, &theirs, transport);
     send(&mut writer, &answer.into_bytes()).await?;
 
     shard
@@ -311,13 +290,8 @@ fn acceptor_proof(secret: &str, dialer: &Hello, transport: Transport) -> Proof {
 ///
 /// An accepting site answers any challenge. If both ends used the same key, a stranger could get the answer for one
 /// connection by opening a second one (a reflection attack).
-fn dialer_proof(secret: &str, dialer: &Hello, acceptor: &Hello, transport: Transport) -> Proof {
-    let is_legacy = dialer.has_legacy_handshake() || acceptor.has_legacy_handshake();
-    let prefix = if is_legacy || secret.is_empty() {
-        ""
-    } else {
-        "dialer "
-    };
+fn dialer_proof(secret: &str, acceptor: &Hello, transport: Transport) -> Proof {
+    let prefix = if secret.is_empty() { "" } else { "dialer " };
     acceptor_proof(&format!("{prefix}{secret}"), acceptor, transport)
 }
 
@@ -338,18 +312,6 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
         FrameError::Malformed { .. } => io::Error::other("this is not a Quipu server"),
         FrameError::Version(_) => io::Error::other(error),
     })
-}
-
-/// Returns the secrets for the handshake with a site: at least one, which is empty in a cluster without a secret. The
-/// first release parses a settings file differently, so it gets the [legacy secret](crate::config::LegacyCredentials)
-/// if there is one.
-fn secrets(shard: &ShardHandle, theirs: &Hello) -> Vec<String> {
-    let config = &shard.global().config;
-    let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
-    match &config.legacy.secret {
-        Some(legacy) if is_first_release => vec![legacy.clone()],
-        _ => auth::secrets(config),
-    }
 }
 
 /// Runs an authenticated link until one end stops. Returns at once if the sites are already linked. The reason for the
@@ -511,16 +473,9 @@ mod tests {
     fn the_answer_of_an_accepting_site_is_no_proof_for_a_dialing_one() {
         let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
         let current = Site::open(store.into(), Settings::new("paris"), 7).hello(42, Vec::new());
-        let older = Hello {
-            formats: (4, 7),
-            ..current.clone()
-        };
 
         let plain = Transport::Socket(None);
         let reflected = acceptor_proof("secret", &current, plain).into_bytes();
-        let is_valid =
-            |dialer, acceptor| dialer_proof("secret", dialer, acceptor, plain).matches(&reflected);
-        assert!(!is_valid(&current, &current));
-        assert!(is_valid(&older, &current) && is_valid(&current, &older));
+        assert!(!dialer_proof("secret", &current, plain).matches(&reflected));
     }
 }

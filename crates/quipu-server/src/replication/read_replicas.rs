@@ -22,18 +22,12 @@ use crate::net::framing::frame;
 use crate::server::ShardHandle;
 use crate::server::handle::wait_for_script;
 
-/// The first format whose releases know batches. Earlier ones get each message on its own.
-const BATCH_FORMAT: u8 = 6;
-
 /// The first byte of a batch. No other message begins with it.
 const TAG: u8 = 0x7e;
 
 /// The bounds of the size of a batch, in bytes.
 const MIN_BATCH: usize = 16 << 10;
 const MAX_BATCH: usize = 512 << 10;
-
-/// The room for the signature of a message, in bytes.
-const MAX_HEADERS: usize = 512;
 
 /// The time by which a batch may delay the other traffic of the connection, in milliseconds.
 const MAX_DELAY: u64 = 200;
@@ -99,27 +93,15 @@ pub(crate) async fn publish_all(
         feed.ready().await;
         wait_for_script(shard.server()).await;
 
-        let format = shard.get()?.host.site().format();
         // Each sequence of messages has a stamp, because a read replica can begin to listen at any time.
         let stamp = shard.with(|shard, global| {
             shard.commit(global);
-            (format >= BATCH_FORMAT).then(|| shard.stamp())
+            shard.stamp()
         })?;
-        let messages = feed.take(sender.limit, stamp.into_iter().collect());
+        let messages = feed.take(sender.limit, vec![stamp]);
         let waiting = feed.len();
 
-        let has_receiver = if format >= BATCH_FORMAT {
-            sender.send_batches(site.as_str(), &messages).await?
-        } else {
-            let fits = |message: &&Rc<[u8]>| {
-                message.len() + MAX_HEADERS <= session.engine.client().max_payload()
-            };
-            for message in messages.iter().filter(|message| !fits(message)) {
-                feed.record_dropped(message, shard.global().broker.channels());
-            }
-            let messages = messages.iter().filter(fits).map(|message| message.to_vec());
-            sender.send(messages.collect()).await?
-        };
+        let has_receiver = sender.send_batches(site.as_str(), &messages).await?;
         feed.set_has_receiver(has_receiver);
 
         // Messages that are older than every read replica's subscription need not be sent.

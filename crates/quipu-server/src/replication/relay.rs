@@ -14,16 +14,13 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Publication;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
 use super::dial;
 use crate::clock::monotonic;
 use crate::net::auth::Service;
-use crate::net::framing::{SILENCE_TIMEOUT, frame, with_timeout};
-use crate::net::resp::{encode, write_command};
-use crate::net::signal::Signal;
+use crate::net::framing::{SILENCE_TIMEOUT, frame};
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::pubsub::feed::{Feed, Route};
 use crate::pubsub::missed::is_published;
@@ -103,9 +100,6 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     server.global.broker.remove_route(&route.address);
 }
 
-/// A function that appends a message to the bytes for a connection.
-type Encoder = fn(Vec<u8>, &[u8]) -> io::Result<Vec<u8>>;
-
 /// The connection to one server.
 struct RelayConnection<'a> {
     server: &'a ServerHandle,
@@ -119,46 +113,20 @@ struct RelayConnection<'a> {
 impl RelayConnection<'_> {
     /// Connects, and sends messages until the connection fails.
     async fn run(&self, address: &str) -> io::Result<Infallible> {
-        let (reader, writer, encoder) = self.connect(address).await?;
+        let (reader, writer) = dial::open(self.server, address, Service::Relay).await?;
+        let reader = BufReader::new(reader);
 
         self.feed.resume();
         self.server.borrow_mut().global.broker.measure_routes();
         tokio::select! {
-            result = self.write_all(writer, encoder) => result,
+            result = self.write_all(writer) => result,
             result = self.read_all(reader) => result,
             () = self.wait_for_silence() => Err(io::Error::other(format!("no answer for {} seconds", SILENCE_TIMEOUT.as_secs()))),
         }
     }
 
-    /// Opens the connection. Releases up to 0.1.5 accept messages only from a client, which needs their password.
-    async fn connect(&self, address: &str) -> io::Result<(BufReader<ReadEnd>, WriteEnd, Encoder)> {
-        let may_be_older = || {
-            let ranges = &self.server.borrow().ranges;
-            ranges
-                .as_ref()
-                .is_some_and(|ranges| !ranges.has_services(address))
-        };
-        match dial::open(self.server, address, Service::Relay).await {
-            Ok((reader, writer)) => return Ok((BufReader::new(reader), writer, frame)),
-            Err(error) if error.kind() == io::ErrorKind::Unsupported && may_be_older() => {}
-            Err(error) => return Err(error),
-        }
-
-        let password = self.server.borrow().global.config.password.clone();
-        let login = password.map_or_else(
-            || encode(&["PING"]),
-            |password| encode(&["AUTH", &password]),
-        );
-        let (reader, writer) = dial::connect(self.server, address, &login).await?;
-
-        // After an error, the replies to the messages show whether they are accepted.
-        let mut reader = BufReader::new(reader);
-        with_timeout(read_reply(&mut reader)).await?;
-        Ok((reader, writer, legacy_command))
-    }
-
     /// Sends the feed's messages, stamps and lists of dropped messages.
-    async fn write_all(&self, mut writer: WriteEnd, encoder: Encoder) -> io::Result<Infallible> {
+    async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
         let mut sent_stamps = BTreeMap::new();
         loop {
             self.feed.ready().await;
@@ -167,7 +135,7 @@ impl RelayConnection<'_> {
 
             let mut bytes = Vec::new();
             for message in self.feed.take(BATCH, stamps) {
-                bytes = encoder(bytes, &message)?;
+                bytes = frame(bytes, &message)?;
             }
 
             for (number, chunk) in bytes.chunks(2 * BATCH).enumerate() {
@@ -192,7 +160,6 @@ impl RelayConnection<'_> {
             let was_full = self.feed.blocks_publishers();
             let message = self.feed.acknowledge().unwrap_or_default();
             self.progress.update(|progress| progress + 1);
-            // Earlier releases refuse stamps and the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
                 self.feed.record_dropped(&message, global.broker.channels());
                 global.logger.log_link_state(self.log_name, &reply[1..]);
@@ -217,22 +184,6 @@ impl RelayConnection<'_> {
             };
         }
     }
-}
-
-/// Appends a message as a call of `QUIPU.RELAY`.
-fn legacy_command(mut bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
-    let args: &[&[u8]] = if let Some(Publication {
-        channel, payload, ..
-    }) = Publication::decode(message)
-    {
-        &[b"QUIPU.RELAY", channel, payload]
-    } else if let Some(Signal::After { .. }) = Signal::decode(message) {
-        &[b"QUIPU.RELAY", b"", message, b"AFTER"]
-    } else {
-        &[b"QUIPU.RELAY", b"", message, b"DROPPED"]
-    };
-    write_command(&mut bytes, args)?;
-    Ok(bytes)
 }
 
 /// Commits all shards, and returns the stamps that have changed. `sent` has the latest stamp of each range, and is

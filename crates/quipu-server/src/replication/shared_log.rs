@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_site::{EngineReply, EngineRequest, Hello, IN_SYNC, Input};
+use quipu_site::{EngineReply, EngineRequest, IN_SYNC, Input};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
 
@@ -254,7 +254,7 @@ fn update_keyring_rule(shard: &ShardHandle) -> Result<(), ShardMoved> {
         let site = shard.host.site();
         let can_write = site.is_witness()
             || shard.has_caught_up()
-                && site.format() >= Hello::SIGNATURES
+                && !site.may_have_older_members()
                 && !(site.is_loading() || site.is_read_replica() || site.is_clock_unverified());
         if can_write && global.signer.requires_signatures() && site.metadata(SIGNED).is_none() {
             shard.host.site_mut().set_metadata(SIGNED, b"1");
@@ -289,7 +289,7 @@ fn standing(shard: &ShardHandle, is_log_empty: bool) -> Result<Option<Standing>,
         (!config.is_witness() && !config.is_read_replica()).then(|| Standing {
             range: config.range(shard.range()),
             claim,
-            is_upgraded: site.cluster() == 0 || site.format() >= Hello::SIGNATURES,
+            is_upgraded: site.cluster() == 0 || !site.may_have_older_members(),
         })
     })
 }

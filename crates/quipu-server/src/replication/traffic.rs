@@ -80,13 +80,9 @@ pub(crate) async fn write_all(
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 written => batch.written += written,
             }
-            shard.with(|shard, global| {
-                let remaining = batch.rest().len();
-                let link = shard.links.get_mut(name);
-                if link.is_some_and(|link| link.record_written(remaining)) {
-                    shard.update_congestion(global);
-                }
-            })?;
+        }
+        if let Some(link) = shard.get()?.links.get_mut(name) {
+            link.record_written();
         }
 
         *batch = WriteBatch::default();
@@ -123,7 +119,6 @@ pub(crate) async fn read_all(
     let reader = &mut BufReader::with_capacity(READ_BUFFER, reader);
     let mut received = 0;
     loop {
-        // Earlier releases send every message whole.
         let message = receive_bytes(reader, usize::MAX).await?;
 
         let size = size_of::<u32>() + message.len();

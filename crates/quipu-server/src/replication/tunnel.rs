@@ -19,7 +19,7 @@ use std::sync::Arc;
 use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
 use quipu_crdt::NodeName;
-use quipu_site::{Hello, Input, Message};
+use quipu_site::{Input, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
@@ -29,30 +29,26 @@ use crate::nats::signer::Signer;
 use crate::nats::{INBOX, NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
 use crate::server::ShardHandle;
-use crate::shard::Shard;
 use crate::tasks::spawn;
 
 /// The maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// The maximum number of received bytes that the link has not read yet. Only a peer whose older release has no flow
-/// control sends that many, and its tunnel then ends.
+/// The maximum number of received bytes that the link has not read yet. A peer that keeps to the window of
+/// the link stays below it. The tunnel of any other ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
-const UNSIGNED: &str = "refused, because it does not sign with the cluster's secret: give it that secret and the newer Quipu";
+const UNSIGNED: &str = "refused, because it does not sign with the cluster's secret: give it that secret. If it runs a \
+    release before 0.1.6, upgrade all sites to 0.1.6 first, or stop all sites and then start them with the newer release";
 
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);
 
 /// Opens a tunnel to a site, and sends it the hello.
-pub(crate) async fn dial(
-    shard: &ShardHandle,
-    site: &str,
-    hello: Vec<u8>,
-) -> io::Result<(Tunnel, Transport)> {
+pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io::Result<Tunnel> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client().clone();
@@ -78,26 +74,10 @@ pub(crate) async fn dial(
     let answer = with_timeout(answer).await?;
 
     let remote = String::from_utf8_lossy(&answer.payload).into_owned();
-    let transport = choose_transport(&*shard.get()?, &session, &answer, site)
-        .filter(|_| remote.starts_with(INBOX))
-        .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, UNSIGNED))?;
-    let tunnel = spawn_tunnel(session, messages, [local, remote.into()], transport);
-    Ok((tunnel, transport))
-}
-
-/// Returns the kind of tunnel that the `first` message of a site allows, if any.
-fn choose_transport(
-    shard: &Shard,
-    session: &NatsSession,
-    first: &async_nats::Message,
-    site: &str,
-) -> Option<Transport> {
-    if session.engine.signer().accepts(first) {
-        return Some(Transport::SharedLog);
+    if !session.engine.signer().accepts(&answer) || !remote.starts_with(INBOX) {
+        return Err(io::Error::new(ErrorKind::PermissionDenied, UNSIGNED));
     }
-    let name = NodeName::new(site);
-    let is_older_witness = shard.host.site().has_older_witness(name);
-    is_older_witness.then_some(Transport::OlderWitness(name))
+    Ok(spawn_tunnel(session, messages, [local, remote.into()]))
 }
 
 /// Accepts the links of other sites until the session ends. It also receives the requests of read replicas, which
@@ -138,14 +118,10 @@ pub(crate) async fn accept_all(
             continue;
         }
 
-        let site = Hello::decode(&call.payload)
-            .map(|hello| hello.site)
-            .unwrap_or_default();
-        let transport = choose_transport(&*shard.get()?, &session, &call, &site);
-        let Some(transport) = transport else {
+        if !session.engine.signer().accepts(&call) {
             shard.get()?.logger.log_link_state(STRANGER, UNSIGNED);
             continue;
-        };
+        }
 
         let local = Subject::from(client.new_inbox());
         let messages = client
@@ -158,18 +134,13 @@ pub(crate) async fn accept_all(
             .await
             .map_err(failed(CANNOT_LINK))?;
 
-        let (reader, writer) = spawn_tunnel(
-            Rc::clone(&session),
-            messages,
-            [local, remote.into()],
-            transport,
-        );
+        let (reader, writer) = spawn_tunnel(Rc::clone(&session), messages, [local, remote.into()]);
         // The other end logs any error.
         spawn(handshake::accept(
             shard.clone(),
             reader,
             writer,
-            transport,
+            Transport::SharedLog,
             call.payload.to_vec(),
         ));
     }
@@ -181,9 +152,7 @@ fn spawn_tunnel(
     session: Rc<NatsSession>,
     messages: Subscriber,
     [local, remote]: [Subject; 2],
-    transport: Transport,
 ) -> Tunnel {
-    let may_be_unsigned = matches!(transport, Transport::OlderWitness(_));
     session.add_tunnel(remote.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);
@@ -196,7 +165,7 @@ fn spawn_tunnel(
         async move {
             tokio::select! {
                 _ = send_all(&client, &signer, reader, [&local, &remote]) => {}
-                _ = receive_all(messages, &signer, may_be_unsigned, writer) => {}
+                _ = receive_all(messages, &signer,  writer) => {}
             }
         }
     });
@@ -245,14 +214,13 @@ async fn send_all(
 async fn receive_all(
     mut messages: Subscriber,
     signer: &Signer,
-    may_be_unsigned: bool,
     mut writer: DuplexStream,
 ) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else {
             break;
         };
-        if !may_be_unsigned && !signer.accepts(&message) {
+        if !signer.accepts(&message) {
             break;
         }
 

@@ -32,8 +32,7 @@ pub(super) async fn announce(
     }
 }
 
-/// Links to the witnesses that announce themselves, until the session ends. Only an older witness of the
-/// cluster may omit the signature.
+/// Links to the witnesses that announce themselves, until the session ends.
 pub(super) async fn link_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,
@@ -51,8 +50,7 @@ pub(super) async fn link_all(
         };
 
         let site = shard.host.site();
-        let is_trusted =
-            session.engine.signer().accepts(&announcement) || site.has_older_witness(name.into());
+        let is_trusted = session.engine.signer().accepts(&announcement);
         if is_trusted && shard.links.get(name.into()).is_none() && !site.is_loading() {
             shard.dial(address.into_owned());
         }

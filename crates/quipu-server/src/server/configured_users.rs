@@ -76,9 +76,6 @@ impl Server {
             source,
             is_new: shard.host.site().is_loading(),
         };
-        if !pending.is_new && pending.must_replace_stored(shard.host.site()) {
-            Self::check_format(shard.host.site())?;
-        }
 
         self.pending_users.insert(range, pending);
         self.reload_users();
@@ -172,7 +169,7 @@ impl Server {
 
         if pending.must_replace_stored(site) {
             self.replace_users(range, source)?;
-        } else if Self::check_format(site).is_ok() {
+        } else {
             if pending.is_new && !source.users.is_empty() && !file::is_latest(site, source) {
                 self.global.logger.warn(format!(
                     "this site has taken the users of its cluster, not those of {}: ACL LIST shows them",

@@ -3,7 +3,7 @@
 //! A site's *configured* users come from its ACL file or `user` lines. They are *pending* until the store is ready for
 //! them, and *provisional* if they are in effect meanwhile. See `configured_users.rs`.
 
-use quipu_site::{Site, TopicKind};
+use quipu_site::TopicKind;
 use quipu_store::{CommandSpec, ErrorReply};
 
 use super::Server;
@@ -13,9 +13,6 @@ use crate::acl::{
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
-
-/// The first format in which `FLUSHALL` does not remove the reserved key.
-const MIN_FORMAT: u8 = 5;
 
 /// The error for a change of users while the site's provisional users are in effect.
 const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
@@ -139,7 +136,6 @@ impl Server {
         shard
             .check_can_write()
             .map_err(|error| UserError::WritesRefused(error.into()))?;
-        Self::check_format(shard.host.site())?;
         if self
             .pending_users
             .get(&range)
@@ -153,14 +149,6 @@ impl Server {
         }
         self.record_password(range);
         self.reload_users();
-        Ok(())
-    }
-
-    /// Fails if the site's format is too old to store users.
-    pub(super) fn check_format(site: &Site) -> Result<(), UserError> {
-        if site.format() < MIN_FORMAT {
-            return Err(UserError::OldFormat);
-        }
         Ok(())
     }
 

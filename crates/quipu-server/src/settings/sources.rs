@@ -15,7 +15,7 @@ use super::setting::{Arity, Privacy, Setting};
 use super::table::{all, find};
 use super::values::{disk_size_warning, memory_warning, peer};
 use crate::config::network::{SharedLog, TlsRule};
-use crate::config::{Config, LegacyCredentials, SettingsFile};
+use crate::config::{Config, SettingsFile};
 use crate::storage::files::create_private_dir;
 
 /// The settings for which a container image can set a default, in a variable such as `QUIPU_DEFAULT_PORT`. The ordinary
@@ -77,7 +77,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     let mut config = layers.config()?;
     check_shared_log(config.shared_log.as_ref())?;
     layers.apply_peer_urls(&mut config, &mut warnings)?;
-    config.legacy = layers.legacy_credentials();
+    config.legacy_password = layers.legacy_password();
     config.more.append(&mut directives.stored);
     config.users = directives.users;
     config.renamed_commands = directives.renamed;
@@ -322,16 +322,10 @@ impl Layers {
         Some(format!("{}: `{}` {problem}", line.origin(), setting.name))
     }
 
-    /// Returns the credentials of the file as older releases parsed them, unless they are overridden.
-    fn legacy_credentials(&self) -> LegacyCredentials {
-        let legacy = |name| match self.override_of(name) {
-            Some(_) => None,
-            None => self.file.legacy_value(name),
-        };
-        LegacyCredentials {
-            password: legacy("requirepass"),
-            secret: legacy("secret"),
-        }
+    /// Returns the password of the file as the first release parsed it, unless it is overridden.
+    fn legacy_password(&self) -> Option<String> {
+        let legacy = self.file.legacy_value("requirepass");
+        legacy.filter(|_| self.override_of("requirepass").is_none())
     }
 
     const fn by_precedence(&self) -> [&Layer; 4] {

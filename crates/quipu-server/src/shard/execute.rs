@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Rejection, Task, UndeclaredRead};
-use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output, SCRIPT_READS};
+use quipu_store::{CommandSpec, Database, ELECTED, Mode, Output};
 
 use super::global::Global;
 use super::{Shard, ShardHost, Unavailable};
@@ -75,7 +75,7 @@ impl Shard {
         if is_tracked {
             self.track_keys(global, client, database, &command.keys_of(args));
         }
-        is_tracked && self.host.site().format() >= SCRIPT_READS
+        is_tracked
     }
 
     /// Tracks the undeclared keys that the scripts of a forwarded task have read, and invalidates those that have

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 use quipu_site::{HomeState, Peer, Site};
-use quipu_store::{AwaitedElection, ELECTED, HOMES, HomeMap, MODES, Mode, presets};
+use quipu_store::{AwaitedElection, ELECTED, HomeMap, Mode, presets};
 
 use super::election;
 use crate::clock::monotonic;
@@ -90,11 +90,9 @@ impl HomeHealth {
         self.homes = fixed.chain(elected).collect();
         self.is_suspended =
             is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
-        self.is_missing =
-            has_others && site.format() >= HOMES && !site.home_map().all().contains_key(&b""[..]);
+        self.is_missing = has_others && !site.home_map().all().contains_key(&b""[..]);
 
         if has_others
-            && site.format() >= MODES
             && !std::mem::replace(&mut self.has_checked_modes, true)
             && let Some(advice) = missing_presets(site.home_map())
         {

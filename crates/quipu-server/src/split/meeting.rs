@@ -65,13 +65,13 @@ enum SplitMessage {
     },
     /// The reason why a machine has given up. The others need not wait for it.
     Failed(String),
-    /// A part of a frame that is too large for one message. Release 0.1.5 ignores it.
+    /// A part of a frame that is too large for one message.
     Part {
         sender: u64,
         member: MemberId,
         part: FramePart,
     },
-    /// The state that a member would commit. Release 0.1.5 ignores it, and commits at once.
+    /// The state that a member would commit.
     Proposal(MemberReport),
 }
 
@@ -204,8 +204,10 @@ impl Meeting<'_> {
             let has_committed = |report: &MemberReport| {
                 !self.uncommitted.contains(&(report.directory, report.range))
             };
-            let (committed, proposed): (Vec<_>, Vec<_>) =
-                remote.iter().partition(|report| has_committed(report));
+            let proposed: Vec<_> = remote
+                .iter()
+                .filter(|report| !has_committed(report))
+                .collect();
 
             match evaluate(own.iter().map(|report| report.range).collect(), &all)? {
                 Agreement::Reached(_) if !self.has_committed => {
@@ -242,13 +244,6 @@ impl Meeting<'_> {
                 Agreement::Differs if is_late => return Err(SplitError::TimedOut),
                 Agreement::Differs => {
                     self.supply(&all).await?;
-                    // Release 0.1.5 passes frames only to members that have committed.
-                    if committed
-                        .iter()
-                        .any(|report| own.iter().any(|own| own.range == report.range))
-                    {
-                        self.commit()?;
-                    }
                 }
             }
 

@@ -5,7 +5,7 @@
 //! | entry | meaning |
 //! |---|---|
 //! | `assigned` | The ranges follow the layout, and no longer `--hold`. The file is empty. |
-//! | `held-N` | The ranges of process N after moves, up to 0.1.4. They are entered into the layout, and the file is removed once the server writes format 8. |
+//! | `held-N` | The ranges of process N after moves, up to 0.1.4. They are entered into the layout, and the file is then removed. |
 //! | `split-to-N.unfinished`, `split-to-N` | The new ranges of an interrupted split. |
 //! | `range-K-of-N.released` | A range that is being deleted. |
 
@@ -117,10 +117,6 @@ impl DataRoot {
         }
         self.legacy_files()
             .try_for_each(|(name, _)| self.files.remove(name))
-    }
-
-    pub(crate) fn has_legacy_files(&self) -> bool {
-        self.legacy_files().next().is_some()
     }
 
     /// Deletes what an interrupted [`remove_range`] has left.

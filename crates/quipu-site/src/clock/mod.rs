@@ -25,9 +25,6 @@ use quipu_crdt::NodeName;
 use crate::protocol::{MAX_CLOCK_SKEW, MonotonicTime, Now, Reading, Trust, WallTime};
 use rule::{MAX_SKEW, Span, Vote, Voter, offset};
 
-/// The first format whose releases send [`Reading`]s.
-pub(crate) const READINGS: u8 = 6;
-
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
 

@@ -5,13 +5,13 @@
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
-use quipu_store::{FORMAT, OLDEST, Reply};
+use quipu_store::Reply;
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
 use crate::protocol::{MonotonicTime, WallTime};
 use crate::testing::{TestSite, TestWal, store};
-use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Message, Settings};
+use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Settings};
 
 const HOUR: i64 = 3_600_000;
 
@@ -33,7 +33,6 @@ struct Cluster {
 
 struct Machine {
     site: TestSite,
-    format: u8,
     /// The milliseconds by which the wall clock is ahead of the true time.
     lead: i64,
     /// The milliseconds by which the monotonic clock has jumped ahead.
@@ -44,7 +43,7 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> TestSite {
+fn open(at: usize, incarnation: u64, wall: u64, wal: TestWal) -> TestSite {
     let mut store = store(name(at).as_str(), incarnation);
     let mut buffer = CausalBuffer::default();
     wal.memory
@@ -59,7 +58,6 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Tes
             store,
             Settings {
                 cluster,
-                format,
                 ..Settings::new(name(at).as_str())
             },
             7,
@@ -72,24 +70,22 @@ impl Cluster {
     fn of(leads: &[i64]) -> Self {
         let mut cluster = Self::default();
         for lead in leads {
-            cluster.join(*lead, FORMAT);
+            cluster.join(*lead);
         }
         cluster
     }
 
     /// Adds a site whose clock is `lead` ms ahead, links it to all others, and runs the cluster for two seconds.
-    fn join(&mut self, lead: i64, format: u8) {
+    fn join(&mut self, lead: i64) {
         let at = self.hosts.len();
         let site = open(
             at,
             1,
-            format,
             (BEGIN + self.now).saturating_add_signed(lead),
             TestWal::default(),
         );
         self.hosts.push(Machine {
             site,
-            format,
             lead,
             monotonic_lead: 0,
         });
@@ -103,13 +99,7 @@ impl Cluster {
         self.unlink(at);
         let wall = (BEGIN + self.now).saturating_add_signed(lead);
         let host = &mut self.hosts[at];
-        host.site = open(
-            at,
-            self.now,
-            host.format,
-            wall,
-            std::mem::take(&mut host.site.wal),
-        );
+        host.site = open(at, self.now, wall, std::mem::take(&mut host.site.wal));
         host.lead = lead;
         self.read(at);
     }
@@ -143,15 +133,10 @@ impl Cluster {
         }
     }
 
-    /// Sets the time of a site as for a command. An older release takes its host's clock as it is.
+    /// Sets the time of a site as for a command.
     fn read(&mut self, at: usize) {
         let now = self.clocks(at);
-        let host = &mut self.hosts[at];
-        if host.format == FORMAT {
-            host.site.set_time(now);
-        } else {
-            host.site.store.set_time(now.wall.0);
-        }
+        self.hosts[at].site.set_time(now);
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
@@ -162,8 +147,6 @@ impl Cluster {
                     let to = (0..self.hosts.len())
                         .find(|other| name(*other) == to)
                         .unwrap();
-                    let is_reading = matches!(Message::decode(&message), Some(Message::Clock(_)));
-                    assert!(!is_reading || self.hosts[to].format == FORMAT);
                     self.network
                         .push_back((self.now + self.delay, at, to, message.into_vec()));
                 }
@@ -385,42 +368,19 @@ fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
 
 #[test]
 fn a_pause_or_a_slow_link_is_not_mistaken_for_a_wrong_clock() {
-    for format in [FORMAT, OLDEST] {
-        let mut cluster = Cluster::default();
-        (0..2).for_each(|at| cluster.join(0, if at == 0 { format } else { FORMAT }));
-        cluster.delay = 15_000;
-        cluster.pass(20_000);
-        cluster.now += 20_000;
-        cluster.unlink(0);
-        cluster.link(0).pass(35_000).expect(0, &[]);
-        assert!(
-            !cluster.has_warned
-                && cluster
-                    .hosts
-                    .iter()
-                    .all(|host| host.site.clock().faults == 0)
-        );
-    }
-}
-
-#[test]
-fn the_heartbeats_of_older_releases_are_compared() {
-    for (format, lead) in [(4, HOUR), (5, -HOUR)] {
-        let mut cluster = Cluster::default();
-        cluster.join(0, format);
-        cluster.join(lead, FORMAT);
-        cluster.expect(0, &[1]);
-        // An older release acts on a wrong clock, but is not followed.
-        (cluster.hosts[0].lead, cluster.hosts[1].lead) = (lead, 0);
-        cluster.read(1);
-        cluster.pass(1000);
-        let site = &cluster.hosts[1].site;
-        assert_eq!(
-            (site.store.now(), site.clock().error),
-            (BEGIN + cluster.now, None)
-        );
-        assert!(site.has_wrong_clock(name(0)));
-    }
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.delay = 15_000;
+    cluster.pass(20_000);
+    cluster.now += 20_000;
+    cluster.unlink(0);
+    cluster.link(0).pass(35_000).expect(0, &[]);
+    assert!(
+        !cluster.has_warned
+            && cluster
+                .hosts
+                .iter()
+                .all(|host| host.site.clock().faults == 0)
+    );
 }
 
 #[test]
@@ -432,7 +392,7 @@ fn a_site_with_a_wrong_clock_does_not_become_the_home() {
     assert!(matches!(reply, Reply::Error(error) if error.contains("clock of s1")));
     let now = cluster.clocks(0);
     assert_eq!(cluster.hosts[0].site.hand_over(now), None);
-    cluster.join(0, FORMAT);
+    cluster.join(0);
     cluster.hosts[0].lead = -HOUR;
     let now = cluster.clocks(0);
     assert_eq!(cluster.hosts[0].site.hand_over(now), Some(name(2)));

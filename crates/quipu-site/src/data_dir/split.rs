@@ -15,7 +15,7 @@ use super::{
     DataDirWriter, Files, OpenError, Tail, WalWriter, append_record, file_name, identity, open,
     records, write_name,
 };
-use crate::replica::members;
+use crate::replica::{legacy, members};
 use crate::site::Opened;
 
 /// A directory that is loaded for a split.
@@ -289,7 +289,7 @@ impl<F: Files> SplitParent<F> {
         store.set_time(parent.now().max(parent.latest_write()));
 
         store.write_reserved(b"", child.cluster.to_string().as_bytes());
-        members::clear_forgotten_early(&mut store);
+        legacy::clear_forgotten_early(&mut store);
         // A copy may come from a backup, whose parked units were sold since.
         if self.uses_shared_log() && identity::is_original(self.writer.files())? {
             carry_parking(&mut store);

@@ -503,8 +503,7 @@ impl Departure {
         let staying = successors::staying(site);
         let has_all = |name: &NodeName| {
             site.peer(*name).is_some_and(|peer| {
-                site.syncs.has_synced(*name, peer, self.end)
-                    && peer.reported().includes(&self.frontier)
+                site.syncs.has_synced(*name, self.end) && peer.reported().includes(&self.frontier)
             })
         };
         if staying.is_empty() {

@@ -5,7 +5,7 @@ use quipu_store::Voter;
 
 use super::Obstacle;
 use crate::election::Reachability;
-use crate::protocol::{EXTENDED_MESSAGES, Intent};
+use crate::protocol::Intent;
 use crate::replica::members;
 use crate::replication::Peer;
 use crate::site::Site;
@@ -34,7 +34,7 @@ pub(super) fn unanswered(site: &Site) -> Vec<NodeName> {
     let intents = &site.peers.intents;
     site.peers
         .linked_names()
-        .filter(|name| intents.can_ask(*name) && site.is_reachable(name.as_str()))
+        .filter(|name| site.is_reachable(name.as_str()))
         .filter(|name| intents.report_of(*name, &site.store).is_none())
         .collect()
 }
@@ -43,8 +43,7 @@ pub(super) fn unanswered(site: &Site) -> Vec<NodeName> {
 pub(super) fn for_stocks(site: &Site) -> Option<NodeName> {
     let peers = staying(site)
         .into_iter()
-        .filter_map(|name| Some((name, site.peer(name)?)))
-        .filter(|(_, peer)| peer.newest_format() >= EXTENDED_MESSAGES);
+        .filter_map(|name| Some((name, site.peer(name)?)));
     let (name, _) = peers.max_by_key(|(name, peer)| {
         (
             site.peers.successors.contains(name),

@@ -84,7 +84,7 @@ impl Router {
     ) {
         let me = cx.name();
         while homes.requests.has_unsent(NodeName::new(ELECTED)) {
-            for content in next_messages(homes, peers, cx) {
+            for content in next_messages(homes, cx) {
                 if let Message::ForLeader(envelope) = self.session.wrap(me.as_str(), &content)
                     && leader.receive(me, envelope, peers, cx) == Ok(Arrival::OutOfSequence)
                 {
@@ -97,16 +97,10 @@ impl Router {
 
 impl Election {
     /// Sends the due requests for the elected home, if their route begins with the link to a site.
-    pub(crate) fn send_requests(
-        &mut self,
-        to: NodeName,
-        homes: &mut Homes,
-        peers: &Peers,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(crate) fn send_requests(&mut self, to: NodeName, homes: &mut Homes, cx: &mut Cx<'_>) {
         if self.next_hop() == Some(to) {
             let me = cx.name();
-            for content in next_messages(homes, peers, cx) {
+            for content in next_messages(homes, cx) {
                 cx.send(to, &self.router.session.wrap(me.as_str(), &content));
             }
         }
@@ -168,9 +162,9 @@ impl Election {
 }
 
 /// Takes the messages with the due requests for the elected home, encoded but not yet in envelopes.
-fn next_messages(homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) -> Vec<quipu_store::Rope> {
+fn next_messages(homes: &mut Homes, cx: &mut Cx<'_>) -> Vec<quipu_store::Rope> {
     let begin = cx.out.len();
-    homes.send_requests(NodeName::new(ELECTED), peers, cx);
+    homes.send_requests(NodeName::new(ELECTED), cx);
 
     let message = |effect| {
         if let Effect::Send(_, message) = effect {

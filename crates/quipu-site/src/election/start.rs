@@ -1,7 +1,7 @@
 //! The bootstrap of an elected home: finding the first voters, and moving to it the key prefixes that were waiting for
 //! enough voters. Each prefix has a home.
 
-use quipu_store::{ELECTED, ELECTIONS, Store, Voter, elect_home, has_first_voters};
+use quipu_store::{ELECTED, Store, Voter, elect_home, has_first_voters};
 
 use crate::home::Homes;
 use crate::protocol::Role;
@@ -16,10 +16,8 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     {
         return;
     }
-    if cx.store.format() >= ELECTIONS {
-        for (name, hello) in links.iter() {
-            members::record_witness(cx.store, name, hello);
-        }
+    for (name, hello) in links.iter() {
+        members::set_witness(cx.store, name, Some(&hello.address));
     }
 
     let candidates = candidates(links, peers, cx);

@@ -19,8 +19,6 @@ pub enum ForwardError {
     NoRoom,
     /// The keys have different homes.
     SeveralHomes,
-    /// A transaction has `SELECT`, which the home's release cannot run for another site.
-    SelectUnsupported,
     /// The request was sent, but its result has not arrived.
     Indeterminate,
 }
@@ -53,9 +51,6 @@ impl fmt::Display for ForwardError {
             ),
             Self::NoRoom => f.write_str(Task::NO_ROOM),
             Self::SeveralHomes => f.write_str(SEVERAL),
-            Self::SelectUnsupported => f.write_str(
-                "EXECABORT some sites run an older Quipu, whose home cannot run SELECT for this site",
-            ),
             Self::Indeterminate => f.write_str(
                 "TIMEOUT the home of this key does not answer: the command may have run, so check before \
                  you repeat it",

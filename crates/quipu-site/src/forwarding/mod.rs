@@ -68,9 +68,6 @@ pub use error::ForwardError;
 pub use route::{Context, Destination, QueuedCommand};
 use route::{changes_functions, uses_script_cache};
 
-/// The first format whose releases run `SELECT`, `SCRIPT`, `PING` and `TIME` for other sites.
-const SESSION_COMMANDS: u8 = 6;
-
 /// The number of commands after which the runtime should let the link send. The home then works in parallel.
 const MAX_UNFLUSHED: usize = 128;
 
@@ -306,20 +303,8 @@ impl Forwarder {
         self.reserve(Slot::Part);
     }
 
-    /// Checks that the home can run a transaction. Call it before opening the transaction's batch.
-    ///
-    /// # Errors
-    /// The transaction selects a database, which an older release cannot do for another site.
-    pub fn check_transaction(site: &Site, queue: &[QueuedCommand]) -> Result<(), ForwardError> {
-        let selects = |(_, args): &QueuedCommand| SELECT.is_called_by(&route::slices(args));
-        if site.store.format() < SESSION_COMMANDS && queue.iter().any(selects) {
-            return Err(ForwardError::SelectUnsupported);
-        }
-        Ok(())
-    }
-
-    /// Adds a transaction to a new batch, and sends it. Most commands about the connection or the server stay here;
-    /// from format 6 on, `SELECT`, `SCRIPT LOAD`, `PING`, `ECHO` and `TIME` go along. Its scripts are also added to
+    /// Adds a transaction to a new batch, and sends it. Most commands about the connection or the server stay here,
+    /// but `SELECT`, `SCRIPT LOAD`, `PING`, `ECHO` and `TIME` go along. Its scripts are also added to
     /// this site's cache. Returns the request, or `None` as [`Self::flush`] does.
     pub fn send_transaction(
         &mut self,
@@ -560,7 +545,6 @@ pub fn divide_transaction(
         queue[0].1.push(once::DECIDE.to_vec());
     }
 
-    let runs_session_commands = site.store.format() >= SESSION_COMMANDS;
     let database = cx.database.to_string();
     let mut has_switched = false;
     let mut steps = Vec::new();
@@ -582,12 +566,14 @@ pub fn divide_transaction(
         has_switched |= is_select && args[1] != database.as_bytes();
         let runs_at_both = is_select && has_switched;
         let runs_at_home = command.is_store()
-            || runs_session_commands && (is_select || is_load || is_stateless(&args))
+            || is_select
+            || is_load
+            || is_stateless(&args)
             || changes_functions(command, cx.has_several_ranges)
             || command.publishes()
             || cx.placement(site, command, &args) != Placement::Everywhere;
 
-        if runs_at_both || runs_at_home {
+        if runs_at_home {
             push(command, &args);
         }
         steps.push(if runs_at_both {

@@ -9,7 +9,7 @@
 //! The home learns of that subscriber first, so of two such clients at least one counts both.
 
 use quipu_crdt::NodeName;
-use quipu_store::{MODES, Mode, Output, Store, glob_matches};
+use quipu_store::{Mode, Output, Store, glob_matches};
 
 use super::routing::{self, Placement, WrongHome};
 use crate::protocol::{Publication, TopicKind};
@@ -202,9 +202,9 @@ fn placement_of_channel(store: &Store, channel: &[u8]) -> Placement {
 }
 
 /// Returns the placement of a call that runs at a channel's home if the channel's mode is `from` or stronger. It runs
-/// everywhere in a format without modes, in a range, and for the channels of Sentinel.
+/// everywhere in a range, and for the channels of Sentinel.
 fn placement_from(store: &Store, channel: &[u8], from: Mode) -> Placement {
-    if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
+    if store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Placement::Everywhere;
     }
     routing::placement_of_key(store, key_of(channel), from)

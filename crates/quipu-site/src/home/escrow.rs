@@ -16,7 +16,7 @@ use quipu_crdt::NodeName;
 use quipu_store::{SaleError, Store, Version, give_stock, stock_of};
 use serde_bytes::Bytes;
 
-use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
+use crate::protocol::{Message, MonotonicTime, Task};
 use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peers};
 
@@ -144,7 +144,7 @@ impl Escrow {
                 0
             };
             let asked = peers
-                .linked_with_format(EXTENDED_MESSAGES)
+                .linked_names()
                 .map(|site| (site, Grant::Unsent))
                 .collect();
             let demand = Demand {
@@ -288,7 +288,7 @@ pub(super) fn check_elected(
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
 pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<SaleError> {
     let units = task.units()?;
-    if peers.linked_with_format(EXTENDED_MESSAGES).next().is_some() {
+    if peers.linked_names().next().is_some() {
         return None;
     }
 

@@ -559,10 +559,6 @@ impl Caller for TaskCaller<'_> {
         (self.scope.replica.rejection(true) == Some(Rejection::DiskFull)).then_some(DISK_FULL)
     }
 
-    fn is_remote(&self) -> bool {
-        true
-    }
-
     fn gauges(&self) -> Option<Gauges> {
         self.guard.map(Guard::gauges)
     }
@@ -613,7 +609,6 @@ mod tests {
     fn elements_return_to_their_positions_in_any_order() {
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]] {
             let mut paris = TestSite::new("paris");
-            paris.store.upgrade_format(quipu_store::FORMAT);
             paris.call("RPUSH k a b c d e f g");
             let before = paris.call("LRANGE k 0 -1");
             let tasks = ["BLPOP k 0", "LPOP k", "LMPOP 1 k LEFT COUNT 2", "RPOP k 3"].map(task);

@@ -49,7 +49,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ELECTED, FORMAT, Store, Version};
+use quipu_store::{Store, Version};
 
 use crate::protocol::{Now, Task, WalOffset};
 use crate::replica::{Cx, Replica};
@@ -66,10 +66,7 @@ use routing::{home_of, is_elsewhere};
 
 use watch::{Positions, versioned_keys};
 
-/// The first format whose releases send the key of a cancelled task.
-const CANCELS_WITH_KEY: u8 = 6;
-
-/// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
+/// Maximum size of one request, in bytes.
 const MAX_REQUEST: usize = 1000 << 20;
 
 /// The time for which one step runs requests. Further requests wait, so that links and clients are served.
@@ -220,14 +217,9 @@ impl Homes {
     }
 
     /// Sends the due requests to a home, after reassigning all requests if a home has moved.
-    pub(crate) fn send_requests(&mut self, home: NodeName, peers: &Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn send_requests(&mut self, home: NodeName, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
-        let format = if home.as_str() == ELECTED {
-            FORMAT
-        } else {
-            peers.get(home).map_or(0, Peer::newest_format)
-        };
-        self.requests.send(home, format, cx);
+        self.requests.send(home, cx);
     }
 
     /// Runs this site's open requests whose home is now this site, and times out those whose home does not answer.
@@ -317,8 +309,7 @@ impl Homes {
                 number,
                 before,
             };
-            // The peer enforces the same limit, unless it runs an older release. It resends the requests that are
-            // dropped here.
+            // The peer enforces the same limit. It resends the requests that are dropped here.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
                 inbox.add(ReceivedRequest {
                     version: Arc::clone(&version),
@@ -574,10 +565,7 @@ impl Homes {
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only the new home can confirm that it
             // never ran.
-            let has_key = cx.source.is_some()
-                || peers
-                    .get(to.incarnation.node)
-                    .is_some_and(|peer| peer.newest_format() >= CANCELS_WITH_KEY);
+            let has_key = cx.source.is_some() || peers.get(to.incarnation.node).is_some();
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
             !self.is_closed

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ELECTED, PREVIEWS, Store};
+use quipu_store::{ELECTED, Store};
 use serde_bytes::Bytes;
 
 use super::blocked::Blocked;
@@ -163,7 +163,7 @@ impl Requests {
             .as_ref()
             .is_some_and(|watched| !watched.is_empty())
         {
-            watch::add_versions(Arc::make_mut(&mut task), store);
+            watch::add_versions(Arc::make_mut(&mut task));
         }
 
         self.incarnation = Some(store.id());
@@ -268,8 +268,8 @@ impl Requests {
         );
     }
 
-    /// Sends a home that reads this format one message with due requests, up to [`MAX_BATCH`].
-    pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
+    /// Sends a home one message with due requests, up to [`MAX_BATCH`].
+    pub(super) fn send(&mut self, home: NodeName, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
         let Some(queue) = self.queues.get_mut(&home) else {
             return;
@@ -281,7 +281,7 @@ impl Requests {
         let mut requests = Vec::new();
         let mut size = 0;
         while size < MAX_BATCH
-            && let Some((serial, task)) = self.next_to_send(home, format, cx)
+            && let Some((serial, task)) = self.next_to_send(home, cx)
         {
             size += task.size();
             requests.push((serial, task));
@@ -508,12 +508,7 @@ impl Requests {
 
     /// Returns the serial number and the task of the next request for a home, and counts it as sent. First sends the
     /// scripts that the home lacks. For a new request to the elected home, also computes the previews.
-    fn next_to_send(
-        &mut self,
-        home: NodeName,
-        format: u8,
-        cx: &mut Cx<'_>,
-    ) -> Option<(u64, Arc<Task>)> {
+    fn next_to_send(&mut self, home: NodeName, cx: &mut Cx<'_>) -> Option<(u64, Arc<Task>)> {
         let queue = self.queues.get_mut(&home)?;
         let number = queue.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
@@ -525,13 +520,11 @@ impl Requests {
             })
         };
         let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
-        queue
-            .scripts
-            .prepare(&mut task, format, cx.store, |script| {
-                cx.out.push(Effect::Send(home, script.encode().into()));
-            });
+        queue.scripts.prepare(&mut task, cx.store, |script| {
+            cx.out.push(Effect::Send(home, script.encode().into()));
+        });
 
-        if request.serial.is_none() && home.as_str() == ELECTED && cx.store.format() >= PREVIEWS {
+        if request.serial.is_none() && home.as_str() == ELECTED {
             request.previews = Previews::of(
                 &task,
                 cx.store,

@@ -11,9 +11,6 @@ use serde_bytes::{ByteBuf, Bytes};
 
 use crate::protocol::{Message, Task};
 
-/// The first format whose releases know [`Message::Script`].
-const SCRIPTS: u8 = 6;
-
 /// Maximum size of the scripts that a home keeps for one link, in bytes. Further scripts travel inside each request.
 const MAX_BYTES: usize = 16 << 20;
 
@@ -44,12 +41,10 @@ impl LinkScripts {
     }
 
     /// Makes sure that the home can find the scripts which a task calls by hash. Passes each new script to `send`, to
-    /// go before the request. If the home's `format` is too old or its list is full, rewrites the `EVALSHA` to `EVAL`
-    /// instead.
+    /// go before the request. If the home's list is full, rewrites the `EVALSHA` to `EVAL` instead.
     pub(super) fn prepare(
         &mut self,
         task: &mut Arc<Task>,
-        format: u8,
         store: &Store,
         mut send: impl FnMut(&Message<'_>),
     ) {
@@ -63,7 +58,7 @@ impl LinkScripts {
             if self.texts.contains_key(hash) == text.is_some() {
                 continue;
             }
-            if format >= SCRIPTS && self.set(hash, text) {
+            if self.set(hash, text) {
                 send(&Message::Script {
                     hash: Bytes::new(hash),
                     text: text.map(Bytes::new),

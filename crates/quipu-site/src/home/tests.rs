@@ -38,20 +38,8 @@ struct Pair {
 
 impl Pair {
     fn new() -> Self {
-        Self::with_format(FORMAT)
-    }
-
-    fn with_format(format: u8) -> Self {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| {
-            TestSite::open(
-                store(name, 1),
-                Settings {
-                    format,
-                    ..Settings::new(name)
-                },
-                7,
-            )
-        });
+        let [mut paris, mut tokyo] =
+            ["paris", "tokyo"].map(|name| TestSite::open(store(name, 1), Settings::new(name), 7));
         paris.connect(&mut tokyo);
         paris.add_member("tokyo");
         tokyo.add_member("paris");
@@ -259,8 +247,8 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
     paris.call("INCR n");
     for number in 1..3 {
         assert_eq!(paris.submit_request(task("INCR n"), NOW), Ok(number));
-        let (mut cx, homes, peers) = paris.parts();
-        homes.send_requests("tokyo".into(), peers, &mut cx);
+        let (mut cx, homes, _) = paris.parts();
+        homes.send_requests("tokyo".into(), &mut cx);
         let Some(Effect::Send(_, request)) = paris.out.pop() else {
             panic!("no request")
         };

@@ -7,8 +7,6 @@
 //! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
 //! small keys too.
 //!
-//! Before `FORMAT_BY_VERSION`, keys of any size are hashed, and no frames are searched.
-//!
 //! A plain write is acknowledged without the home, so it can arrive too late to abort a transaction. The transaction's
 //! frame therefore names the watched keys, and the site of the plain write reports the race.
 
@@ -20,10 +18,6 @@ use quipu_store::{Frame, Store, Version, affects, draft};
 use crate::protocol::{MonotonicTime, Now, Task, WalOffset};
 use crate::replica::Cx;
 use crate::wal::Entry;
-
-/// The first format whose releases know [`BY_VERSION`]. Earlier releases mistake it for the digest of a different
-/// value.
-const FORMAT_BY_VERSION: u8 = 6;
 
 /// In place of a digest: the key must have no change beyond the version of the request.
 const BY_VERSION: [u8; 20] = [0; 20];
@@ -107,9 +101,7 @@ pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
 
 /// Returns the digest of a watched key, or [`BY_VERSION`] if the key is too large to hash.
 pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
-    let is_small = store.format() < FORMAT_BY_VERSION
-        || store.lacks_value(name)
-        || quipu_store::is_small(store, name);
+    let is_small = store.lacks_value(name) || quipu_store::is_small(store, name);
     if is_small {
         quipu_store::digest(store, name)
     } else {
@@ -118,10 +110,7 @@ pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
 }
 
 /// Makes a task watch its small keys by version, too.
-pub(super) fn add_versions(task: &mut Task, store: &Store) {
-    if store.format() < FORMAT_BY_VERSION {
-        return;
-    }
+pub(super) fn add_versions(task: &mut Task) {
     let Some(watched) = &mut task.watched else {
         return;
     };

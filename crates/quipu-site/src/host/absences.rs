@@ -12,9 +12,6 @@ use super::Disk;
 use crate::replication::Absences;
 use crate::site::Site;
 
-/// The first format whose releases remove the record. A site that can still be downgraded must not write one.
-const RECORDED_ABSENCES: u8 = 8;
-
 /// The duration from which an absence is recorded, in milliseconds. Most restarts are shorter.
 const MIN_DURATION: u64 = 3000;
 
@@ -37,11 +34,7 @@ impl AbsenceRecord {
     /// Records the site's current absences, if they have changed. The next tick retries a failure.
     pub(super) fn update(&mut self, site: &mut Site, disk: &mut impl Disk) {
         let is_member = !site.is_loading() && !site.is_read_replica();
-        if !is_member
-            || site.format() < RECORDED_ABSENCES
-            || site.is_clock_unverified()
-            || disk.has_error()
-        {
+        if !is_member || site.is_clock_unverified() || disk.has_error() {
             return;
         }
 

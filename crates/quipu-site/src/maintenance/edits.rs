@@ -3,7 +3,7 @@
 //! A *conflict* is an edited string whose value may differ between sites. One member resolves it by rewriting it.
 
 use quipu_crdt::NodeName;
-use quipu_store::{CommonProgress, EDITS, RaftGroupReport, Store, fold_edits, rewrite_string};
+use quipu_store::{CommonProgress, RaftGroupReport, Store, fold_edits, rewrite_string};
 use serde_bytes::Bytes;
 
 use crate::protocol::{MAX_CLOCK_SKEW, Message, MonotonicTime};
@@ -52,7 +52,7 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut MonotonicTime, cx
     };
     let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old, None);
 
-    if cx.store.format() >= EDITS && cx.now.monotonic.since(*asked) >= ASK_EVERY {
+    if cx.now.monotonic.since(*asked) >= ASK_EVERY {
         *asked = cx.now.monotonic;
         for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
             let member = if members.contains(&site) {

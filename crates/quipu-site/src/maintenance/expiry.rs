@@ -5,10 +5,10 @@
 
 use quipu_store::{RaftGroupReport, Store};
 
-use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
+use crate::protocol::{MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, Replica, members};
 use crate::replication::{Absences, Peer, Peers};
-use crate::shared_log::{KEEPALIVES, SharedLog};
+use crate::shared_log::SharedLog;
 
 /// Maximum number of expired keys removed in one pass. `expire` makes a second pass if members are absent. The keys
 /// are already hidden, so clients do not notice the delay.
@@ -50,7 +50,7 @@ pub(crate) fn expire(
     );
 
     // Absent members block the removal above, but keys that they never received can still be removed.
-    if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
+    if let Some((since, until)) = Absence::new(store, peers, shared_log).common(peers) {
         others.retain(|name| peers.is_linked(*name));
         count = count.max(store.remove_expired(
             since,
@@ -65,7 +65,7 @@ pub(crate) fn expire(
 /// Tells the linked sites which members have no link to this site, if there are any.
 pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
     let absence = Absence::new(cx.store, peers, shared_log);
-    if cx.store.format() >= EXTENDED_MESSAGES && !absence.since.is_empty() {
+    if !absence.since.is_empty() {
         let members = absence
             .since
             .iter()
@@ -75,7 +75,7 @@ pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>
             time: absence.until,
             members,
         };
-        for name in peers.linked_with_format(EXTENDED_MESSAGES) {
+        for name in peers.linked_names() {
             cx.send(name, &message);
         }
     }
@@ -93,13 +93,9 @@ impl Absence {
     /// Finds the absent members. The first call sets the time since which never-linked members count as absent.
     fn new(store: &Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
         let now = store.now();
-        let since = |name, unlinked: u64| {
-            match shared_log {
-                None => unlinked,
-                // An older release can read the shared log without appending anything.
-                Some(_) if store.format() < KEEPALIVES => now,
-                Some(shared_log) => unlinked.max(shared_log.silent_since(name)),
-            }
+        let since = |name, unlinked: u64| match shared_log {
+            None => unlinked,
+            Some(shared_log) => unlinked.max(shared_log.silent_since(name)),
         };
 
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
@@ -114,13 +110,8 @@ impl Absence {
 
     /// Returns the time since which the absent members cannot have received anything from any site, and the time that
     /// all linked sites have reached. The interval is narrowed by `MAX_CLOCK_SKEW` at each end. Returns `None` if it is
-    /// then empty, if no member is absent, or if an absent member may be linked to another site. Sites with format 4
-    /// do not report their absent members.
-    fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
-        if store.format() < EXTENDED_MESSAGES {
-            return None;
-        }
-
+    /// then empty, if no member is absent, or if an absent member may be linked to another site.
+    fn common(&self, peers: &Peers) -> Option<(u64, u64)> {
         let mut since = self.since.values().copied().max()?;
         let mut until = self.until;
         for (_, peer) in peers.linked() {

@@ -1,10 +1,10 @@
 //! The links to the members of the cluster, and the format that all of them can read.
 
 use quipu_crdt::NodeName;
-use quipu_store::OLDEST;
+use quipu_store::OLDEST_WRITTEN;
 
 use crate::protocol::{Effect, MonotonicTime};
-use crate::replica::{Cx, configured_modes, members};
+use crate::replica::{Cx, configured_modes, legacy, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
 /// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because
@@ -40,7 +40,11 @@ impl Membership {
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
-        let format_of = |name| peers.get_linked(name).map_or(OLDEST, Peer::newest_format);
+        let format_of = |name| {
+            peers
+                .get_linked(name)
+                .map_or(OLDEST_WRITTEN, Peer::newest_format)
+        };
         self.outdated = peers
             .with_joining(others)
             .filter(|name| format_of(*name) < newest)
@@ -55,17 +59,20 @@ impl Membership {
                     .fold(newest, u8::min),
             );
             self.apply_modes(cx);
+            if others.iter().all(|name| peers.is_linked(*name)) {
+                legacy::end_upgrade(cx.store);
+            }
         }
         self.has_joined |= cx.replica.is_loading();
     }
 
     fn apply_modes(&mut self, cx: &mut Cx<'_>) {
         let modes = &cx.replica.settings().modes;
-        if self.has_set_modes || configured_modes::apply(cx.store, modes, self.has_joined) {
-            self.has_set_modes = true;
-            // The other sites remove the record if they forget this site while it is away.
-            configured_modes::record(cx.store, modes);
+        if !std::mem::replace(&mut self.has_set_modes, true) {
+            configured_modes::apply(cx.store, modes, self.has_joined);
         }
+        // The other sites remove the record if they forget this site while it is away.
+        configured_modes::record(cx.store, modes);
     }
 
     /// Dials the unlinked members and witnesses, and the configured peers that are not members yet, if an attempt is
@@ -131,5 +138,40 @@ impl Membership {
 
     pub(crate) fn outdated(&self) -> &[NodeName] {
         &self.outdated
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_store::FORMAT;
+
+    use crate::testing::{TestSite, store};
+    use crate::{Hello, Input, Settings};
+
+    #[test]
+    fn a_site_writes_the_next_format_only_while_linked_members_all_read_it() {
+        let next = FORMAT + 1;
+        let settings = Settings {
+            cluster: None,
+            format: next,
+            ..Settings::new("paris")
+        };
+        let mut data = store("paris", 1);
+        for (field, value) in [("", "1"), ("paris", "paris"), ("tokyo", "tokyo")] {
+            data.write_reserved(field.as_bytes(), value.as_bytes());
+        }
+        let mut paris = TestSite::open(data, settings, 7);
+
+        // An unlinked member may have been downgraded.
+        paris.step(Input::Tick);
+        assert_eq!(paris.format(), FORMAT);
+        for newest in [FORMAT, next] {
+            let hello = TestSite::new("tokyo").hello(0, Vec::new());
+            let formats = (hello.formats.0, newest);
+            assert_eq!(paris.link(&Hello { formats, ..hello }), Ok(true));
+            paris.step(Input::Tick);
+            assert_eq!(paris.format(), newest);
+            paris.step(Input::Unlinked("tokyo".into()));
+        }
     }
 }

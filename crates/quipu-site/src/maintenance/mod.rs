@@ -117,7 +117,7 @@ pub(crate) fn collect_read_only(
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{FORMAT, keys_of, merges_edits};
+    use quipu_store::{keys_of, merges_edits};
 
     use super::*;
     use crate::replication::JOIN_TIMEOUT;
@@ -151,7 +151,6 @@ mod tests {
         let mut paris = TestSite::new("paris");
         let tokyo = paris.link_to("tokyo", 1);
         paris.add_member("tokyo");
-        paris.store.upgrade_format(FORMAT);
         paris.at(1000).call("SET k v PX 100");
         paris.step(Input::Tick);
         let version = paris.store.version();
@@ -173,7 +172,6 @@ mod tests {
             let tokyo = paris.link_to("tokyo", 1);
             paris.add_member("tokyo");
             paris.add_member("oslo");
-            paris.store.upgrade_format(FORMAT);
             paris.at(1000).step(Input::Tick);
             paris.at(20_000).call("SET k v EX 5");
             paris.step(Input::Tick);
@@ -196,7 +194,6 @@ mod tests {
     fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining()
      {
         let mut paris = TestSite::new("paris");
-        paris.store.upgrade_format(FORMAT);
         paris.at(1000).step(Input::Tick);
         assert!(!merges_edits(&paris.store));
 
@@ -226,7 +223,6 @@ mod tests {
             paris.call("FLUSHALL");
             keys_of(&paris.store.take_frames().next().unwrap().bytes).1
         };
-        paris.store.upgrade_format(FORMAT);
         assert!(!is_one_change(&mut paris));
         let tokyo = paris.link_to("tokyo", 1);
         assert!(!is_one_change(&mut paris));

@@ -32,8 +32,6 @@ pub struct ReclaimOptions {
 pub enum ReclaimError {
     /// This member has not reported its sales.
     Unreachable(NodeName),
-    /// This member's release cannot report them.
-    Outdated(NodeName),
     /// This site is reclaiming already.
     Busy(NodeName),
     /// The asked site is loading or leaving, or cannot write.
@@ -47,7 +45,6 @@ impl fmt::Display for ReclaimError {
                 f,
                 "UNREACHABLE {site} may know of further sales: wait until it is in sync, or remove it with `quipu forget`"
             ),
-            Self::Outdated(site) => write!(f, "ERR {site} runs an older Quipu: upgrade it first"),
             Self::Busy(site) => write!(f, "TRYAGAIN {site} is already reclaiming stocks"),
             Self::NotReady => f.write_str(
                 "ERR this site is loading, is leaving, or cannot write: reclaim at another one",
@@ -104,11 +101,8 @@ impl Reclaim {
         }
 
         let mut others = members::others(store).into_iter();
-        match others.find(|name| !peers.intents.can_ask(*name)) {
-            Some(name) if peers.is_linked(name) => Err(ReclaimError::Outdated(name)),
-            Some(name) => Err(ReclaimError::Unreachable(name)),
-            None => Ok(()),
-        }
+        let absent = others.find(|name| !peers.is_linked(*name));
+        absent.map_or(Ok(()), |name| Err(ReclaimError::Unreachable(name)))
     }
 
     /// Continues, and returns the result at the end. The shared log, if there is one, has the WAL up to `logged`.

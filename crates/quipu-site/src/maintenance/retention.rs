@@ -7,17 +7,16 @@
 //! one of them. So only the majority side of a partition applies that limit. The other side retains frames while its disk
 //! has room. Where a merge would not be exact, it retains them even on a full disk, and the host then refuses writes.
 //!
-//! A site that was forgotten before format 9 keeps no tombstones, so a merge with it is never exact. It still counts for the
-//! majority until it has returned or is expelled, which needs format 9, and 30 days or an operator's command.
+//! A site that was [forgotten early](legacy) keeps no tombstones, so a merge with it is never exact. It still counts for
+//! the majority until it has returned or is expelled, which needs 30 days or an operator's command.
 //!
 //! A shared log needs the frames until its engine has synced them. The same limits apply to those that it has confirmed,
 //! at every site. Those that it has not confirmed are never dropped.
 
 use quipu_crdt::NodeName;
-use quipu_store::TOMBSTONES;
 
 use crate::protocol::{Effect, MonotonicTime, WalOffset};
-use crate::replica::{Cx, members};
+use crate::replica::{Cx, legacy, members};
 use crate::replication::{Peer, Peers};
 use crate::shared_log::LogOffsets;
 
@@ -146,7 +145,7 @@ fn dataset_limit(snapshot_size: Option<u64>, cx: &Cx<'_>) -> u64 {
 
 /// Returns true if all members keep tombstones, and merge snapshots.
 fn can_merge_exactly(cx: &Cx<'_>) -> bool {
-    cx.store.format() >= TOMBSTONES && members::on_shared_log(cx.store).is_empty()
+    legacy::older_format(cx.store).is_none() && members::on_shared_log(cx.store).is_empty()
 }
 
 /// Returns the position from which the WAL must stay even on a full disk, because a merge could not replace it.
@@ -156,7 +155,7 @@ fn needed_for_exact_counts(others: &[NodeName], peers: &Peers, cx: &Cx<'_>) -> W
         needed = confirmed_by_majority(cx.name(), others, peers);
     }
 
-    let forgotten = members::forgotten_early(cx.store);
+    let forgotten = legacy::forgotten_early(cx.store);
     if !forgotten.is_empty() {
         let all = [others, &forgotten].concat();
         needed = needed.min(confirmed_by_majority(cx.name(), &all, peers));
@@ -193,12 +192,11 @@ fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> boo
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::ReplicaId;
-    use quipu_store::{RETURN_WINDOW_MS, Store};
+    use quipu_store::RETURN_WINDOW_MS;
 
     use super::*;
     use crate::testing::{TestSite, store, write};
-    use crate::{ExpelError, Input, Settings, Wal};
+    use crate::{Input, Settings, Wal};
 
     /// Returns a site with a full disk, and a snapshot that covers this many frames which tokyo lacks.
     fn full_site(frames: usize) -> TestSite {
@@ -218,6 +216,20 @@ mod tests {
         paris
     }
 
+    /// Returns a site that has started on data of a format, in which tokyo is a member.
+    fn started_on(format: u8) -> TestSite {
+        let mut old = store("paris", 1);
+        old.write_reserved(b"", b"1");
+        old.write_reserved(b"tokyo", b"there");
+        let frame = old.take_frames().next().unwrap();
+
+        let mut paris = store("paris", 2);
+        paris
+            .receive(&[&[format], &frame.bytes[1..]].concat())
+            .unwrap();
+        TestSite::open(paris, Settings::new("paris"), 7)
+    }
+
     fn retains(site: &mut TestSite, time: u64) -> bool {
         site.at(time)
             .step(Input::Tick)
@@ -233,29 +245,30 @@ mod tests {
     #[test]
     fn a_minority_keeps_the_only_copy_of_its_frames_unless_a_merge_is_exact() {
         for (format, address, is_retained) in [
-            (TOMBSTONES, "oslo", false),
-            (TOMBSTONES - 1, "oslo", true),
-            (TOMBSTONES, crate::ON_SHARED_LOG, true),
+            (9, "oslo", false),
+            (8, "oslo", true),
+            (9, crate::ON_SHARED_LOG, true),
         ] {
-            let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
-            let settings = Settings {
-                format,
-                ..Settings::new("paris")
-            };
-            let mut paris = fill_disk(TestSite::open(store, settings, 7), 500);
+            let mut paris = fill_disk(started_on(format), 500);
             paris.store.write_reserved(b"oslo", address.as_bytes());
-            assert_eq!(paris.store.format(), format);
             assert_eq!(retains(&mut paris, 0), is_retained, "{format}, {address}");
         }
     }
 
+    #[test]
+    fn a_merge_is_exact_once_a_site_has_been_linked_to_all_members_after_an_upgrade() {
+        let mut paris = started_on(8);
+        paris.step(Input::Tick);
+        assert!(!can_merge_exactly(&paris.cx()));
+
+        paris.link_to("tokyo", 1);
+        paris.step(Input::Tick);
+        assert!(can_merge_exactly(&paris.cx()));
+    }
+
     /// Returns a site with a full disk that has forgotten the two other members in this format.
     fn without_majority(format: u8) -> TestSite {
-        let settings = Settings {
-            format,
-            ..Settings::new("paris")
-        };
-        let mut paris = fill_disk(TestSite::open(store("paris", 1), settings, 7), 500);
+        let mut paris = fill_disk(started_on(format), 500);
         for name in ["oslo", "tokyo"] {
             paris.learn(write(&mut store(name, 1), "INCR n"));
             paris.add_member(name);
@@ -266,17 +279,15 @@ mod tests {
 
     #[test]
     fn a_site_that_forgets_the_majority_in_format_9_drops_its_frames() {
-        let mut paris = without_majority(TOMBSTONES);
+        let mut paris = without_majority(9);
         assert!(!retains(&mut paris, 0));
         assert_eq!(paris.expel("oslo"), Ok(false));
     }
 
     #[test]
     fn a_site_that_forgets_the_majority_before_format_9_keeps_its_frames_until_it_expels_them() {
-        let mut paris = without_majority(TOMBSTONES - 1);
-        assert_eq!(paris.expel("oslo"), Err(ExpelError::OldFormat));
+        let mut paris = without_majority(8);
 
-        paris.store.upgrade_format(TOMBSTONES);
         for name in ["tokyo", "oslo"] {
             assert!(retains(&mut paris, 0));
             assert_eq!(paris.expel(name), Ok(true));
@@ -287,8 +298,7 @@ mod tests {
 
     #[test]
     fn a_site_that_was_forgotten_before_format_9_is_expelled_after_30_days() {
-        let mut paris = without_majority(TOMBSTONES - 1);
-        paris.store.upgrade_format(TOMBSTONES);
+        let mut paris = without_majority(8);
         assert!(retains(&mut paris, 0));
 
         let is_retained = [0, 6000, 6100].map(|ms| retains(&mut paris, 2 * RETURN_WINDOW_MS + ms));

@@ -136,8 +136,8 @@ mod tests {
     /// Creates a site that lacks a value which a process of paris has made.
     fn lacking(name: &str, address: &str) -> TestSite {
         let mut killed = store("paris", 9);
-        // Later formats have edits in place of patches.
-        killed.upgrade_format(6);
+        // Only a site without peers writes patches.
+        killed.update_stable(&[]);
         let written = write(&mut killed, &format!("SET k {}", "x".repeat(2000)));
         killed.set_time(1);
         // The site starts again without the patch, replaces the value, and gets the patch from another site.

@@ -7,9 +7,6 @@ use super::{Layout, LayoutError, LayoutFailure, RangeSet};
 use crate::protocol::MonotonicTime;
 use crate::site::Site;
 
-/// The storage format of the first release that records its ranges in the layout.
-pub const RECORDS_RANGES: u8 = 8;
-
 /// The result of a read: the layout and its revision, or `None` and 0.
 pub type LayoutRead = Result<(Option<Layout>, u64), LayoutFailure>;
 
@@ -101,7 +98,6 @@ pub struct ShardView {
     pub(super) has_caught_up: bool,
     pub(super) follows_log: bool,
     pub(super) cluster: u64,
-    pub(super) format: u8,
 }
 
 impl ShardView {
@@ -111,13 +107,7 @@ impl ShardView {
             has_caught_up,
             follows_log: site.shared_log_confirmed_offset().is_some() && !site.has_shared_log_gap(),
             cluster: site.cluster(),
-            format: site.format(),
         }
-    }
-
-    /// Returns true if some member may run a release that does not know the layout.
-    pub(super) const fn predates_layout(self) -> bool {
-        self.has_caught_up && self.format < RECORDS_RANGES
     }
 }
 

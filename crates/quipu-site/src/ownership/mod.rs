@@ -33,8 +33,7 @@ use std::collections::BTreeMap;
 
 pub use error::{HoldError, LayoutError, LayoutFailure};
 pub use event::{
-    LayoutRead, OwnershipEffect, OwnershipEvent, ProcessView, RECORDS_RANGES, RangeAnnouncement,
-    ShardView,
+    LayoutRead, OwnershipEffect, OwnershipEvent, ProcessView, RangeAnnouncement, ShardView,
 };
 use layout::RangeShare;
 pub use layout::{Layout, MachineStart, RangeSet, children, format_ranges};

@@ -89,14 +89,10 @@ impl Ownership {
             return true;
         }
 
-        // A process that the layout lacks has been drained or has just started, unless it runs an earlier release.
+        // A process that the layout lacks has been drained or has just started.
         self.layout()
             .and_then(|layout| layout.is_wanted_at(address, range, self.settings.start.id))
-            .unwrap_or_else(|| {
-                view.shards
-                    .get(&range)
-                    .is_some_and(|shard| shard.predates_layout())
-            })
+            .unwrap_or(false)
     }
 
     pub(super) fn advance_move(&mut self, view: &ProcessView) {

@@ -5,7 +5,6 @@ const SHARD: ShardView = ShardView {
     has_caught_up: true,
     follows_log: true,
     cluster: 1,
-    format: quipu_store::FORMAT,
 };
 
 /// Processes that hold the ranges 0 and 1 of three. Their announcements never change.
@@ -217,14 +216,8 @@ fn a_write_without_a_reply_is_fenced_by_another_one() {
 }
 
 #[test]
-fn a_holder_of_a_release_without_layouts_is_a_keeper() {
+fn a_holder_that_the_layout_lacks_is_no_keeper() {
     let mut holders = Holders::new(2);
     holders.stored = (None, 0);
     assert_eq!(holders.hold(0, &[0]), []);
-
-    holders.all[0]
-        .1
-        .shards
-        .insert(1, ShardView { format: 7, ..SHARD });
-    assert_eq!(holders.run(0), [HandOver(1)]);
 }

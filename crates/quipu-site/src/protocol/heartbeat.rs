@@ -1,14 +1,12 @@
-//! The heartbeat of format 8. It carries only what has changed, and negotiates who supplies a site that is behind.
+//! The heartbeat. It carries only what has changed, and negotiates who supplies a site that is behind.
 
 use quipu_crdt::ReplicaId;
+use quipu_store::Version;
 use serde::{Deserialize, Serialize};
 
 use super::time::MonotonicTime;
 
-/// The first format whose releases send [`DeltaHeartbeat`]s.
-pub(crate) const DELTA_HEARTBEATS: u8 = 8;
-
-/// A [heartbeat](super::Message::Heartbeat) whose version is given as a difference.
+/// A heartbeat whose version is given as a difference.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeltaHeartbeat {
     /// The incarnation that the sender writes as.
@@ -25,6 +23,27 @@ pub struct DeltaHeartbeat {
     /// True if the sender did not know the base of the other end's latest heartbeat.
     pub(crate) lacks_base: bool,
     pub(crate) status: LinkStatus,
+}
+
+impl DeltaHeartbeat {
+    /// Creates a heartbeat that lists a whole version, and has no offers or requests. `time` is the wall clock.
+    pub fn of_version(
+        incarnation: ReplicaId,
+        version: &Version,
+        time: u64,
+        sent: MonotonicTime,
+    ) -> Self {
+        Self {
+            incarnation,
+            base: Base::Empty,
+            entries: version.iter().collect(),
+            time,
+            sent,
+            arrived: MonotonicTime::ZERO,
+            lacks_base: false,
+            status: LinkStatus::default(),
+        }
+    }
 }
 
 /// A version that the receiver of a heartbeat is expected to know.

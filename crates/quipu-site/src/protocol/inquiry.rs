@@ -3,9 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-/// The first format whose releases answer an [`Inquiry`].
-pub(crate) const INQUIRIES: u8 = 9;
-
 /// An action of a site that must not overlap with some actions of the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Intent {

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use quipu_crdt::ReplicaId;
-use quipu_store::{FrameError, Rope};
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{FrameError, OLDEST_WRITTEN, Rope};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
+use super::event::Reason;
 use super::heartbeat::DeltaHeartbeat;
 use super::inquiry::{Inquiry, InquiryAnswer};
 use super::offset::WalOffset;
@@ -17,33 +18,14 @@ use super::topic::TopicKind;
 use super::transfer::{SnapshotPart, TransferStatus};
 use crate::protocol::MonotonicTime;
 
-/// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
-pub(crate) const EXTENDED_MESSAGES: u8 = 5;
-
-/// The first format whose releases know [`Message::Subscriptions`] and shard channels.
-pub(crate) const BARRIERS: u8 = 6;
-
 /// A message on a link. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// A site's version and clocks, sent after a commit. The version includes other sites' changes only once they are
-    /// written to the WAL.
-    Heartbeat {
-        /// The incarnation that the site writes as.
-        incarnation: ReplicaId,
-        /// The encoded version.
-        #[serde(borrow)]
-        version: &'a Bytes,
-        /// The sender's wall clock, in milliseconds. The sender hides all keys that have expired by then.
-        time: u64,
-        /// The sender's monotonic clock.
-        sent: MonotonicTime,
-        /// `sent` of the latest heartbeat that the site has received from the other end.
-        arrived: MonotonicTime,
-    },
+    /// The index of the heartbeat before format 8. No peer sends it.
+    RetiredHeartbeat,
     /// A frame of the WAL.
     Frame(&'a Bytes),
-    /// The beginning of a snapshot.
+    /// The beginning of a snapshot. This and the next two messages occur only inside a [`Message::SnapshotPart`].
     SnapshotHead(&'a Bytes),
     /// The next chunk of the snapshot.
     SnapshotChunk(&'a Bytes),
@@ -59,10 +41,10 @@ pub enum Message<'a> {
     /// An error that the sender has found, for the receiver's operator.
     Problem(&'a str),
     /// The sender lacks the value of this key, because it could not apply a patch. A site that has the value writes
-    /// it again for all sites. The request is repeated until the value has arrived. Since format 5.
+    /// it again for all sites. The request is repeated until the value has arrived.
     MissingValue(&'a Bytes),
     /// The members without a link to the sender, each with the time since which the sender has sent it nothing. See
-    /// `maintenance/expiry.rs`. Since format 5.
+    /// `maintenance/expiry.rs`.
     Absent {
         /// The wall clock.
         time: u64,
@@ -70,9 +52,9 @@ pub enum Message<'a> {
         #[serde(borrow)]
         members: Vec<(&'a str, u64)>,
     },
-    /// The sender cannot apply a `FLUSHALL` that the receiver has, and needs a snapshot. Since format 5.
+    /// The sender cannot apply a `FLUSHALL` that the receiver has, and needs a snapshot.
     Stuck,
-    /// Commands that the receiver, a home, should run for the sender's clients. Since format 5.
+    /// Commands that the receiver, a home, should run for the sender's clients.
     Requests {
         /// The incarnation that asks.
         incarnation: ReplicaId,
@@ -84,10 +66,9 @@ pub enum Message<'a> {
         /// The requests by number. One without commands cancels an earlier one with its number.
         requests: Vec<(u64, Cow<'a, Task>)>,
     },
-    /// The channels and patterns whose subscriber count at the sender has changed, as `(is_pattern, name, count)`. A
-    /// new link begins with all of them. Since format 5.
-    Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
-    /// The sender lacks units of a bounded counter for its clients. Since format 5.
+    /// The index of the subscriber counts of format 5. No peer sends them.
+    RetiredSubscribers,
+    /// The sender lacks units of a bounded counter for its clients.
     EscrowRequest {
         /// The stored name.
         stock: &'a Bytes,
@@ -98,7 +79,7 @@ pub enum Message<'a> {
         /// The number of extra units that the sender wants to prefetch, because it has a high rate of sales.
         more: i64,
     },
-    /// The sender has transferred the units that it can spare. Since format 5.
+    /// The sender has transferred the units that it can spare.
     EscrowGrant {
         /// The stored name.
         stock: &'a Bytes,
@@ -107,14 +88,13 @@ pub enum Message<'a> {
         /// The encoded version of the sender, with the transfers that it has made and received.
         version: &'a Bytes,
     },
-    /// Keys recently read at the sender, with counts, so that the receiver does not evict them first. Since format 5.
+    /// Keys recently read at the sender, with counts, so that the receiver does not evict them first.
     ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
-    /// The sender's clocks, twice a second. Since format 6.
+    /// The sender's clocks, twice a second.
     Clock(Reading),
     /// The sender has refused a snapshot, and still lacks part of it, or is merging one. Sent with every heartbeat.
-    /// Since format 6.
     Diverged(Divergence),
-    /// A script that the following requests on this link call by its hash. Since format 6.
+    /// A script that the following requests on this link call by its hash.
     Script {
         /// The hash, as the requests spell it.
         hash: &'a Bytes,
@@ -122,11 +102,12 @@ pub enum Message<'a> {
         text: Option<&'a Bytes>,
     },
     /// A client of the sender waits until the receiver has synced the changes that it has confirmed. The offset is
-    /// the end of those changes in the sender's WAL. Since format 6.
+    /// the end of those changes in the sender's WAL.
     SyncRequest(WalOffset),
-    /// The sender has done the fsync for the [request](Self::SyncRequest) with this offset. Since format 6.
+    /// The sender has done the fsync for the [request](Self::SyncRequest) with this offset.
     Synced(WalOffset),
-    /// Replaces [`Message::Subscribers`] since format 6. It precedes the requests that were made after it.
+    /// The changed subscriber counts of the sender. A new link begins with all of them. The message precedes the
+    /// requests that were made after it.
     Subscriptions {
         /// The topics whose number of subscribers at the sender has changed, each with that number.
         #[serde(borrow)]
@@ -134,14 +115,14 @@ pub enum Message<'a> {
         /// The barrier up to which the counts are now complete, if clients wait for its confirmation.
         barrier: Option<u64>,
     },
-    /// A message that a client published on a shard channel at the other site. Since format 6.
+    /// A message that a client published on a shard channel at the other site.
     ShardPublished {
         /// The shard channel.
         channel: &'a Bytes,
         /// The message.
         payload: &'a Bytes,
     },
-    /// A heartbeat, a vote or an acknowledgement among the sites of an elected home. Since format 6.
+    /// A heartbeat, a vote or an acknowledgement among the sites of an elected home.
     Raft {
         /// The Raft group that the message is about.
         group: ReplicaId,
@@ -157,10 +138,9 @@ pub enum Message<'a> {
         #[serde(borrow)]
         message: RaftMessage<'a>,
     },
-    /// A message for the elected home. A site that is not the leader relays it. Since format 6.
+    /// A message for the elected home. A site that is not the leader relays it.
     ForLeader(#[serde(borrow)] Envelope<'a>),
-    /// The leader has missed an envelope of a [session](Envelope), so the session's site must begin a new one. Since
-    /// format 6.
+    /// The leader has missed an envelope of a [session](Envelope), so the session's site must begin a new one.
     SessionLost {
         /// The site that has sent the [envelopes](Envelope).
         site: &'a str,
@@ -168,19 +148,20 @@ pub enum Message<'a> {
         session: u64,
     },
     /// A read replica could not merge the edits of the string under this key exactly. The receiver writes the
-    /// string again for all. The request is repeated until then. Since format 7.
+    /// string again for all. The request is repeated until then.
     EditConflict(&'a Bytes),
-    /// Replaces [`Message::Heartbeat`] since format 8.
+    /// A site's version and clocks, sent after a commit. The version includes other sites' changes only once they are
+    /// written to the WAL.
     DeltaHeartbeat(DeltaHeartbeat),
-    /// Carries the three messages of a snapshot, and the frames that complete it. Since format 9.
+    /// Carries the three messages of a snapshot, and the frames that complete it.
     SnapshotPart(#[serde(borrow)] SnapshotPart<'a>),
-    /// A report about the snapshot transfer with this number. Since format 9.
+    /// A report about the snapshot transfer with this number.
     Transfer(u64, TransferStatus),
-    /// The sender announces its intent. It repeats this until it has the answer. Since format 9.
+    /// The sender announces its intent. It repeats this until it has the answer.
     Inquiry(Inquiry),
-    /// The answer to each [`Message::Inquiry`]. Since format 9.
+    /// The answer to each [`Message::Inquiry`].
     InquiryAnswer(InquiryAnswer),
-    /// The format that the sender writes, for a witness. It is sent on a new link, and after a change. Since format 9.
+    /// The format that the sender writes. Only release 0.1.6 sends it, to its witnesses, and it is ignored.
     Format(u8),
 }
 
@@ -236,8 +217,8 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the index of its variant in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            // `Heartbeat`, `Clock`, `Diverged`, `Raft` and `DeltaHeartbeat`.
-            [0 | 15 | 16 | 22 | 27, ..] => Self::Heartbeat,
+            // `Clock`, `Diverged`, `Raft` and `DeltaHeartbeat`.
+            [15 | 16 | 22 | 27, ..] => Self::Heartbeat,
             // `Frame`, the three messages of a snapshot, `Entries` and `SnapshotPart`.
             [1..=4 | 23 | 28, ..] => Self::Data,
             // `Published` and `ShardPublished`.
@@ -341,10 +322,10 @@ pub struct Hello {
     #[serde(skip)]
     pub directory: u64,
     /// The checksum of the site's peer list while it can take part in a bootstrap, or else 0. It is encoded after the
-    /// directory id, and omitted if it is 0 and no role follows. Since format 6.
+    /// directory id, and omitted if it is 0 and no role follows.
     #[serde(skip)]
     pub bootstrap: u32,
-    /// The site's role in elections. It is encoded last, and omitted if it is the default. Since format 6.
+    /// The site's role in elections. It is encoded last, and omitted if it is the default.
     #[serde(skip)]
     pub role: Role,
 }
@@ -358,20 +339,19 @@ impl Hello {
     /// The first byte of the handshake. It is the same in all releases, whatever their format.
     pub const BEGIN: u8 = 4;
 
-    /// The first format whose releases have a handshake that a dialing site cannot pass without the secret.
-    pub(crate) const SECURE_FORMAT: u8 = 8;
-
-    /// The first format whose releases sign their messages in NATS.
-    pub const SIGNATURES: u8 = 9;
-
-    /// Returns true if the sender claims a release that signs its messages in NATS.
-    pub const fn signs(&self) -> bool {
-        self.formats.1 >= Self::SIGNATURES
-    }
-
-    /// Returns true if the sender claims a release up to 0.1.4. If it has dialed, its proof can be forged.
-    pub const fn has_legacy_handshake(&self) -> bool {
-        self.formats.1 < Self::SECURE_FORMAT
+    /// Checks that the sender can read what the site `me` writes.
+    ///
+    /// # Errors
+    /// It runs a release before the previous one. The reason says how to upgrade it.
+    pub fn check_release(&self, me: NodeName) -> Result<(), Reason> {
+        if self.formats.1 >= OLDEST_WRITTEN {
+            return Ok(());
+        }
+        Err(Reason::for_both(format!(
+            "{} runs a release before 0.1.6, which cannot link to the newer release of {me}: upgrade all sites to \
+             0.1.6 first, or stop all sites and then start them with the newer release",
+            self.site.escape_debug()
+        )))
     }
 
     /// Encodes the message.
@@ -422,8 +402,7 @@ impl Hello {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::NodeName;
-    use quipu_store::{FORMAT, OLDEST};
+    use quipu_store::{FORMAT, OLDEST, Version};
 
     use super::*;
     use crate::testing::TestSite;
@@ -437,15 +416,37 @@ mod tests {
     }
 
     #[test]
+    fn a_site_or_a_witness_of_an_older_release_is_refused_with_both_ways_to_upgrade() {
+        for (role, newest) in [(Role::Voter, 4), (Role::Voter, 8), (Role::Witness, 8)] {
+            let mut paris = TestSite::new("paris");
+            let hello = Hello {
+                role,
+                formats: (OLDEST, newest),
+                ..TestSite::new("oslo").hello(0, Vec::new())
+            };
+            let reason = paris.link(&hello).unwrap_err().text;
+            assert!(
+                reason.contains("to 0.1.6 first") && reason.contains("stop all sites"),
+                "{reason}"
+            );
+
+            let previous = Hello {
+                formats: (OLDEST, OLDEST_WRITTEN),
+                ..hello
+            };
+            assert_eq!(paris.link(&previous), Ok(true));
+        }
+    }
+
+    #[test]
     fn the_first_byte_shows_the_kind_of_a_message() {
         let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
-        let heartbeat = Message::Heartbeat {
+        let heartbeat = Message::DeltaHeartbeat(DeltaHeartbeat::of_version(
             incarnation,
-            version: bytes,
-            time: 0,
-            sent: MonotonicTime::ZERO,
-            arrived: MonotonicTime::ZERO,
-        };
+            &Version::default(),
+            0,
+            MonotonicTime::ZERO,
+        ));
         let requests = Message::Requests {
             incarnation,
             version: bytes,

@@ -21,10 +21,9 @@ pub use event::{
     SnapshotStep, StoredMessage,
 };
 pub use heartbeat::DeltaHeartbeat;
-pub(crate) use heartbeat::{Base, CatchUp, DELTA_HEARTBEATS, LinkStatus};
-pub(crate) use inquiry::{INQUIRIES, Intent};
+pub(crate) use heartbeat::{Base, CatchUp, LinkStatus};
+pub(crate) use inquiry::Intent;
 pub use inquiry::{Inquiry, InquiryAnswer};
-pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};
 pub use offset::WalOffset;
 pub(crate) use raft::AppendedEntry;
@@ -34,5 +33,5 @@ pub(crate) use task::{arg_slices, is_list_reads};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
 pub use time::{MonotonicTime, Now, Reading, WallTime};
 pub use topic::{Publication, TopicKind};
-pub(crate) use transfer::{RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, TransferId};
+pub(crate) use transfer::{RESUME_TIMEOUT, TransferId};
 pub use transfer::{SnapshotPart, TransferStatus};

@@ -1,4 +1,4 @@
-//! The messages with which sites elect a leader, and commit its entries. Since format 6.
+//! The messages with which sites elect a leader, and commit its entries.
 
 use quipu_store::{Position, Term, Voter};
 use serde::{Deserialize, Serialize};

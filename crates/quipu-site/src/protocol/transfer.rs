@@ -6,9 +6,6 @@
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-/// The first format whose releases send a snapshot in parts.
-pub(crate) const RESUMABLE_SNAPSHOTS: u8 = 9;
-
 /// The time for which both ends keep an interrupted transfer, in milliseconds.
 pub(crate) const RESUME_TIMEOUT: u64 = 300_000;
 

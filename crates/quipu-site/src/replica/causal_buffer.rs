@@ -50,15 +50,6 @@ impl CausalBuffer {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Applies the waiting frames after the store has received changes in another way. Returns the frames for the WAL.
-    pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
-        let mut learned = Vec::new();
-        self.stuck = None;
-        self.apply_ready(store, &mut learned);
-        self.unblock(store, &mut learned);
-        learned
-    }
-
     /// Returns the *stuck* frame, if there is one: a flush, as by `FLUSHALL`, after which the store would have to
     /// reapply concurrent frames that it no longer keeps in memory.
     pub(crate) fn stuck(&self) -> Option<&Frame> {

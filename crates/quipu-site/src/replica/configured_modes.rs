@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_store::{MODES, Mode, Store};
+use quipu_store::{Mode, Store};
 
 /// The beginning of a site's field. Its name follows.
 const FIELD: &[u8] = b"\0configured modes:";
@@ -14,12 +14,8 @@ const FIELD: &[u8] = b"\0configured modes:";
 type Modes = BTreeMap<Vec<u8>, Mode>;
 
 /// Sets the modes that this site's previous start did not have. A site that `has_joined` under a new name compares them
-/// with those of all members instead. Returns false if the format has no modes.
-pub(crate) fn apply(store: &mut Store, modes: &[(Vec<u8>, Mode)], has_joined: bool) -> bool {
-    if store.format() < MODES {
-        return false;
-    }
-
+/// with those of all members instead.
+pub(crate) fn apply(store: &mut Store, modes: &[(Vec<u8>, Mode)], has_joined: bool) {
     let decode = |bytes: &[u8]| postcard::from_bytes::<Modes>(bytes).unwrap_or_default();
     let previous = match store.reserved_field(&own_field(store)) {
         Some(own) => vec![decode(&own)],
@@ -40,7 +36,6 @@ pub(crate) fn apply(store: &mut Store, modes: &[(Vec<u8>, Mode)], has_joined: bo
             store.set_mode(&prefix, Some(mode));
         }
     }
-    true
 }
 
 /// Stores the modes that this site has [applied](apply), unless they are there or the site is no member.

@@ -6,25 +6,14 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{
-    AwaitedElection, ELECTED, HOMES, MODES, Mode, Standing, Store, TOMBSTONES, stream_ids_collide,
-};
+use quipu_store::{AwaitedElection, ELECTED, Mode, Standing, Store, stream_ids_collide};
 
-use super::configured_modes;
+use super::{configured_modes, legacy};
 use crate::protocol::Hello;
 use crate::settings::{ON_SHARED_LOG, Settings};
 
-/// The first format whose releases merge snapshots.
-pub(crate) const MERGES: u8 = 6;
-
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
-
-/// The beginning of the field for a witness that has linked with a release that signs. Its name follows.
-const SIGNING_WITNESS: &[u8] = b"\0signing witness:";
-
-/// The beginning of the field for a site that was forgotten before format 9. Its name follows.
-const FORGOTTEN_EARLY: &[u8] = b"\0forgotten early:";
 
 /// The field of the reserved key with the time at which a restore has made the cluster.
 pub(crate) const RESTORED_AT: &[u8] = b"\0restored at";
@@ -81,14 +70,12 @@ pub(crate) fn cluster(store: &Store) -> u64 {
         .unwrap_or(0)
 }
 
-/// Creates a cluster with the format and the modes of `settings`. This site becomes its home, unless the format is
-/// that of a release without homes. With `settings.elects`, that home then waits for voters to become an elected one.
+/// Creates a cluster with the format and the modes of `settings`. This site becomes its home. With
+/// `settings.elects`, that home then waits for voters to become an elected one.
 pub(crate) fn create_cluster(store: &mut Store, number: u64, settings: &Settings) {
     store.write_reserved(b"", number.to_string().as_bytes());
-    if settings.format >= HOMES {
-        store.upgrade_format(settings.format);
-        store.set_home(b"", store.id().node.as_str(), false);
-    }
+    store.upgrade_format(settings.format);
+    store.set_home(b"", store.id().node.as_str(), false);
     if settings.elects {
         store.set_awaited_election(b"", Some(AwaitedElection::First));
     }
@@ -121,26 +108,8 @@ pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&st
         store.write_reserved(&field, address.as_bytes());
     } else {
         store.remove_reserved(&field);
-        store.remove_reserved(&signing_field(name));
     }
     true
-}
-
-/// Records a linked witness, and whether its release signs.
-pub(crate) fn record_witness(store: &mut Store, name: NodeName, hello: &Hello) {
-    set_witness(store, name, Some(&hello.address));
-    if hello.signs() && store.format() >= Hello::SIGNATURES && is_older_witness(store, name) {
-        store.write_reserved(&signing_field(name), b"1");
-    }
-}
-
-/// Returns true if the cluster has this witness, and has not seen it with a release that signs.
-pub(crate) fn is_older_witness(store: &Store, name: NodeName) -> bool {
-    witness_address(store, name).is_some() && store.reserved_field(&signing_field(name)).is_none()
-}
-
-fn signing_field(name: NodeName) -> Vec<u8> {
-    [SIGNING_WITNESS, name.as_str().as_bytes()].concat()
 }
 
 /// Records the cluster's number and the address of a site that has linked to this witness. `store` is the witness's
@@ -157,11 +126,8 @@ pub(crate) fn record_site_of_witness(store: &mut Store, site: &Hello) {
     }
 }
 
-/// Sets the modes of the prefixes whose current mode differs. Does nothing if the format has no modes.
+/// Sets the modes of the prefixes whose current mode differs.
 fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) {
-    if store.format() < MODES {
-        return;
-    }
     for (prefix, mode) in modes {
         if store.homes.chosen_mode(prefix) != Some(*mode) {
             store.set_mode(prefix, Some(*mode));
@@ -180,7 +146,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
         remove(store, name.as_str());
         store.set_standing(name, Some(Standing::Left));
     }
-    clear_forgotten_early(store);
+    legacy::clear_forgotten_early(store);
     store.set_standing(store.id().node, None);
     store.clear_predecessors();
     store.write_reserved(b"", number.to_string().as_bytes());
@@ -191,37 +157,9 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
 pub(crate) fn remove(store: &mut Store, name: &str) {
     take_homes_of(store, name);
     store.remove_reserved(name.as_bytes());
-    store.remove_reserved(&[FORGOTTEN_EARLY, name.as_bytes()].concat());
+    legacy::remove_forgotten_early(store, name);
     configured_modes::forget(store, name);
     store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
-}
-
-/// Records a forgotten site whose snapshots can be merged, but lack the tombstones that make a merge exact.
-pub(crate) fn record_if_forgotten_early(store: &mut Store, name: NodeName) {
-    if (MERGES..TOMBSTONES).contains(&store.format()) {
-        store.write_reserved(&[FORGOTTEN_EARLY, name.as_str().as_bytes()].concat(), b"1");
-    }
-}
-
-/// Returns the sites that were forgotten before format 9, and have neither returned nor been expelled since.
-pub(crate) fn forgotten_early(store: &Store) -> Vec<NodeName> {
-    let is_former_author = |site: &NodeName| {
-        store.version().iter().any(|(id, _)| id.node == *site) && !names(store).contains(site)
-    };
-
-    let fields = store.reserved_fields(FORGOTTEN_EARLY).into_iter();
-    fields
-        .map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[FORGOTTEN_EARLY.len()..])))
-        .filter(|site| store.standing(*site).is_none())
-        .filter(is_former_author)
-        .collect()
-}
-
-/// Drops the record of those sites from the store of a new cluster, which they cannot join.
-pub(crate) fn clear_forgotten_early(store: &mut Store) {
-    for (field, _) in store.reserved_fields(FORGOTTEN_EARLY) {
-        store.remove_reserved(&field);
-    }
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.

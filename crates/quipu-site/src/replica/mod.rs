@@ -5,6 +5,7 @@
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
+//! - `legacy.rs`: the upgrade from the formats before 9.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
 //! no longer keeps in memory.
@@ -16,6 +17,7 @@ mod confirmed;
 mod crash_loop;
 mod foreign_peers;
 mod holdback;
+pub(crate) mod legacy;
 pub(crate) mod members;
 mod time;
 
@@ -212,6 +214,7 @@ impl Replica {
             return;
         }
 
+        legacy::begin_upgrade(store);
         if !members::has_address(store, &self.settings.address) {
             members::set_address(store, &self.settings.address);
         }
@@ -392,12 +395,6 @@ impl Cx<'_> {
             self.store.remove_continued_sums();
             self.commit();
         }
-    }
-
-    /// Applies the buffered frames that a merge has unblocked.
-    pub(crate) fn retry_buffered(&mut self) {
-        let learned = self.replica.buffer.retry(self.store);
-        self.append(learned);
     }
 
     /// Applies the flushes that recovery has left stuck. Does nothing after the first tick.

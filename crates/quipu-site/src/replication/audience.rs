@@ -8,7 +8,7 @@ use quipu_crdt::NodeName;
 use quipu_store::glob_matches;
 use serde_bytes::Bytes;
 
-use crate::protocol::{BARRIERS, EXTENDED_MESSAGES, Effect, Message, TopicKind};
+use crate::protocol::{Effect, Message, TopicKind};
 
 /// The size at which a message is full, in bytes. Each name counts with a fixed overhead.
 const MAX_MESSAGE: usize = 1 << 20;
@@ -31,8 +31,7 @@ struct SubscriberCounts([BTreeMap<Vec<u8>, u64>; TopicKind::ALL.len()]);
 struct RemoteAudience {
     /// The counts that the peer has last reported. They outlast the link, to show which subscribers miss messages.
     counts: SubscriberCounts,
-    /// The newest format that the site reads, while it is linked.
-    format: Option<u8>,
+    is_linked: bool,
     /// The topics whose local count must be sent to the peer. The value is true if the peer last saw a count of 0.
     unsent: BTreeMap<(TopicKind, Vec<u8>), bool>,
     unsent_barrier: Option<u64>,
@@ -47,11 +46,7 @@ impl Audience {
             .saturating_add_signed(if has_grown { 1 } else { -1 });
         self.here.set(kind, name, number);
 
-        for site in self
-            .sites
-            .values_mut()
-            .filter(|site| site.exchanges_counts(kind))
-        {
+        for site in self.sites.values_mut().filter(|site| site.is_linked) {
             // A subscription that ends before it is reported leaves no entry, so the backlog of a slow link stays
             // bounded.
             let topic = (kind, name.to_vec());
@@ -66,12 +61,9 @@ impl Audience {
     }
 
     /// Queues a *barrier*: a request that a peer confirms once it has this site's current subscriber counts. Returns
-    /// its number, or `None` if the peer is unlinked or too old. A confirmation also covers all lower numbers.
+    /// its number, or `None` if the peer is unlinked. A confirmation also covers all lower numbers.
     pub fn add_barrier(&mut self, site: NodeName) -> Option<u64> {
-        let site = self
-            .sites
-            .get_mut(&site)
-            .filter(|site| site.format >= Some(BARRIERS))?;
+        let site = self.sites.get_mut(&site).filter(|site| site.is_linked)?;
         self.last_barrier += 1;
         site.unsent_barrier = Some(self.last_barrier);
         site.unsent_barrier
@@ -85,24 +77,21 @@ impl Audience {
     /// Forgets the unlinked sites that are no longer members.
     pub(crate) fn retain_members(&mut self, members: &[NodeName]) {
         self.sites
-            .retain(|name, site| site.format.is_some() || members.contains(name));
+            .retain(|name, site| site.is_linked || members.contains(name));
     }
 
-    /// Begins a link to a site that reads formats up to `newest`.
-    pub(crate) fn link(&mut self, name: NodeName, newest: u8) {
-        let mut site = RemoteAudience {
-            format: Some(newest),
-            ..RemoteAudience::default()
-        };
-        let kinds = TopicKind::ALL
-            .into_iter()
-            .filter(|kind| site.exchanges_counts(*kind));
-        let topics = kinds.flat_map(|kind| {
+    /// Begins a link to a site.
+    pub(crate) fn link(&mut self, name: NodeName) {
+        let topics = TopicKind::ALL.into_iter().flat_map(|kind| {
             self.here
                 .names(kind)
                 .map(move |name| ((kind, name.to_vec()), true))
         });
-        site.unsent = topics.collect();
+        let site = RemoteAudience {
+            is_linked: true,
+            unsent: topics.collect(),
+            ..RemoteAudience::default()
+        };
         self.sites.insert(name, site);
     }
 
@@ -138,18 +127,9 @@ impl Audience {
             .iter()
             .map(|(kind, name)| (*kind, Bytes::new(name), self.here.count(*kind, name)));
         let is_complete = site.unsent.is_empty();
-        let message = if site.format >= Some(BARRIERS) {
-            let barrier = site.unsent_barrier.take_if(|_| is_complete);
-            Message::Subscriptions {
-                counts: counts.collect(),
-                barrier,
-            }
-        } else {
-            Message::Subscribers(
-                counts
-                    .map(|(kind, name, n)| (kind == TopicKind::Pattern, name, n))
-                    .collect(),
-            )
+        let message = Message::Subscriptions {
+            counts: counts.collect(),
+            barrier: site.unsent_barrier.take_if(|_| is_complete),
         };
 
         out.push(Effect::Send(to, message.encode().into()));
@@ -192,14 +172,11 @@ impl Audience {
             .is_some_and(|site| site.counts.receivers(kind, channel) > 0)
     }
 
-    /// Returns true if a site has last reported a receiver of a channel, or if its counts may be incomplete: its link
-    /// has ended, or its release does not report them. Returns false for an unknown site.
+    /// Returns true if a site has last reported a receiver of a channel, or if its counts may be incomplete because its
+    /// link has ended. Returns false for an unknown site.
     pub fn may_receive(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
         self.has_receiver(site, kind, channel)
-            || self
-                .sites
-                .get(&site)
-                .is_some_and(|site| !site.exchanges_counts(TopicKind::Channel))
+            || self.sites.get(&site).is_some_and(|site| !site.is_linked)
     }
 
     /// Returns the number of subscribers of exactly this topic, here and at the linked sites.
@@ -225,20 +202,8 @@ impl Audience {
     fn linked(&self) -> impl Iterator<Item = &SubscriberCounts> {
         self.sites
             .values()
-            .filter(|site| site.format.is_some())
+            .filter(|site| site.is_linked)
             .map(|site| &site.counts)
-    }
-}
-
-impl RemoteAudience {
-    /// Returns true if the site is linked, and its release exchanges the numbers of this kind.
-    fn exchanges_counts(&self, kind: TopicKind) -> bool {
-        let first_format = if kind == TopicKind::ShardChannel {
-            BARRIERS
-        } else {
-            EXTENDED_MESSAGES
-        };
-        self.format >= Some(first_format)
     }
 }
 
@@ -273,7 +238,7 @@ impl SubscriberCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::TopicKind::{Channel, Pattern, ShardChannel};
+    use crate::protocol::TopicKind::{Channel, Pattern};
 
     /// Returns the next message for a site.
     fn next(audience: &mut Audience, to: &str) -> Vec<u8> {
@@ -286,28 +251,28 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_gets_only_what_it_knows() {
+    fn a_subscription_that_ends_before_it_is_reported_is_not_sent() {
         let mut audience = Audience::default();
         audience.record(Pattern, b"p*", true);
-        audience.record(ShardChannel, b"s", true);
-        audience.link("four".into(), 4);
-        audience.link("five".into(), 5);
+        audience.link("oslo".into());
         audience.record(Channel, b"short", true);
         audience.record(Channel, b"short", false);
-        assert_eq!(audience.add_barrier("five".into()), None);
-        assert_eq!(next(&mut audience, "four"), [0; 0]);
+
+        let counts = vec![(Pattern, Bytes::new(b"p*"), 1)];
         assert_eq!(
-            next(&mut audience, "five"),
-            Message::Subscribers(vec![(true, Bytes::new(b"p*"), 1)]).encode()
+            next(&mut audience, "oslo"),
+            Message::Subscriptions {
+                counts,
+                barrier: None
+            }
+            .encode()
         );
-        assert!(audience.may_receive("four".into(), Channel, b"c"));
-        assert!(!audience.may_receive("five".into(), Channel, b"c"));
     }
 
     #[test]
     fn a_barrier_follows_all_numbers() {
         let mut audience = Audience::default();
-        audience.link("home".into(), BARRIERS);
+        audience.link("home".into());
         audience.record(Channel, &vec![b'a'; MAX_MESSAGE], true);
         audience.record(Channel, b"b", true);
         let added = audience.add_barrier("home".into());

@@ -1,4 +1,4 @@
-//! The heartbeats of one link since format 8: when one is due, and how its version is encoded.
+//! The heartbeats of one link: when one is due, and how its version is encoded.
 //!
 //! A heartbeat lists only the entries of the version that exceed its *base*. The base is normally an earlier heartbeat
 //! that the peer has acknowledged, so an idle site lists nothing. A new link starts from the baseline of a recent
@@ -18,7 +18,7 @@ use crate::replica::Cx;
 /// less than the longest pause of a link.
 const INTERVAL: u64 = 90;
 
-/// A decoded heartbeat of any format. See [`Message::Heartbeat`].
+/// A decoded [`DeltaHeartbeat`].
 pub(crate) struct Heartbeat {
     pub(crate) incarnation: ReplicaId,
     pub(crate) version: Version,

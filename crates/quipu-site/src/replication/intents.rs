@@ -3,8 +3,6 @@
 //! A site announces its intent in a *round* of inquiries, and acts only once it has the answers. Each answer carries the
 //! peer's own intent, so of two sites that announce at once, at least one learns of the other. It also carries the
 //! peer's version, which covers everything that the peer did before it knew the intent.
-//!
-//! A peer that cannot read format 9 does not answer, and is assumed to stay.
 
 use std::collections::BTreeMap;
 
@@ -128,11 +126,6 @@ impl Intents {
     pub(crate) fn of(&self, name: NodeName) -> Intent {
         let link = self.links.get(&name);
         link.map_or(Intent::None, |link| link.theirs.intent)
-    }
-
-    /// Returns true if a site is linked, and the releases at both ends know inquiries.
-    pub(crate) fn can_ask(&self, name: NodeName) -> bool {
-        self.links.contains_key(&name)
     }
 
     /// Returns a peer's answer to the latest round, once all changes that it names have arrived.

@@ -6,15 +6,13 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use quipu_store::{Frame, Store, Version};
-use serde_bytes::Bytes;
 
 use super::heartbeats::{Heartbeat, Heartbeats};
 use super::progress::{FrameProgress, Sender};
 use super::transfer::Transfer;
 use crate::protocol::{
-    CLOCKS_DIFFER, CatchUp, DELTA_HEARTBEATS, Effect, Hello, IN_SYNC, LinkStatus, MAX_CLOCK_SKEW,
-    Message, MonotonicTime, RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, Reason, Role, TransferId,
-    TransferStatus, WalOffset,
+    CLOCKS_DIFFER, CatchUp, Effect, Hello, IN_SYNC, LinkStatus, MAX_CLOCK_SKEW, Message,
+    MonotonicTime, RESUME_TIMEOUT, Role, TransferId, TransferStatus, WalOffset,
 };
 use crate::replica::Cx;
 
@@ -62,7 +60,7 @@ pub struct Peer {
     /// A later version with its time, which replaces the two above once its changes have arrived. While the peer keeps
     /// writing, each of its heartbeats is ahead of its frames.
     next_version: Option<(Version, u64)>,
-    /// The state of the link's heartbeats, unless one of the two releases is older than format 8.
+    /// The state of the link's heartbeats, while there is a link.
     pub(super) heartbeats: Option<Heartbeats>,
     /// True once a heartbeat has come over this link.
     has_heartbeat: bool,
@@ -84,8 +82,6 @@ pub struct Peer {
     pub(super) unlinked_at: Option<u64>,
     /// The peer's latest [`Message::Absent`]: its time, and the time since which each member is absent.
     absent: (u64, BTreeMap<NodeName, u64>),
-    /// True if the releases of both sites can resume a transfer.
-    pub(crate) resumes_transfers: bool,
     transfer: Option<Transfer>,
     /// The time until which the transfer and the WAL are kept without a link. It is set from the beginning of a
     /// transfer until the site has caught up.
@@ -221,11 +217,6 @@ impl Peer {
         self.transfer.as_ref().is_some_and(Transfer::is_sending)
     }
 
-    /// Returns true if the two sites send each other snapshots and backlogs only on request.
-    pub(crate) const fn makes_offers(&self) -> bool {
-        self.heartbeats.is_some()
-    }
-
     /// Returns the offers and requests in the site's latest heartbeat on this link.
     pub(super) fn status(&self) -> Option<LinkStatus> {
         self.has_heartbeat.then_some(self.status)
@@ -238,8 +229,8 @@ impl Peer {
             .filter(|_| Some(self.progress.arrived()) > time)
     }
 
-    /// Marks the site as linked. `format` is the newest one of this site's release.
-    pub(super) fn link(&mut self, hello: &Hello, is_on_shared_log: bool, format: u8) {
+    /// Marks the site as linked.
+    pub(super) fn link(&mut self, hello: &Hello, is_on_shared_log: bool) {
         // The wait for a third site goes on over a new link, because each link may be too short for it.
         if !self.writes_as(hello.incarnation) {
             self.gap = None;
@@ -258,16 +249,14 @@ impl Peer {
 
         self.is_empty = hello.cluster == 0;
         self.is_catching_up = true;
-        let has_deltas = self.newest_format.min(format) >= DELTA_HEARTBEATS;
-        self.heartbeats = has_deltas.then(|| Heartbeats::new(self.is_empty));
-        self.resumes_transfers = self.newest_format.min(format) >= RESUMABLE_SNAPSHOTS;
+        self.heartbeats = Some(Heartbeats::new(self.is_empty));
     }
 
     pub(super) fn unlink(&mut self, time: u64) {
         self.is_linked = false;
         self.unlinked_at = Some(time);
         self.absent = Default::default();
-        self.transfer = self.transfer.take().and_then(Transfer::pause);
+        self.transfer = self.transfer.take().map(Transfer::pause);
         self.forget_snapshot();
 
         self.next_version = None;
@@ -339,18 +328,8 @@ impl Peer {
                 request,
                 awaits_confirmation: self.confirmed < awaited,
             };
-            return heartbeats.send(name, status, self.status.awaits_confirmation, cx);
+            heartbeats.send(name, status, self.status.awaits_confirmation, cx);
         }
-
-        let version = cx.advance_confirmed_version().encode();
-        let heartbeat = Message::Heartbeat {
-            incarnation: cx.store.id(),
-            version: Bytes::new(&version),
-            time: cx.store.now(),
-            sent: cx.now.monotonic,
-            arrived: self.arrived,
-        };
-        cx.send(name, &heartbeat);
     }
 
     /// Receives a heartbeat. `at_start` is the version that this site had at its start.
@@ -435,8 +414,7 @@ impl Peer {
         true
     }
 
-    /// Determines what the site needs to catch up, and begins a snapshot if it has requested one. An older release
-    /// makes no requests, and is sent its snapshot at once.
+    /// Determines what the site needs to catch up, and begins a snapshot if it has requested one.
     pub(crate) fn update_offer(&mut self, name: NodeName, cx: &mut Cx<'_>) {
         self.offer = None;
         if self.has_open_transfer() {
@@ -466,7 +444,7 @@ impl Peer {
 
         if cx.replica.is_loading() || !needs_snapshot && request.is_none() {
             self.offer = self.update_backlog(cx).then_some(CatchUp::Frames);
-        } else if request.is_none() && self.makes_offers() {
+        } else if request.is_none() {
             self.offer = Some(CatchUp::Snapshot);
         } else {
             self.served = request.unwrap_or(self.served);
@@ -483,8 +461,7 @@ impl Peer {
 
     /// Returns true while the site is catching up, and lacks many old frames that it can apply.
     fn update_backlog(&mut self, cx: &Cx<'_>) -> bool {
-        let is_candidate =
-            self.is_catching_up && self.makes_offers() && self.has_heartbeat && !self.is_empty;
+        let is_candidate = self.is_catching_up && self.has_heartbeat && !self.is_empty;
         if !is_candidate || self.lacks_trimmed_changes(cx) {
             return false;
         }
@@ -500,10 +477,6 @@ impl Peer {
     /// Returns false while frames would be wasted: it is not known which ones the site lacks, it could not apply them,
     /// or it gets them from another peer.
     fn wants_frames(&self) -> bool {
-        if !self.makes_offers() {
-            return true;
-        }
-
         let can_apply = self.has_heartbeat
             && !self.has_open_transfer()
             && !self.is_empty
@@ -586,33 +559,24 @@ impl Peer {
         self.begin_transfer(cx);
     }
 
-    /// Sends about `room` bytes of the snapshot.
-    ///
-    /// # Errors
-    /// The transfer to an older release has failed. The link ends, and the transfer begins again later.
-    pub(crate) fn send_snapshot(
-        &mut self,
-        to: NodeName,
-        room: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), Reason> {
+    /// Sends about `room` bytes of the snapshot, or cancels it if its rest no longer exists.
+    pub(crate) fn send_snapshot(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) {
         self.is_idle = self.backlog.has_data;
         let Some(transfer) = self.transfer.as_mut().filter(|_| !self.is_idle) else {
-            return Ok(());
+            return;
         };
 
-        match (transfer.send(to, room, cx), transfer.id()) {
-            (Ok(has_sent), Some(_)) => self.is_idle = !has_sent,
-            (Ok(_), None) if transfer.is_open() => {}
-            (Ok(_), None) => self.complete_transfer(),
-            (Err(reason), None) => return Err(reason),
-            (Err(reason), Some(id)) => {
-                self.transfer = None;
+        match transfer.send(to, room, cx) {
+            Ok(has_sent) => self.is_idle = !has_sent,
+            Err(reason) => {
                 cx.show_link_state(to, reason.text);
-                cx.send(to, &Message::Transfer(id, TransferStatus::Cancelled));
+                cx.send(
+                    to,
+                    &Message::Transfer(transfer.id(), TransferStatus::Cancelled),
+                );
+                self.transfer = None;
             }
         }
-        Ok(())
     }
 
     /// Handles the site's report about a snapshot that it is sent.
@@ -623,7 +587,7 @@ impl Peer {
         status: TransferStatus,
         cx: &mut Cx<'_>,
     ) {
-        let transfer = self.transfer.as_mut().filter(|it| it.id() == Some(id));
+        let transfer = self.transfer.as_mut().filter(|it| it.id() == id);
         match status {
             TransferStatus::Received(offset) => {
                 let can_continue = transfer.is_some_and(|it| it.acknowledge(offset));
@@ -664,10 +628,8 @@ impl Peer {
     }
 
     fn begin_transfer(&mut self, cx: &mut Cx<'_>) {
-        self.transfer = Some(Transfer::new(self.resumes_transfers, cx));
-        self.awaited_until = self
-            .resumes_transfers
-            .then_some(cx.now.monotonic + RESUME_TIMEOUT);
+        self.transfer = Some(Transfer::new(cx));
+        self.awaited_until = Some(cx.now.monotonic + RESUME_TIMEOUT);
         self.is_idle = false;
         self.forget_snapshot();
     }

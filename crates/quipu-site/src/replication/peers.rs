@@ -14,8 +14,8 @@ use super::intents::Intents;
 use super::peer::Peer;
 use super::sync_source::SyncSource;
 use crate::protocol::{
-    CatchUp, DeltaHeartbeat, EXTENDED_MESSAGES, Effect, Hello, INQUIRIES, Intent, Message,
-    MonotonicTime, Reason, TransferId, TransferStatus, WalOffset,
+    CatchUp, DeltaHeartbeat, Effect, Hello, Intent, Message, MonotonicTime, Reason, TransferId,
+    TransferStatus, WalOffset,
 };
 use crate::replica::{Cx, Replica, admission, members};
 use crate::settings::ON_SHARED_LOG;
@@ -171,14 +171,12 @@ impl Peers {
         store.directories.set_other(name.as_str(), theirs.directory);
         let is_on_shared_log =
             replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
-        self.audience.link(name, newest);
-        if newest.min(replica.settings().format) >= INQUIRIES {
-            self.intents.link(name);
-        }
+        self.audience.link(name);
+        self.intents.link(name);
         self.all
             .entry(name)
             .or_default()
-            .link(theirs, is_on_shared_log, replica.settings().format);
+            .link(theirs, is_on_shared_log);
         Ok(true)
     }
 
@@ -253,7 +251,7 @@ impl Peers {
         now: MonotonicTime,
     ) {
         let offer_of = |(name, peer): (NodeName, &Peer)| {
-            let fallback = (needs_snapshot && peer.makes_offers()).then_some(CatchUp::Snapshot);
+            let fallback = needs_snapshot.then_some(CatchUp::Snapshot);
             let is_useful =
                 |offer: &CatchUp| *offer == CatchUp::Frames || !diverged.contains(&name);
             let offer = peer.offer_since(self.last_snapshot).filter(is_useful);
@@ -278,9 +276,7 @@ impl Peers {
         status: TransferStatus,
         cx: &mut Cx<'_>,
     ) -> bool {
-        let can_send = self
-            .get_linked(name)
-            .is_some_and(|peer| peer.resumes_transfers);
+        let can_send = self.is_linked(name);
         if can_send {
             cx.send(name, &Message::Transfer(id, status));
             self.links_to_wake.insert(name);
@@ -341,7 +337,7 @@ impl Peers {
             return;
         };
 
-        if peer.newest_format() >= EXTENDED_MESSAGES && peer.read_keys != *number {
+        if peer.read_keys != *number {
             peer.read_keys = *number;
             cx.out.push(Effect::Send(name, message.clone().into()));
         }
@@ -480,13 +476,6 @@ impl Peers {
 
     pub(crate) fn linked_names(&self) -> impl Iterator<Item = NodeName> {
         self.linked().map(|(name, _)| name)
-    }
-
-    /// Returns the names of the linked sites that can read `format`.
-    pub(crate) fn linked_with_format(&self, format: u8) -> impl Iterator<Item = NodeName> {
-        self.linked()
-            .filter(move |(_, peer)| peer.newest_format() >= format)
-            .map(|(name, _)| name)
     }
 
     /// Returns `members`, followed by the linked sites that are not members yet.

@@ -4,8 +4,7 @@
 //! The site requests one offer at a time. The other peers withdraw theirs when they see that the site has caught up.
 //!
 //! The source sends the frames of all authors in the order of its WAL, so none has to wait in memory. Peers with a
-//! backlog take turns, because one may have frames that another lacks. A peer that cannot read format 8 makes no offer,
-//! and sends its data at once.
+//! backlog take turns, because one may have frames that another lacks.
 
 use quipu_crdt::NodeName;
 

@@ -13,9 +13,6 @@ use crate::protocol::{Message, WalOffset};
 use crate::replica::Cx;
 use crate::wal::Wal;
 
-/// The first format with requests for an fsync.
-const SYNCS: u8 = 6;
-
 /// The open requests for an fsync. All numbers are positions in this site's WAL, except where noted.
 #[derive(Default)]
 pub(crate) struct Syncs {
@@ -71,12 +68,8 @@ impl Syncs {
             .count()
     }
 
-    /// Returns true if a peer has the WAL on its disk up to a position. A release that cannot be asked for an fsync only
-    /// has to confirm the frames.
-    pub(crate) fn has_synced(&self, name: NodeName, peer: &Peer, position: WalOffset) -> bool {
-        if peer.newest_format() < SYNCS {
-            return peer.confirmed_offset() >= position;
-        }
+    /// Returns true if a peer has the WAL on its disk up to a position.
+    pub(crate) fn has_synced(&self, name: NodeName, position: WalOffset) -> bool {
         self.links
             .get(&name)
             .is_some_and(|link| link.synced >= position)
@@ -84,10 +77,7 @@ impl Syncs {
 
     /// Asks a peer for an fsync if clients wait for one, and answers the peer's request once the WAL is synced.
     pub(crate) fn send(&mut self, name: NodeName, peer: &Peer, cx: &mut Cx<'_>) {
-        if !peer.is_linked()
-            || peer.newest_format() < SYNCS
-            || self.elsewhere == WalOffset::ZERO && self.links.is_empty()
-        {
+        if !peer.is_linked() || self.elsewhere == WalOffset::ZERO && self.links.is_empty() {
             return;
         }
 

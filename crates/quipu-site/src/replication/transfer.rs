@@ -1,7 +1,6 @@
 //! The sender's end of a snapshot transfer. `protocol/transfer.rs` describes the stream.
 //!
-//! The sender keeps each record until the receiver has acknowledged it. An older release gets the head, the chunks and
-//! the end as single messages. Its transfer ends with its link, and the frames follow as usual.
+//! The sender keeps each record until the receiver has acknowledged it.
 
 use std::collections::VecDeque;
 
@@ -9,7 +8,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, Rope, Version};
 use serde_bytes::Bytes;
 
-use crate::protocol::{Effect, Message, Reason, SnapshotPart, TransferId, WalOffset};
+use crate::protocol::{Message, Reason, SnapshotPart, TransferId, WalOffset};
 use crate::replica::Cx;
 
 /// The unacknowledged bytes at which sending pauses, as a multiple of a link's room. That is 8 MB in the server.
@@ -28,8 +27,7 @@ pub(super) struct Transfer {
     source: ReplicaId,
     /// The version of the head, and the end of the WAL at that version.
     pub(super) head: (Version, WalOffset),
-    /// `None` for an older release.
-    window: Option<Window>,
+    window: Window,
 }
 
 /// The content of the next record.
@@ -59,15 +57,15 @@ struct Window {
 }
 
 impl Transfer {
-    pub(super) fn new(is_resumable: bool, cx: &mut Cx<'_>) -> Self {
+    pub(super) fn new(cx: &mut Cx<'_>) -> Self {
         Self {
             stage: TransferStage::Head,
             source: cx.store.id(),
             head: (cx.store.version(), cx.wal.end()),
-            window: is_resumable.then(|| Window {
+            window: Window {
                 id: cx.random(..),
                 ..Window::default()
-            }),
+            },
         }
     }
 
@@ -83,44 +81,28 @@ impl Transfer {
         cx: &mut Cx<'_>,
     ) -> Result<bool, Reason> {
         debug_assert!(self.is_sending());
-        let has_room = |window: &Window| {
-            window.sent == window.end && window.len() < room.saturating_mul(WINDOW)
-        };
-        let record = if self.window.as_ref().is_none_or(has_room) {
-            self.next_record(room, cx)?
-        } else {
-            None
-        };
-
-        let Some(window) = &mut self.window else {
-            cx.out.extend(record.map(|record| Effect::Send(to, record)));
-            if let TransferStage::Frames { target, .. } = &self.stage {
-                cx.send(to, &Message::SnapshotEnd(Bytes::new(&target.encode())));
-                self.stage = TransferStage::Done;
-            }
-            return Ok(true);
-        };
-
-        if let Some(record) = record {
-            window.end += record.len() as u64;
-            window.records.push_back(record);
+        let has_room =
+            self.window.sent == self.window.end && self.window.len() < room.saturating_mul(WINDOW);
+        if has_room && let Some(record) = self.next_record(room, cx)? {
+            self.window.end += record.len() as u64;
+            self.window.records.push_back(record);
         }
-        Ok(window.send(to, room, cx))
+        Ok(self.window.send(to, room, cx))
     }
 
-    /// Interrupts the transfer at the end of its link. Returns `None` if it cannot resume.
-    pub(super) fn pause(mut self) -> Option<Self> {
-        self.window.as_mut()?.is_paused = true;
-        Some(self)
+    /// Interrupts the transfer at the end of its link.
+    pub(super) const fn pause(mut self) -> Self {
+        self.window.is_paused = true;
+        self
     }
 
     /// Frees the records before a position, and continues there if the transfer is paused. Returns false if that
     /// position is outside the window.
     pub(super) fn acknowledge(&mut self, offset: u64) -> bool {
-        let window = self.window.as_mut();
-        let Some(window) = window.filter(|it| (it.begin..=it.sent).contains(&offset)) else {
+        let window = &mut self.window;
+        if !(window.begin..=window.sent).contains(&offset) {
             return false;
-        };
+        }
 
         if std::mem::take(&mut window.is_paused) {
             window.sent = offset;
@@ -134,28 +116,25 @@ impl Transfer {
         true
     }
 
-    pub(super) fn id(&self) -> Option<TransferId> {
-        self.window.as_ref().map(|window| window.id)
+    pub(super) const fn id(&self) -> TransferId {
+        self.window.id
     }
 
     /// Returns true while the receiver is working on this snapshot over the present link, and has no use for frames.
     pub(super) const fn is_open(&self) -> bool {
-        match &self.window {
-            Some(window) => !window.is_paused,
-            None => !matches!(self.stage, TransferStage::Done),
-        }
+        !self.window.is_paused
     }
 
     /// Returns true if the transfer is open, and has more to send.
-    pub(super) fn is_sending(&self) -> bool {
-        let has_unsent = self.window.as_ref().is_some_and(|it| it.sent < it.end);
+    pub(super) const fn is_sending(&self) -> bool {
+        let has_unsent = self.window.sent < self.window.end;
         self.is_open() && (has_unsent || !matches!(self.stage, TransferStage::Done))
     }
 
     /// Returns the first WAL position that the remaining records need.
     pub(super) const fn needed_offset(&self) -> WalOffset {
         match self.stage {
-            TransferStage::Chunks(..) if self.window.is_some() => self.head.1,
+            TransferStage::Chunks(..) => self.head.1,
             TransferStage::Frames { next, .. } => next,
             _ => WalOffset::MAX,
         }
@@ -163,8 +142,7 @@ impl Transfer {
 
     /// Returns the memory of the unacknowledged records, without the large values that they share.
     pub(super) fn memory(&self) -> usize {
-        let records = self.window.iter().flat_map(|window| &window.records);
-        records.map(Rope::memory).sum()
+        self.window.records.iter().map(Rope::memory).sum()
     }
 
     fn next_record(&mut self, room: usize, cx: &mut Cx<'_>) -> Result<Option<Rope>, Reason> {

@@ -14,9 +14,6 @@ use quipu_store::Store;
 use crate::replica::members;
 use crate::replication::Peers;
 
-/// The first format whose releases append keepalive messages.
-pub(crate) const KEEPALIVES: u8 = 6;
-
 /// The longest time between two messages, in milliseconds.
 const INTERVAL: u64 = 2000;
 
@@ -40,8 +37,7 @@ impl Keepalives {
     pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &Store) {
         let others = members::others(store);
         self.last_read.retain(|name, _| others.contains(name));
-        self.is_needed =
-            store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));
+        self.is_needed = others.iter().any(|name| !peers.is_linked(*name));
         if is_open {
             self.open_until = store.now();
         }

@@ -74,7 +74,6 @@ use snapshot::{KnownSnapshot, TitleCheck};
 use space::LogSpace;
 
 pub(crate) use content::LogOffsets;
-pub(crate) use keepalive::KEEPALIVES;
 
 /// The shared log as a site sees it.
 #[derive(Default)]

@@ -58,15 +58,12 @@ impl std::error::Error for HomeUnreachable {}
 pub enum ExpelError {
     /// The site is returning.
     Linked,
-    /// Some member runs a release that would accept the site.
-    OldFormat,
 }
 
 impl fmt::Display for ExpelError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Linked => "the site has returned, and is about to be a member again",
-            Self::OldFormat => "some members run an older release: upgrade them first",
         })
     }
 }

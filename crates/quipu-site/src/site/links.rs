@@ -9,14 +9,10 @@ use quipu_store::{
 use tracing::debug;
 
 use super::{Io, Site};
-use crate::clock::READINGS;
 use crate::election::Reachability;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{
-    Effect, Hello, LinkStatus, Message, Now, Reading, Reason, Role, TopicKind, TransferStatus,
-    Trust, WallTime,
-};
-use crate::replica::{Cx, admission, members};
+use crate::protocol::{Effect, Hello, Message, Now, Reason, Role, TransferStatus};
+use crate::replica::{Cx, admission};
 use crate::replication::{Heartbeat, Peer};
 
 impl Site {
@@ -73,31 +69,17 @@ impl Site {
         self.bootstrap.missing().filter(|_| self.is_bootstrapping())
     }
 
-    /// Returns true if a site may dial this one with the [legacy handshake](Hello::has_legacy_handshake). That is so
-    /// only in a cluster that is known to be in an upgrade from such a release.
-    pub fn accepts_legacy_handshake(&self) -> bool {
-        if self.is_witness() {
-            self.election.links.has_legacy_sites()
-        } else {
-            self.cluster() != 0 && self.format() < Hello::SECURE_FORMAT
-        }
-    }
-
-    /// Returns true if the cluster has this witness, and has not seen it with a release that [signs](Hello::signs).
-    pub fn has_older_witness(&self, name: NodeName) -> bool {
-        members::is_older_witness(&self.store, name)
-    }
-
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
     ///
     /// # Errors
     /// The reason for which the sites cannot be linked.
     pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
+        theirs.check_release(self.name())?;
+
         let name = NodeName::new(&theirs.site);
-        let is_joining = self.cluster() == 0;
         let is_same = self
             .peer(name)
-            .is_some_and(|peer| peer.resumes_transfers && peer.writes_as(theirs.incarnation));
+            .is_some_and(|peer| peer.writes_as(theirs.incarnation));
         let has_witness = theirs.role == Role::Witness || self.is_witness();
         let is_new = if has_witness {
             self.election
@@ -118,8 +100,7 @@ impl Site {
         // A merge takes three snapshots, which one link may be too short for.
         let stays_diverged = is_same && self.snapshots.rejoin.has_refused(name);
         if is_new && !has_witness && !stays_diverged {
-            let is_pushed = is_joining && !self.peer(name).is_some_and(Peer::makes_offers);
-            self.snapshots.rejoin.link(name, is_pushed);
+            self.snapshots.rejoin.link(name);
         }
         Ok(is_new)
     }
@@ -225,21 +206,13 @@ impl Site {
 
     /// Sends a peer everything that is due, with about `room` bytes of data: a clock reading and subscriber counts, and
     /// then either the next part of a snapshot, or a heartbeat, frames, Raft entries and requests. A link with a
-    /// witness gets only Raft entries and the format.
-    pub(super) fn fill_link(
-        &mut self,
-        name: NodeName,
-        room: usize,
-        io: &mut Io<'_>,
-    ) -> Result<(), Reason> {
+    /// witness gets only Raft entries.
+    pub(super) fn fill_link(&mut self, name: NodeName, room: usize, io: &mut Io<'_>) {
         if self.election.links.get(name).is_some() {
             let cx = &mut io.cx(&mut self.store, &mut self.replica);
-            self.election.send_entries(name, room, cx);
-            return self.election.links.maintain(name, cx);
+            return self.election.send_entries(name, room, cx);
         }
 
-        let can_send_readings =
-            self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
         let Self {
             store,
             replica,
@@ -250,7 +223,9 @@ impl Site {
             ..
         } = self;
         let cx = &mut io.cx(store, replica);
-        if can_send_readings && let Some(reading) = cx.replica.next_reading(name) {
+        if peers.is_linked(name)
+            && let Some(reading) = cx.replica.next_reading(name)
+        {
             cx.send(name, &Message::Clock(reading));
         }
 
@@ -269,7 +244,7 @@ impl Site {
         }
         let may_send_requests = !has_requests && peers.audience.send(name, cx.out);
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else {
-            return Ok(());
+            return;
         };
 
         peer.update_offer(name, cx);
@@ -299,13 +274,12 @@ impl Site {
             }
             if may_send_requests {
                 peers.send_read_keys(name, cx);
-                homes.send_requests(name, peers, cx);
-                election.send_requests(name, homes, peers, cx);
+                homes.send_requests(name, cx);
+                election.send_requests(name, homes, cx);
             }
             homes.advance_escrow_rounds(peers, cx);
             homes.escrow.send(name, cx);
         }
-        Ok(())
     }
 
     /// Dispatches a message from a linked site. An error ends the link.
@@ -336,29 +310,10 @@ impl Site {
             Message::Raft { group, message } | Message::Entries { group, message } => {
                 election.receive(name, group, message, peers, cx);
             }
-            Message::Format(format) => election.links.record_format(name, format),
             // A link with a witness carries nothing else.
             _ if election.links.get(name).is_some() => {}
             Message::ForLeader(envelope) => election.receive_envelope(name, envelope, peers, cx)?,
             Message::SessionLost { site, session } => election.receive_lost(site, session, cx),
-            Message::Heartbeat {
-                incarnation,
-                version,
-                time,
-                sent,
-                arrived,
-            } => {
-                let heartbeat = Heartbeat {
-                    incarnation,
-                    version: decode(version)?,
-                    time,
-                    sent,
-                    arrived,
-                    status: LinkStatus::default(),
-                };
-                self.check_authors(name, &heartbeat.version)?;
-                self.receive_heartbeat(name, heartbeat, io);
-            }
             Message::DeltaHeartbeat(delta) => {
                 if let Some(heartbeat) = peers.decode_heartbeat(name, &delta, cx.store) {
                     self.check_authors(name, &heartbeat.version)?;
@@ -378,16 +333,6 @@ impl Site {
             }
             Message::Problem(problem) => cx.show_link_state(name, problem.to_owned()),
             Message::Stuck => peers.update(name, |peer| begin_snapshot_for_flush(name, peer, cx)),
-            Message::Subscribers(counts) => {
-                for (is_pattern, topic, number) in counts {
-                    let kind = if is_pattern {
-                        TopicKind::Pattern
-                    } else {
-                        TopicKind::Channel
-                    };
-                    peers.audience.set_remote_count(name, kind, topic, number);
-                }
-            }
             Message::Subscriptions { counts, barrier } => {
                 for (kind, topic, number) in counts {
                     peers.audience.set_remote_count(name, kind, topic, number);
@@ -456,9 +401,12 @@ impl Site {
                     .escrow
                     .receive_grant(name, stock, number, decode(version)?);
             }
-            Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_) => {
-                snapshots.receive_message(name, &message, bytes.len(), peers, cx)?;
-            }
+            Message::SnapshotHead(_)
+            | Message::SnapshotChunk(_)
+            | Message::SnapshotEnd(_)
+            | Message::RetiredHeartbeat
+            | Message::RetiredSubscribers
+            | Message::Format(_) => return Err(Reason::corrupt(())),
             Message::SnapshotPart(part) => snapshots.receive_part(name, part, peers, cx)?,
             Message::Transfer(id, TransferStatus::Cancelled) => {
                 snapshots.cancel(name, id, peers, cx);
@@ -490,29 +438,6 @@ impl Site {
     }
 
     fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, io: &mut Io<'_>) {
-        // A site that sends no readings always uses its host clock.
-        if self.exchanges_readings(name) == Some(false) {
-            let Heartbeat {
-                time,
-                sent,
-                arrived: echo,
-                ..
-            } = heartbeat;
-            let trust = Trust::Unconfirmed;
-            let time = WallTime(time);
-            self.receive_reading(
-                name,
-                Reading {
-                    sent,
-                    echo,
-                    time,
-                    host: time,
-                    has_jumped: false,
-                    trust,
-                },
-            );
-        }
-
         self.record_arrival(name, io.now);
         self.homes
             .readiness
@@ -529,12 +454,6 @@ impl Site {
         if let Some(homes) = self.election.leader_homes_mut() {
             homes.record_heartbeat(name, now);
         }
-    }
-
-    /// Returns whether the releases of this site and of a peer both send clock readings, or `None` for an unknown peer.
-    fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
-        self.peer(name)
-            .map(|peer| peer.newest_format().min(self.replica.settings().format) >= READINGS)
     }
 }
 

@@ -24,7 +24,7 @@ mod transactions;
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Frame, FrameError, RaftGroupReport, Standing, Store, TOMBSTONES, Version};
+use quipu_store::{Frame, FrameError, RaftGroupReport, Standing, Store, Version};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
@@ -34,7 +34,7 @@ use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, Standings, ValueRequests, WalRetention, expiry};
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
-use crate::replica::{CausalBuffer, Cx, Replica, members};
+use crate::replica::{CausalBuffer, Cx, Replica, legacy, members};
 use crate::replication::{Peers, Syncs};
 use crate::settings::Settings;
 use crate::shared_log::SharedLog;
@@ -240,11 +240,7 @@ impl Site {
                     io.out.push(Effect::Unlink(name, reason));
                 }
             }
-            Input::Writable(name, room) => {
-                if let Err(reason) = self.fill_link(name, room, io) {
-                    io.out.push(Effect::Unlink(name, reason));
-                }
-            }
+            Input::Writable(name, room) => self.fill_link(name, room, io),
         }
 
         io.cx(&mut self.store, &mut self.replica)
@@ -300,7 +296,7 @@ impl Site {
 
         let is_removed = self.remove_member(name)?;
         if was_member {
-            members::record_if_forgotten_early(&mut self.store, name);
+            legacy::record_if_forgotten_early(&mut self.store, name);
         }
         Ok(is_removed)
     }
@@ -349,7 +345,7 @@ impl Site {
         if self.replica.uses_shared_log() {
             return Vec::new();
         }
-        members::forgotten_early(&self.store)
+        legacy::forgotten_early(&self.store)
     }
 
     /// Refuses the return of a site that was [forgotten early](Site::forgotten_early), without waiting for 30 days.
@@ -364,9 +360,6 @@ impl Site {
         }
         if self.peers.is_linked(name) {
             return Err(ExpelError::Linked);
-        }
-        if self.store.format() < TOMBSTONES {
-            return Err(ExpelError::OldFormat);
         }
 
         self.store.set_standing(name, Some(Standing::Refused));
@@ -410,6 +403,12 @@ impl Site {
     /// Returns the format in which the site writes. Every member reads it.
     pub const fn format(&self) -> u8 {
         self.store.format()
+    }
+
+    /// Returns true if some member may still run a release before 0.1.6, because no site has been linked to all members
+    /// since the cluster has left an older format.
+    pub fn may_have_older_members(&self) -> bool {
+        legacy::older_format(&self.store).is_some()
     }
 
     /// Returns the causal frontier: the latest changes that this site has. A site that [knows](Site::knows) them has
@@ -492,7 +491,7 @@ impl Site {
         self.snapshots.received_from(name)
     }
 
-    /// Estimates the size of that snapshot in bytes. The estimate is 0 before format 8.
+    /// Estimates the size of that snapshot in bytes.
     pub fn incoming_snapshot_size(&self) -> Option<u64> {
         self.snapshots.estimated_size()
     }

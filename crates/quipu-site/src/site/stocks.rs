@@ -99,7 +99,8 @@ impl Site {
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         let identity = cx.store.directories.log();
-        if identity != self.stocks.recorded_log && record_parking(cx.store) {
+        if identity != self.stocks.recorded_log {
+            record_parking(cx.store);
             self.stocks.recorded_log = identity;
         }
         if let Some(position) = log.abandoned_until(&self.peers, cx) {

@@ -57,8 +57,8 @@ impl Site {
     }
 
     /// Announces to all sites that a transaction at the home relies on a watched key, so that they can report
-    /// their concurrent writes as races. Does nothing for a key without a home or in the mode `strong`, if no other
-    /// writer is known, or if the format is too old.
+    /// their concurrent writes as races. Does nothing for a key without a home or in the mode `strong`, or if no
+    /// other writer is known.
     pub fn announce_watched(&mut self, name: &[u8]) {
         if quipu_store::can_race(&self.store)
             && self.placement_of_key(name, Mode::Decisions) != Placement::Everywhere
@@ -69,7 +69,7 @@ impl Site {
 
     /// Returns a collector for the errors of a deduplicated batch: a transaction that begins with this call of
     /// `QUIPU.FROM`. Returns `None` unless the call names a client's outbox as its source. Also returns `None` if the
-    /// errors cannot be stored: the format is too old, or their key would be in another range.
+    /// errors cannot be stored because their key would be in another range.
     pub fn begin_batch(&self, call: &[&[u8]]) -> Option<BatchErrors> {
         BatchErrors::begin(&self.store, call)
     }

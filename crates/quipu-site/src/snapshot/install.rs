@@ -152,11 +152,7 @@ impl Snapshots {
         let Some(mut staged) = incoming.staged.take() else {
             return Ok(());
         };
-        let is_resumable = incoming.transfer.is_some();
-
-        // Loading a second snapshot would interrupt the clients. The peer sends another one if its WAL is not enough.
-        let is_wanted = !self.rejoin.has_joined_since(name, peers, cx);
-        if is_wanted && self.prepare(&mut staged, cx) {
+        if self.prepare(&mut staged, cx) {
             self.replace(staged, target, Some(name), peers, cx);
             return Ok(());
         }
@@ -165,18 +161,18 @@ impl Snapshots {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
             return Ok(());
         }
-        if is_wanted && !self.is_installing() && self.rejoin.begin_merge(name, peers, cx) {
+        if !self.is_installing() && self.rejoin.begin_merge(name, peers, cx) {
             self.merge(staged, target, name, peers, cx);
             return Ok(());
         }
 
         self.incoming.entry(name).or_default().staged = Some(staged);
-        if is_resumable && self.rejoin.has_refused(name) && !self.stall.may_switch(false) {
+        if self.rejoin.has_refused(name) && !self.stall.may_switch(false) {
             // The sites have agreed on a merge over an earlier link, and must do so again.
             return Ok(());
         }
         self.end_transfer(name, TransferStatus::Completed, peers, cx);
-        self.rejoin.refuse(name, target, peers, cx)
+        self.rejoin.refuse(name, target, cx)
     }
 
     /// Applies the WAL to the replacement, if there is one, and drops it if it still lacks changes of this site.
@@ -248,22 +244,20 @@ impl Snapshots {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) {
-        if !staged.store.knows(&target) {
-            // An older release sends the frames that complete its snapshot only once that is installed.
-            self.rejoin.set_aside(cx.store);
-            self.accept(Some(name), peers, cx);
-            return self.replace_now(staged, target, peers, cx);
-        }
+        // The frames that complete a snapshot arrive with it. Without them, its content cannot be merged.
+        let is_complete = staged.store.knows(&target);
 
         // The old store has all frames of the WAL, also those that the snapshot could not apply.
         staged.buffer = CausalBuffer::default();
-        if staged.store.merge_replaced(cx.store).is_ok() {
+        if is_complete && staged.store.merge_replaced(cx.store).is_ok() {
             return self.replace(staged, target, Some(name), peers, cx);
         }
 
-        cx.show_link_state(cx.name(), TOO_MANY_INCARNATIONS);
+        if is_complete {
+            cx.show_link_state(cx.name(), TOO_MANY_INCARNATIONS);
+        }
         cx.store.free_later(*staged.store);
-        self.rejoin.abort_merge();
+        self.rejoin.end_merge();
         self.end_transfer(name, TransferStatus::Dropped, peers, cx);
     }
 
@@ -333,7 +327,7 @@ impl Snapshots {
             return;
         };
         cx.store.free_later(*staged.store);
-        self.rejoin.abort_merge();
+        self.rejoin.end_merge();
         if let Some(name) = source {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
         }

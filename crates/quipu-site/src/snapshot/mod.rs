@@ -22,7 +22,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, Store, Version};
 
 use crate::protocol::{Effect, MonotonicTime, SnapshotStep, WalOffset};
-use crate::replica::{Cx, members};
+use crate::replica::{Cx, legacy, members};
 use crate::replication::Peers;
 pub(crate) use install::InstallError;
 use install::Replacement;
@@ -34,7 +34,7 @@ use stall::Stall;
 #[derive(Default)]
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
-    /// The transfers from peers. Only older releases send several at once.
+    /// The transfer from a peer. There is at most one.
     incoming: BTreeMap<NodeName, IncomingSnapshot>,
     replacement: Option<Replacement>,
     stall: Stall,
@@ -184,8 +184,7 @@ impl Snapshots {
     }
 
     fn assert_invariants(&self, cx: &Cx<'_>) {
-        let resumable = self.incoming.values().filter(|it| it.transfer.is_some());
-        debug_assert!(resumable.count() <= 1, "two snapshots take memory");
+        debug_assert!(self.incoming.len() <= 1, "two snapshots take memory");
         // A merge ends with one change that is in no frame.
         let first_write = 1 + u64::from(self.rejoin.is_merging());
         debug_assert!(
@@ -215,14 +214,8 @@ impl Snapshots {
         }
     }
 
-    /// Begins to save a snapshot, after merging any local data that was set aside to load the snapshot of a diverged
-    /// site. If that merge fails, saving stops.
+    /// Begins to save a snapshot.
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
-        if !self.rejoin.merge(peers, cx) {
-            self.next_begin = MonotonicTime::MAX;
-            return;
-        }
-
         cx.commit();
         let is_new_content = self.awaited.is_some() || self.is_installing();
         if is_new_content
@@ -231,6 +224,7 @@ impl Snapshots {
         {
             // Snapshots are identified by their WAL position. Write a change, so that this snapshot's position
             // differs from the previous snapshot's.
+            legacy::begin_upgrade(cx.store);
             members::set_address(cx.store, &cx.replica.settings().address);
             cx.commit();
         }

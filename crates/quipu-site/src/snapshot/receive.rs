@@ -19,8 +19,7 @@ const MAX_RESERVED_KEYS: usize = 1 << 25;
 /// A snapshot that is arriving from one peer.
 #[derive(Default)]
 pub(super) struct IncomingSnapshot {
-    /// `None` for an older release, which sends single messages.
-    pub(super) transfer: Option<TransferId>,
+    transfer: TransferId,
     /// The bytes that have arrived.
     size: usize,
     /// The parts of an incomplete record.
@@ -70,7 +69,7 @@ impl Snapshots {
             self.begin_transfer(name, part.transfer, peers, cx);
         }
         let incoming = self.incoming.get_mut(&name);
-        let Some(incoming) = incoming.filter(|it| it.transfer == Some(part.transfer)) else {
+        let Some(incoming) = incoming.filter(|it| it.transfer == part.transfer) else {
             peers.send_transfer_status(name, part.transfer, TransferStatus::Dropped, cx);
             return Ok(());
         };
@@ -91,28 +90,6 @@ impl Snapshots {
         self.advance(name, result, peers, cx)
     }
 
-    /// Receives the head, a chunk or the end from an older release. The encoded message has `size` bytes.
-    pub(crate) fn receive_message(
-        &mut self,
-        name: NodeName,
-        message: &Message<'_>,
-        size: usize,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) -> Result<(), Reason> {
-        if matches!(message, Message::SnapshotHead(_)) && peers.get(name).is_some() {
-            self.drop_transfers(|incoming| incoming.is_paused, peers, cx);
-            self.incoming.insert(name, IncomingSnapshot::default());
-        }
-        let Some(incoming) = self.incoming.get_mut(&name) else {
-            return Ok(());
-        };
-
-        incoming.size += size;
-        let result = incoming.add(message, cx);
-        self.advance(name, result, peers, cx)
-    }
-
     /// Drops an incomplete snapshot whose sender cannot continue.
     pub(crate) fn cancel(
         &mut self,
@@ -121,18 +98,16 @@ impl Snapshots {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) {
-        let is_cancelled =
-            |it: &IncomingSnapshot| it.transfer == Some(transfer) && it.target.is_none();
+        let is_cancelled = |it: &IncomingSnapshot| it.transfer == transfer && it.target.is_none();
         if self.incoming.get(&name).is_some_and(is_cancelled) {
             self.end_transfer(name, TransferStatus::Dropped, peers, cx);
         }
     }
 
-    /// Pauses the transfer from a site. That of an older release ends.
+    /// Pauses the transfer from a site.
     pub(crate) fn unlink(&mut self, name: NodeName) {
-        match self.incoming.get_mut(&name) {
-            Some(incoming) if incoming.transfer.is_some() => incoming.is_paused = true,
-            _ => _ = self.incoming.remove(&name),
+        if let Some(incoming) = self.incoming.get_mut(&name) {
+            incoming.is_paused = true;
         }
     }
 
@@ -144,11 +119,9 @@ impl Snapshots {
 
     /// Tells a linked site where to continue its paused transfer, if it has one.
     pub(crate) fn resume(&mut self, name: NodeName, peers: &mut Peers, cx: &mut Cx<'_>) {
-        if let Some(incoming) = self.incoming.get_mut(&name).filter(|it| it.is_paused)
-            && let Some(transfer) = incoming.transfer
-        {
+        if let Some(incoming) = self.incoming.get_mut(&name).filter(|it| it.is_paused) {
             let status = TransferStatus::Received(incoming.size as u64);
-            incoming.is_paused = !peers.send_transfer_status(name, transfer, status, cx);
+            incoming.is_paused = !peers.send_transfer_status(name, incoming.transfer, status, cx);
         }
     }
 
@@ -168,7 +141,7 @@ impl Snapshots {
             let is_in_the_way = self.stall.is_too_long() && cx.replica.lacks_memory();
             let must_go = self.stall.is_expired() || is_serving && (is_obsolete || is_in_the_way);
 
-            if must_go && incoming.transfer.is_some() {
+            if must_go {
                 if is_in_the_way {
                     self.stall.record_retreat();
                 }
@@ -195,23 +168,11 @@ impl Snapshots {
             cx.store.free_later(*staged.store);
         }
 
-        if let Some(transfer) = incoming.transfer {
-            peers.send_transfer_status(name, transfer, status, cx);
-        } else if status == TransferStatus::Dropped {
-            // An older release sends another snapshot only on a new link.
-            let reason =
-                Reason::local("snapshot transfer aborted: this site has dropped the snapshot");
-            cx.out.push(Effect::Unlink(name, reason));
-        }
+        peers.send_transfer_status(name, incoming.transfer, status, cx);
     }
 
-    pub(super) fn drop_transfers(
-        &mut self,
-        test: fn(&IncomingSnapshot) -> bool,
-        peers: &mut Peers,
-        cx: &mut Cx<'_>,
-    ) {
-        while let Some((name, _)) = self.incoming.iter().find(|(_, incoming)| test(incoming)) {
+    pub(super) fn drop_transfers(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
+        while let Some(name) = self.incoming.keys().next() {
             self.end_transfer(*name, TransferStatus::Dropped, peers, cx);
         }
     }
@@ -223,8 +184,7 @@ impl Snapshots {
 
     /// Returns true while the site counts on a snapshot that has begun, and wants no other.
     pub(crate) fn has_source(&self) -> bool {
-        let is_awaited =
-            |it: &IncomingSnapshot| it.transfer.is_none() || !self.stall.may_switch(it.is_paused);
+        let is_awaited = |it: &IncomingSnapshot| !self.stall.may_switch(it.is_paused);
         self.is_installing() || self.incoming.values().any(is_awaited)
     }
 
@@ -274,11 +234,11 @@ impl Snapshots {
         }
         if self.is_receiving() {
             self.stall.record_switch();
-            self.drop_transfers(|_| true, peers, cx);
+            self.drop_transfers(peers, cx);
         }
 
         let incoming = IncomingSnapshot {
-            transfer: Some(transfer),
+            transfer,
             ..IncomingSnapshot::default()
         };
         self.incoming.insert(name, incoming);
@@ -298,10 +258,9 @@ impl Snapshots {
         // A corrupt snapshot must not resume.
         added?;
 
-        let is_wanted = !self.rejoin.has_joined_since(name, peers, cx);
         match &incoming.staged {
-            Some(staged) if is_wanted => self.make_room(&staged.store, incoming.size, peers, cx),
-            _ => self.stall.record_size(incoming.size, self.can_reload),
+            Some(staged) => self.make_room(&staged.store, incoming.size, peers, cx),
+            None => self.stall.record_size(incoming.size, self.can_reload),
         }
         self.incoming.insert(name, incoming);
         self.use_if_complete(name, peers, cx)

@@ -16,12 +16,11 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName};
-use quipu_store::{LoadedSnapshot, Store, Version};
+use quipu_store::Version;
 
 use crate::protocol::{Divergence, MERGING, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
-use crate::replica::members::MERGES;
-use crate::replication::{Peer, Peers};
+use crate::replication::Peers;
 
 /// Delay before a site asks for a merge that it needs, in ms. It learns of the other such sites meanwhile.
 const MERGE_DELAY: u64 = 1000;
@@ -37,8 +36,6 @@ pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
     /// The time since which only a merge can supply what this site lacks.
     needs_merge: Option<MonotonicTime>,
-    /// This site's own data, set aside while the snapshot of an older release waits for its frames.
-    unmerged: Option<LoadedSnapshot>,
     /// True from the beginning of a merge until the site serves its result.
     is_merging: bool,
 }
@@ -46,8 +43,6 @@ pub(crate) struct Rejoin {
 /// The exchange of snapshots with one peer. A new link resets it, unless the sites have diverged.
 #[derive(Default)]
 struct Negotiation {
-    /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
-    is_joining: bool,
     /// The peer's latest snapshot, if this site has refused it and still lacks a part of it.
     refused: Option<Refused>,
     /// The latest state that the peer has sent.
@@ -65,27 +60,13 @@ struct Refused {
 }
 
 impl Rejoin {
-    /// Resets the state for a new link to the site `name`. `is_joining` is true if this site is empty, and the peer
-    /// has an older release, which then sends its snapshot without a request.
-    pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
-        self.links.insert(
-            name,
-            Negotiation {
-                is_joining,
-                ..Negotiation::default()
-            },
-        );
+    /// Resets the state for a new link to the site `name`.
+    pub(crate) fn link(&mut self, name: NodeName) {
+        self.links.insert(name, Negotiation::default());
     }
 
     pub(crate) fn forget(&mut self, name: NodeName) {
         self.links.remove(&name);
-    }
-
-    /// Returns true if the peer sent its snapshot because this site was empty, but this site has since loaded another
-    /// site's snapshot. Returns false if the two sites [cannot merge](can_merge).
-    pub(super) fn has_joined_since(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
-        let was_empty = self.links.get(&name).is_some_and(|link| link.is_joining);
-        was_empty && !cx.replica.is_loading() && can_merge(name, peers, cx)
     }
 
     /// Begins a merge if the snapshot from `name` is the one to be merged. Returns false otherwise.
@@ -97,39 +78,12 @@ impl Rejoin {
         is_partner
     }
 
-    /// Keeps a copy of the local data for [`Self::merge`].
-    pub(super) fn set_aside(&mut self, store: &Store) {
-        self.unmerged = Some(store.snapshot());
-    }
-
-    /// Merges the data that was set aside, if any, into the store. Returns false if that fails. Nothing may be saved
-    /// then.
-    pub(super) fn merge(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
-        let Some(own) = self.unmerged.take() else {
-            return true;
-        };
-        cx.commit();
-        if cx.store.merge(own).is_err() {
-            cx.show_link_state(cx.name(), TOO_MANY_INCARNATIONS);
-            return false;
-        }
-        cx.retry_buffered();
-        // Every site needs the merged snapshot, whatever it has received before.
-        peers.hasten_snapshots();
-        true
-    }
-
     pub(crate) const fn is_merging(&self) -> bool {
         self.is_merging
     }
 
+    /// Ends a merge, or gives it up. The site then still has its own data, or reloads it from its data directory.
     pub(super) const fn end_merge(&mut self) {
-        self.is_merging = false;
-    }
-
-    /// Gives up a merge. The site still has its own data, or reloads it from its data directory.
-    pub(super) fn abort_merge(&mut self) {
-        self.unmerged = None;
         self.is_merging = false;
     }
 
@@ -166,20 +120,18 @@ impl Rejoin {
         &mut self,
         name: NodeName,
         target: Version,
-        peers: &Peers,
         cx: &Cx<'_>,
     ) -> Result<(), Reason> {
         let link = self.links.entry(name).or_default();
-        let is_joining = std::mem::take(&mut link.is_joining);
         link.refused = None;
 
         // Incomplete content cannot be merged.
         let is_valid = cx.replica.has_reached_target(cx.store) != Some(false);
-        if !(can_merge(name, peers, cx) && (is_valid || is_joining || self.is_merging)) {
+        if !(can_merge(cx) && (is_valid || self.is_merging)) {
             return Err(Reason::diverged(name));
         }
 
-        let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
+        let ours = (!cx.replica.is_loading()).then(|| cx.store.version());
         link.refused = Some(Refused {
             target,
             missing: 0,
@@ -262,9 +214,7 @@ impl Rejoin {
                 && !is_receiving
                 && self.may_request_snapshot(name, peers, cx),
         };
-        if (state.needs_merge || state.is_merging || state.wants_snapshot)
-            && can_merge(name, peers, cx)
-        {
+        if (state.needs_merge || state.is_merging || state.wants_snapshot) && can_merge(cx) {
             cx.send(name, &Message::Diverged(state));
         }
     }
@@ -331,14 +281,9 @@ impl Rejoin {
     }
 }
 
-/// Returns true if this site and a peer can agree on a merge: both have a format with merges, and this site uses no
-/// shared log.
-fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
-    let common = peers
-        .get(name)
-        .map_or(0, Peer::newest_format)
-        .min(cx.replica.settings().format);
-    common >= MERGES && !cx.replica.uses_shared_log()
+/// Returns true if this site can agree on a merge with a peer. It cannot if it uses a shared log.
+fn can_merge(cx: &Cx<'_>) -> bool {
+    !cx.replica.uses_shared_log()
 }
 
 #[cfg(test)]

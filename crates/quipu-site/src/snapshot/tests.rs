@@ -1,15 +1,12 @@
 //! Tests of sending and receiving snapshots.
 
-use quipu_store::{Database, FORMAT, RESERVED};
+use quipu_store::{Database, RESERVED};
 use serde_bytes::Bytes;
 
 use super::*;
-use crate::protocol::{CatchUp, RESUMABLE_SNAPSHOTS, RESUME_TIMEOUT, SnapshotPart};
+use crate::protocol::{CatchUp, RESUME_TIMEOUT, SnapshotPart};
 use crate::testing::{TestSite, call, store, write};
 use crate::{Input, Message, Settings, Wal};
-
-/// The format of a release that cannot resume a transfer.
-const OLD: u8 = RESUMABLE_SNAPSHOTS - 1;
 
 /// Gives paris a snapshot of tokyo.
 fn fill(paris: &mut TestSite) {
@@ -27,16 +24,14 @@ struct Joining {
 }
 
 impl Joining {
-    /// Runs a transfer until its first keys have arrived. The release of both sites has this format.
-    fn begin(format: u8) -> Self {
+    /// Runs a transfer until its first keys have arrived.
+    fn begin() -> Self {
         let settings = Settings {
             cluster: None,
-            format,
             ..Settings::new("oslo")
         };
         // The reserved key comes after these, and a flush moves it.
         let mut keys = store("paris", 1);
-        keys.upgrade_format(format);
         for key in 0..20 {
             call(
                 &mut keys,
@@ -44,14 +39,7 @@ impl Joining {
                 &format!("SET paris{key} value"),
             );
         }
-        let paris = TestSite::open(
-            keys,
-            Settings {
-                format,
-                ..Settings::new("paris")
-            },
-            7,
-        );
+        let paris = TestSite::open(keys, Settings::new("paris"), 7);
 
         let mut sites = Self {
             paris,
@@ -101,36 +89,27 @@ impl Joining {
 /// After a `FLUSHALL` the keys are elsewhere, so the rest of the snapshot would not be the missing part.
 #[test]
 fn a_snapshot_begins_again_after_a_flush() {
-    for format in [OLD, FORMAT] {
-        let mut sites = Joining::begin(format);
-        sites.paris.call("FLUSHALL");
-        sites.run();
-        assert!(sites.oslo.store.has(RESERVED) && !sites.oslo.store.has(b"paris3"));
-    }
+    let mut sites = Joining::begin();
+    sites.paris.call("FLUSHALL");
+    sites.run();
+    assert!(sites.oslo.store.has(RESERVED) && !sites.oslo.store.has(b"paris3"));
 }
 
 /// The new store orders its keys anew, so the rest of the snapshot would not be the missing part.
 #[test]
 fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
-    for format in [OLD, FORMAT] {
-        let mut sites = Joining::begin(format);
-        fill(&mut sites.paris);
-        // The site has the snapshot, and what only its own WAL had.
-        assert!(sites.paris.store.has(b"tokyo0") && sites.paris.store.has(b"paris0"));
+    let mut sites = Joining::begin();
+    fill(&mut sites.paris);
+    // The site has the snapshot, and what only its own WAL had.
+    assert!(sites.paris.store.has(b"tokyo0") && sites.paris.store.has(b"paris0"));
 
-        if format == OLD {
-            let effects = sites.paris.step(Input::Writable("oslo".into(), 100));
-            assert!(matches!(effects[..], [Effect::Unlink(..)]));
-        } else {
-            sites.exchange();
-            assert!(!sites.oslo.is_receiving_snapshot());
-        }
-    }
+    sites.exchange();
+    assert!(!sites.oslo.is_receiving_snapshot());
 }
 
 #[test]
 fn a_transfer_resumes_with_the_writes_that_were_made_meanwhile() {
-    let mut sites = Joining::begin(FORMAT);
+    let mut sites = Joining::begin();
     let copy = sites.oslo.incoming_stores().next().unwrap().id();
     for key in 0..3 {
         sites.cut();
@@ -147,7 +126,7 @@ fn a_transfer_resumes_with_the_writes_that_were_made_meanwhile() {
 
 #[test]
 fn both_ends_free_a_transfer_that_does_not_resume() {
-    let mut sites = Joining::begin(FORMAT);
+    let mut sites = Joining::begin();
     sites.cut();
     for now in (0..=RESUME_TIMEOUT).step_by(1000) {
         sites.paris.at(now).step(Input::Tick);
@@ -176,7 +155,7 @@ fn a_sender_pauses_without_acknowledgements() {
 
 #[test]
 fn a_snapshot_is_complete_only_once_its_results_are_durable_at_the_sender() {
-    let mut sites = Joining::begin(FORMAT);
+    let mut sites = Joining::begin();
     sites.paris.wal.written = Some(WalOffset::ZERO);
     sites.paris.cx().hold_back_results();
     sites.run();

@@ -8,7 +8,6 @@ use quipu_store::Store;
 
 use super::Snapshots;
 use super::install::{Staged, can_replace};
-use crate::protocol::{Effect, Reason};
 use crate::replica::Cx;
 use crate::replication::Peers;
 
@@ -52,17 +51,8 @@ impl Snapshots {
         self.stall.restart();
         self.stall.record_retreat();
 
-        self.drop_transfers(|_| true, peers, cx);
-        if !cx.replica.is_unloaded() {
-            // An older release waits for the confirmation of its snapshot until the link ends.
-            for (name, _) in peers.linked().filter(|(_, peer)| !peer.resumes_transfers) {
-                let reason = Reason::local(
-                    "snapshot dropped: the changes that complete it have not arrived",
-                );
-                cx.out.push(Effect::Unlink(name, reason));
-            }
-        }
-        self.rejoin.abort_merge();
+        self.drop_transfers(peers, cx);
+        self.rejoin.end_merge();
         cx.unload_store();
         drop(cx.store.keys.take_lazy_free());
 

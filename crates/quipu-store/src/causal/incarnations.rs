@@ -23,7 +23,6 @@ use super::matrix::{Matrix, push_exact};
 use super::times::Times;
 use super::version::Version;
 use crate::buffer::Rope;
-use crate::format::BASELINES;
 
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
@@ -181,16 +180,17 @@ impl History {
 
     /// Reads what [`Self::encode`] has written, and returns it with the remaining bytes. Returns `None` if its lengths
     /// or numbers are invalid.
-    pub(crate) fn decode(bytes: &[u8], format: u8) -> Option<(Self, &[u8])> {
-        let (ids, rest) = postcard::take_from_bytes::<Vec<ReplicaId>>(bytes).ok()?;
-        let (matrix, rest) = if format >= BASELINES {
-            postcard::take_from_bytes(rest).ok()?
-        } else {
-            let ((known, rows), rest) = postcard::take_from_bytes(rest).ok()?;
-            (Matrix::from_rows(known, rows), rest)
-        };
-        let (inherited, rest) = postcard::take_from_bytes::<Vec<u64>>(rest).ok()?;
+    pub(crate) fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let ((ids, matrix, inherited), rest) = postcard::take_from_bytes(bytes).ok()?;
+        Some((Self::from_parts(ids, matrix, inherited)?, rest))
+    }
 
+    /// Creates a history from the decoded parts of a snapshot. Returns `None` if their lengths or numbers are invalid.
+    pub(crate) fn from_parts(
+        ids: Vec<ReplicaId>,
+        matrix: Matrix,
+        inherited: Vec<u64>,
+    ) -> Option<Self> {
         let count = Incarnation::try_from(ids.len()).ok()?;
         let index: BTreeMap<_, _> = ids.iter().copied().zip(0..count).collect();
         if count == Incarnation::MAX || index.len() != ids.len() || inherited.len() != ids.len() {
@@ -205,19 +205,12 @@ impl History {
             ..Self::default()
         };
         history.finish_superseded();
-        Some((history, rest))
+        Some(history)
     }
 
     /// Appends the history to the head of a snapshot, without its times.
-    pub(crate) fn encode(&self, format: u8, head: &mut Rope) {
-        head.encode(&self.ids);
-        if format >= BASELINES {
-            head.encode(&self.matrix);
-        } else {
-            let rows: Vec<_> = self.incarnations().map(|by| self.seen_by(by)).collect();
-            head.encode(&(self.all_known(), rows));
-        }
-        head.encode(&self.inherited);
+    pub(crate) fn encode(&self, head: &mut Rope) {
+        head.encode(&(&self.ids, &self.matrix, &self.inherited));
     }
 
     /// Returns the index for the writer of a restored store, before any key is loaded. It replaces an incarnation
@@ -427,13 +420,8 @@ impl History {
 
     /// Returns the dependencies for the header of the next frame of `by`, which begins with the change `first`: each
     /// other incarnation's latest change, unless the previous frame had seen it or a baseline implies it.
-    pub(crate) fn dependencies(
-        &self,
-        by: Incarnation,
-        first: u64,
-        format: u8,
-    ) -> Vec<(ReplicaId, u64)> {
-        let implied = if first == 1 && format >= BASELINES {
+    pub(crate) fn dependencies(&self, by: Incarnation, first: u64) -> Vec<(ReplicaId, u64)> {
+        let implied = if first == 1 {
             let latest = self.latest_with_baseline(|at| at != by);
             Cow::Owned(
                 latest
@@ -473,13 +461,14 @@ impl History {
     }
 
     /// Records the causal dependencies of a frame of `by`: the changes `seen` since its previous frame. `first` is
-    /// the number of the frame's first change. Does not mark the frame's own changes as known.
+    /// the number of the frame's first change. Does not mark the frame's own changes as known. `has_baseline` is
+    /// false for a frame from before format 8.
     pub(crate) fn record_frame(
         &mut self,
         by: Incarnation,
         first: u64,
         seen: &[(ReplicaId, u64)],
-        format: u8,
+        has_baseline: bool,
     ) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
@@ -494,7 +483,7 @@ impl History {
         self.record_row(by, &baseline);
         self.record_first_frame(by);
         self.finish_superseded();
-        if format >= BASELINES {
+        if has_baseline {
             self.matrix.set_first_row(by, &baseline);
         }
     }

@@ -9,7 +9,7 @@ use super::times::INTERVAL;
 use crate::varint;
 
 /// The number of an interval's first change, and its start time.
-pub(super) type Interval = (u64, u64);
+pub(crate) type Interval = (u64, u64);
 
 /// The number of latest intervals that are never encoded.
 const RECENT: usize = 4096;
@@ -19,7 +19,7 @@ const BLOCK: usize = 256;
 
 /// A list of intervals, in the order of their changes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Intervals {
+pub(crate) struct Intervals {
     older: Vec<IntervalBlock>,
     /// The intervals after the blocks. It is empty only if there are no blocks.
     recent: Vec<Interval>,

@@ -15,7 +15,7 @@ use super::incarnations::{Dot, Incarnation};
 
 /// The changes that a store knows, and those that their authors had seen. All lists are indexed by incarnation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Matrix {
+pub(crate) struct Matrix {
     /// The number of the latest known change.
     known: Vec<u64>,
     /// The row of the latest frame.
@@ -44,7 +44,7 @@ struct SparseRow {
 
 impl Matrix {
     /// Creates a matrix from the rows in a snapshot before format 8. Call [`Self::validated`] on it.
-    pub(super) fn from_rows(known: Vec<u64>, rows: Vec<Vec<u64>>) -> Self {
+    pub(crate) fn from_rows(known: Vec<u64>, rows: Vec<Vec<u64>>) -> Self {
         Self {
             first: vec![None; known.len()],
             known,

@@ -11,5 +11,7 @@ mod times;
 mod version;
 
 pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Sides, Stable};
+pub(crate) use intervals::{Interval, Intervals};
+pub(crate) use matrix::Matrix;
 pub(crate) use times::{HELD, INTERVAL, NEVER, Times, interval, real_expiry};
 pub use version::Version;

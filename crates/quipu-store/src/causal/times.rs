@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 
 use super::incarnations::{Dot, Incarnation};
-use super::intervals::{Interval, Intervals};
+use super::intervals::Intervals;
 use crate::buffer::Rope;
-use crate::format::{BASELINES, TRANSACTION_IDS};
 
 /// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval.
 pub(crate) const INTERVAL: u64 = 200;
@@ -54,42 +53,28 @@ pub(crate) const fn interval(time: u64) -> u64 {
 }
 
 impl Times {
-    /// Reads what [`Self::encode`] has written, and returns it with the remaining bytes.
-    pub(crate) fn decode(bytes: &[u8], format: u8) -> Option<(Self, &[u8])> {
-        let (rows, rest) = if format >= BASELINES {
-            postcard::take_from_bytes(bytes).ok()?
-        } else {
-            let (rows, rest) = postcard::take_from_bytes::<Vec<Vec<Interval>>>(bytes).ok()?;
-            (rows.into_iter().map(Intervals::from).collect(), rest)
-        };
-
-        let (latest, rest) = postcard::take_from_bytes(rest).ok()?;
-        let (milestones, rest) = if format >= TRANSACTION_IDS {
-            postcard::take_from_bytes(rest).ok()?
-        } else {
-            (BTreeMap::new(), rest)
-        };
-        let times = Self {
+    /// Creates the times of a snapshot that has no milestones.
+    pub(crate) fn from_rows(rows: Vec<Intervals>, latest: u64) -> Self {
+        Self {
             rows,
             latest,
-            forgotten: 0,
+            ..Self::default()
+        }
+    }
+
+    /// Reads what [`Self::encode`] has written, and returns it with the remaining bytes.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let ((rows, latest, milestones), rest) = postcard::take_from_bytes(bytes).ok()?;
+        let times = Self {
             milestones,
+            ..Self::from_rows(rows, latest)
         };
         Some((times, rest))
     }
 
     /// Appends the times to the head of a snapshot.
-    pub(crate) fn encode(&self, format: u8, head: &mut Rope) {
-        if format >= BASELINES {
-            head.encode(&self.rows);
-        } else {
-            let rows: Vec<Vec<_>> = self.rows.iter().map(|row| row.iter().collect()).collect();
-            head.encode(&rows);
-        }
-        head.encode(&self.latest);
-        if format >= TRANSACTION_IDS {
-            head.encode(&self.milestones);
-        }
+    pub(crate) fn encode(&self, head: &mut Rope) {
+        head.encode(&(&self.rows, self.latest, &self.milestones));
     }
 
     /// Records that the changes of an incarnation from `first` on were made at `time` or later. Replaces any

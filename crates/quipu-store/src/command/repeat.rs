@@ -50,17 +50,12 @@ impl CommandSpec {
             },
             "incrbyfloat" => |store, args, out| {
                 let value = string(store, args[0])?;
-                let sum = decimal_sum(store, value.as_ref(), &Number::ZERO, ErrorReply::NOT_FLOAT)?;
+                let sum = decimal_sum(value.as_ref(), &Number::ZERO, ErrorReply::NOT_FLOAT)?;
                 reply(out, sum.to_string())
             },
             "hincrbyfloat" => |store, args, out| {
                 let value = store.field(args[0], args[1])?;
-                let sum = decimal_sum(
-                    store,
-                    value.as_ref(),
-                    &Number::ZERO,
-                    ErrorReply::FIELD_NOT_FLOAT,
-                )?;
+                let sum = decimal_sum(value.as_ref(), &Number::ZERO, ErrorReply::FIELD_NOT_FLOAT)?;
                 reply(out, sum.to_string())
             },
             "zincrby" => |store, args, out| {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use cluster::{Cluster, START, run};
 
 use crate::testing::{bulk, frames_of, ok, restored, say};
+use crate::types::string::writes::write_part;
 use crate::{
     Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies,
     Reply, Script, Store, draft, keys_of, results_of,
@@ -309,13 +310,14 @@ fn a_plain_flush_leaves_what_open_frames_have_written() {
 
 #[test]
 fn a_draft_gets_the_value_of_a_patch_whose_base_it_has_replaced() {
-    // Later formats have edits in place of patches.
-    let mut cluster = Cluster::with_format(crate::ELECTIONS);
-    cluster.plain(1, "SETRANGE k 2000 x");
+    let mut cluster = Cluster::new();
+    cluster.plain(1, &format!("SET k {}", "x".repeat(2001)));
     cluster.sync();
     cluster.task("GETSET k short");
     cluster.tick(100);
-    cluster.plain(0, "APPEND k y");
+    // Only a site without peers, or a release before format 7, writes patches.
+    write_part(&mut cluster.sites[0], b"k", 2001, b"y");
+    cluster.plain(0, "PING");
     let drafted = cluster.task("STRLEN k");
     cluster.commit(1);
     assert_eq!(

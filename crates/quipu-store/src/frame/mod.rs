@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::buffer::Rope;
 use crate::database::RESERVED;
-use crate::format::{ELECTIONS, FORMAT, OLDEST};
+use crate::format::{FORMAT, OLDEST, OLDEST_WRITTEN};
 use crate::types::Change;
 use crate::types::transaction::derive_amounts;
 use increments::IncrementReader;
@@ -36,6 +36,9 @@ pub struct Frame {
     /// The encoded frame.
     pub bytes: Rope,
 }
+
+/// The first format with [local](Frame::local) frames.
+const LOCAL_FRAMES: u8 = 6;
 
 /// The part of a frame before its changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,8 +96,8 @@ impl Frame {
     /// It is never sent, because no peer's version can lack a frame without changes. Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let header = Header {
-            // The site can still be downgraded while its cluster has an older format.
-            version: ELECTIONS,
+            // The site can still be downgraded while its cluster has the previous format.
+            version: OLDEST_WRITTEN,
             incarnation: author,
             first: 1,
             count: 0,
@@ -230,7 +233,7 @@ pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
     let is_valid = header.first > 0
         && header.first < 1 << 47
         && header.count <= rest.len() as u64
-        && (header.count > 0 || header.first == 1 && header.version >= ELECTIONS)
+        && (header.count > 0 || header.first == 1 && header.version >= LOCAL_FRAMES)
         && header.increments <= header.count;
     if is_valid {
         Ok((header, rest))

@@ -3,9 +3,8 @@
 use quipu_crdt::NodeName;
 
 use crate::database::{Database, key_at};
-use crate::format::{HOMES, MODES, REMOVALS};
 use crate::mode::{Mode, prefix_of};
-use crate::protocol::{Args, ErrorReply, OK, OLDER_SITES, Output, Result, is, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
 use crate::store::raft_group::bootstrap_raft_group;
 use crate::store::{SiteNames, Store};
 use crate::types::raft_group::ELECTED;
@@ -64,7 +63,6 @@ fn named_prefix(argument: &[u8]) -> &[u8] {
 /// forced.
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
     let prefix = named_prefix(prefix);
-    store.require(HOMES, "homes")?;
 
     // A member with the name of a keyword takes precedence.
     if is(site, "remove") && parse_member(store, site).is_err() {
@@ -175,9 +173,6 @@ fn remove_home(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if !store.homes.all().contains_key(prefix) {
         return Err("ERR this prefix has no home of its own: QUIPU.HOME lists them".into());
     }
-    if store.format() < REMOVALS {
-        return Err(format!("{OLDER_SITES}, which cannot remove a home").into());
-    }
     if !forced && let Some(home) = store.homes.parent_home(prefix) {
         check_new_home(store, &home.site)?;
     }
@@ -206,7 +201,6 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
         }
         _ => return Err(ErrorReply::MISUSE),
     };
-    store.require(MODES, "consistency modes")?;
 
     let has_home = store
         .homes

@@ -11,7 +11,7 @@ use crate::protocol::{
 };
 use crate::store::Store;
 use crate::store::class::LIST;
-use crate::types::list::commands::{push_elements, require_format};
+use crate::types::list::commands::push_elements;
 use crate::types::string::value::MAX_STRING_LEN;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
@@ -349,7 +349,6 @@ pub(crate) fn sort(
     if values.is_empty() {
         store.clear_destination(target, false);
     } else {
-        require_format(store)?;
         let values: Vec<_> = values.iter().map(Vec::as_slice).collect();
         store.clear_destination(target, true);
         store.refresh(target);

@@ -34,10 +34,10 @@ struct SumUpdate {
 }
 
 impl SumUpdate {
-    fn to(own: Option<&Increments>, by: &Number, format: u8) -> Self {
+    fn to(own: Option<&Increments>, by: &Number) -> Self {
         Self {
             before: own.map_or(Number::ZERO, |own| own.total.clone()),
-            total: own.map_or_else(|| by.clone(), |own| own.total.plus(by).fitted(format)),
+            total: own.map_or_else(|| by.clone(), |own| own.total.plus(by)),
             was_pending: own.is_some_and(|own| own.last.number() == Dot::PENDING),
             is_expiring: false,
         }
@@ -151,8 +151,8 @@ impl Keyspace {
     }
 
     /// Adds a pending increment to any counter. The caller must have checked that the value is a number, and that the
-    /// sum fits. `format` is that of this site's frames.
-    pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
+    /// sum fits.
+    pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History) {
         let cell = self.find_or_insert(key);
         let SumUpdate {
             before,
@@ -160,8 +160,8 @@ impl Keyspace {
             was_pending,
             is_expiring,
         } = self
-            .add_to_packed(cell, by, history, format)
-            .unwrap_or_else(|| self.add_to_object(cell, by, history, format));
+            .add_to_packed(cell, by, history)
+            .unwrap_or_else(|| self.add_to_object(cell, by, history));
 
         if is_expiring && !was_pending {
             self.written.push(cell);
@@ -183,13 +183,7 @@ impl Keyspace {
     }
 
     /// Adds to this site's sum in a packed counter. Returns `None` and changes nothing if that needs an object.
-    fn add_to_packed(
-        &mut self,
-        cell: u32,
-        by: &Number,
-        history: &History,
-        format: u8,
-    ) -> Option<SumUpdate> {
+    fn add_to_packed(&mut self, cell: u32, by: &Number, history: &History) -> Option<SumUpdate> {
         let dot = Dot::new(self.me, Dot::PENDING);
         let expiry =
             Some(self.stored_expiry(cell)).filter(|expiry| follows_all_writes(*expiry, history))?;
@@ -198,27 +192,21 @@ impl Keyspace {
         };
 
         counter.change_sum(self.me, |own| {
-            let mut update = SumUpdate::to(Some(own), by, format);
+            let mut update = SumUpdate::to(Some(own), by);
             update.is_expiring = expiry != NEVER;
             own.extend(dot, &update.total, by).map(|()| update)
         })
     }
 
-    fn add_to_object(
-        &mut self,
-        cell: u32,
-        by: &Number,
-        history: &History,
-        format: u8,
-    ) -> SumUpdate {
+    fn add_to_object(&mut self, cell: u32, by: &Number, history: &History) -> SumUpdate {
         let Self { me, seed, .. } = *self;
         let dot = Dot::new(me, Dot::PENDING);
 
-        let mut update = SumUpdate::to(None, by, format);
+        let mut update = SumUpdate::to(None, by);
         self.change_object(cell, &mut |object| {
             object.prepare_write(dot, Env { history, seed });
             let own = object.own_increments(&Target::key(&[]), me);
-            update = SumUpdate::to(own.as_ref(), by, format);
+            update = SumUpdate::to(own.as_ref(), by);
 
             let mark = object.expiries.mark_of(me);
             object.scalar.increment(dot, update.total.clone(), by, mark);
@@ -429,12 +417,12 @@ fn find_recent<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::MAX_SEARCHED;
-    use crate::testing::{old_store, say};
+    use crate::testing::{say, store};
 
     #[test]
     fn removing_counters_in_the_frame_that_increments_them_takes_linear_time() {
         const MANY: usize = 3 * MAX_SEARCHED;
-        let mut store = old_store("s");
+        let mut store = store("s", 1);
         for key in 0..MANY {
             say(&mut store, &format!("INCR {key}"));
         }

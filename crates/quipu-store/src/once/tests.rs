@@ -513,16 +513,13 @@ fn ids_are_freed_as_fast_as_they_arrive() {
 }
 
 #[test]
-fn a_counter_of_an_older_format_keeps_its_id_and_becomes_compact() {
-    for format in crate::format::IDS..=crate::FORMAT {
-        let mut old = crate::testing::old_store("paris");
-        old.upgrade_format(format);
-        say(&mut old, "QUIPU.INCRBY n 5 ID x");
-        frames_of(&mut old);
-        old.keys.expand_to_objects();
+fn a_counter_that_a_snapshot_has_as_an_object_keeps_its_id_and_becomes_compact() {
+    let mut old = store("paris", 1);
+    say(&mut old, "QUIPU.INCRBY n 5 ID x");
+    frames_of(&mut old);
+    old.keys.expand_to_objects();
 
-        let mut new = restored(&old, "paris", 2);
-        assert_eq!(say(&mut new, "QUIPU.INCRBY n 5 ID x"), Reply::Integer(5));
-        assert!(say(&mut new, "MEMORY USAGE n") <= Reply::Integer(150));
-    }
+    let mut new = restored(&old, "paris", 2);
+    assert_eq!(say(&mut new, "QUIPU.INCRBY n 5 ID x"), Reply::Integer(5));
+    assert!(say(&mut new, "MEMORY USAGE n") <= Reply::Integer(150));
 }

@@ -75,8 +75,6 @@ impl ErrorReply {
     pub(crate) const FIELD_NOT_FLOAT: Self = Self::new("ERR hash value is not a float");
     pub(crate) const NOT_FLOAT: Self = Self::new("ERR value is not a valid float");
     pub(crate) const INFINITE: Self = Self::new("ERR increment would produce NaN or Infinity");
-    pub(crate) const TOO_WIDE: Self =
-        Self::new("ERR numbers beyond 1.7e21 need the newest release of Quipu at every site");
     pub(crate) const OVERFLOW: Self = Self::new("ERR increment or decrement would overflow");
     pub(crate) const SYNTAX: Self = Self::new("ERR syntax error");
     /// The arguments match no form of the command. The caller replaces this with an error from the command's

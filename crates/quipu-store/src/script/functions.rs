@@ -18,9 +18,6 @@ use crate::revisions::set_shared_field;
 use crate::script::state::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
 use crate::store::Store;
 
-/// The first format whose releases know libraries.
-const LIBRARIES_FORMAT: u8 = 5;
-
 /// Maximum number of steps of a library until it has registered its functions.
 const MAX_LOAD_STEPS: u64 = 50 * SLICE_STEPS;
 
@@ -96,7 +93,6 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
         let option = String::from_utf8_lossy(option);
         return Err(format!("ERR Unknown option given: {option}").into());
     }
-    store.require(LIBRARIES_FORMAT, "functions")?;
     let name = parse_library_name(text)?;
     if options.is_empty() && store.libraries().all().contains_key(&name) {
         return Err(format!("ERR Library '{name}' already exists").into());
@@ -126,7 +122,6 @@ fn restore_libraries(
                 .into(),
         );
     }
-    store.require(LIBRARIES_FORMAT, "functions")?;
 
     let codes = libraries(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
     let mut new = Vec::new();

@@ -73,9 +73,6 @@ const MAX_STEPS_WITHOUT_PAUSE: u64 = 50 * SLICE_STEPS;
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 
-/// The first format whose replies to other sites have booleans, big numbers and verbatim strings.
-const ALL_TYPES: u8 = 6;
-
 const OUT_OF_MEMORY: &str =
     "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
 
@@ -131,11 +128,6 @@ pub trait Caller {
     /// Returns the error for a script that [may not run](Self::is_full), if the cause is not a lack of memory.
     fn full_error(&mut self) -> Option<&'static str> {
         None
-    }
-
-    /// Returns true if the reply goes to another site.
-    fn is_remote(&self) -> bool {
-        false
     }
 
     /// Returns the host's clock and memory counter. Without them, only its steps, the interpreter's memory and the size
@@ -322,10 +314,8 @@ impl Script {
         let begin = now();
         let progress = self.advance(caller, steps + SLICE_STEPS, begin);
         if matches!(progress, Ok(true)) {
-            let has_all_types = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
             let types = Types {
                 is_resp3: self.state.is_resp3,
-                has_all_types,
             };
             reply(self.engine.machine.results().first(), types, out);
         }

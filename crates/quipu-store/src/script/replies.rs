@@ -243,8 +243,6 @@ impl Output for LuaReply {
 pub(super) struct Types {
     /// True if the script has asked for the types of RESP3.
     pub(super) is_resp3: bool,
-    /// False if the receiver knows no booleans, big numbers and verbatim strings.
-    pub(super) has_all_types: bool,
 }
 
 /// The reply that a table stands for.
@@ -351,10 +349,9 @@ impl Types {
         match value {
             Value::Text(text) => out.bulk(text.bytes()),
             Value::Number(number) => out.integer(to_integer(number.get())),
-            Value::False | Value::True if self.is_resp3 && self.has_all_types => {
+            Value::False | Value::True if self.is_resp3 => {
                 out.boolean(value.is_true());
             }
-            Value::False if self.is_resp3 => out.integer(0),
             Value::True => out.integer(1),
             Value::Table(_) if depth >= MAX_DEPTH => out.error("ERR reached lua stack limit"),
             Value::Table(table) => self.write_table(table, out, depth + 1),
@@ -367,13 +364,11 @@ impl Types {
             TableReply::Error(text) => out.error(&String::from_utf8_lossy(text.bytes())),
             TableReply::Status(text) => out.status(&line(&text)),
             TableReply::Double(number) => out.double(number),
-            TableReply::BigNumber(digits) if self.has_all_types => out.big_number(&line(&digits)),
-            TableReply::BigNumber(digits) => out.bulk(line(&digits).as_bytes()),
-            TableReply::Verbatim { format, text } if self.has_all_types => {
+            TableReply::BigNumber(digits) => out.big_number(&line(&digits)),
+            TableReply::Verbatim { format, text } => {
                 let format = [0, 1, 2].map(|at| format.bytes().get(at).copied().unwrap_or(b' '));
                 out.verbatim(format, text.bytes());
             }
-            TableReply::Verbatim { text, .. } => out.bulk(text.bytes()),
             TableReply::Map(map) => {
                 out.map(map.entries().count());
                 for (key, value) in map.entries() {

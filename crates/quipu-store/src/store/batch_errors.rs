@@ -9,7 +9,6 @@
 use std::fmt::Write;
 
 use super::Store;
-use crate::format::BATCH_ERRORS;
 use crate::types::counter::source::OUTBOX_PREFIX;
 
 /// The time from a source's last batch until it is forgotten, in seconds: 30 days.
@@ -34,17 +33,14 @@ impl BatchErrors {
     }
 
     /// Begins to collect errors, given the call of `QUIPU.FROM` in a transaction. Returns `None` if its source is not
-    /// an outbox, or if the errors cannot be stored: the format is too old, or their key would be in another range.
+    /// an outbox, or if the errors cannot be stored because their key would be in another range.
     pub fn begin(store: &Store, call: &[&[u8]]) -> Option<Self> {
         let [_, source, last, ..] = call else {
             return None;
         };
         // Only a hash tag keeps the key of the errors in the source's range.
         let is_elsewhere = store.is_range() && !has_numeric_tag(source);
-        if !source.starts_with(OUTBOX_PREFIX.as_bytes())
-            || store.format() < BATCH_ERRORS
-            || is_elsewhere
-        {
+        if !source.starts_with(OUTBOX_PREFIX.as_bytes()) || is_elsewhere {
             return None;
         }
 

@@ -8,7 +8,6 @@
 //! cannot ask for units on demand either, because a script cannot wait.
 
 use super::Store;
-use crate::format::ELECTED_SHARES;
 use crate::mode::Mode;
 use crate::types::raft_group::ELECTED;
 
@@ -16,7 +15,7 @@ use crate::types::raft_group::ELECTED;
 pub(crate) fn elected_directory(store: &Store) -> Option<u64> {
     let group = store.homes.raft_group()?.id;
     let is_superseded = store.draft.is_on() && group != store.id();
-    if store.format < ELECTED_SHARES || is_superseded {
+    if is_superseded {
         return None;
     }
     (group.incarnation..u64::MAX).find(|directory| heir_of(store, *directory).is_none())

@@ -305,11 +305,11 @@ fn is_source(content: Content<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{bulk, old_store, pass, restored, say, say_all, store_at};
+    use crate::testing::{bulk, pass, restored, say, say_all, store_at};
     use crate::{Reply, Store};
 
     fn store(policy: &str) -> Store {
-        let mut store = old_store("s");
+        let mut store = crate::testing::store("s", 1);
         store.set_time(1_000_000);
         store.set_policy(policy.parse().unwrap(), 5);
         store
@@ -435,13 +435,6 @@ mod tests {
             evict_all(&mut store, Policy::All(Idle));
             assert_eq!(store.keys.stored_len(), 0, "{removal}");
         }
-    }
-
-    #[test]
-    fn an_older_format_gets_no_marks() {
-        let mut store = old_store("paris");
-        say(&mut store, "QUIPU.FROM topic 7");
-        assert!(!is_source(store.keys.content(b"topic").unwrap()));
     }
 
     #[test]

@@ -19,7 +19,6 @@ use serde_bytes::Bytes;
 
 use super::{MAX_CLOCK_STEP_BACK, Store};
 use crate::causal::{Dot, Incarnation, interval};
-use crate::format::EXPIRED_SUMS;
 use crate::keyspace::{Content, TimeIndex};
 use crate::number::Number;
 use crate::types::expiries::{Expiries, Expiry};
@@ -75,7 +74,8 @@ impl OwnedPlace {
 impl Store {
     /// Returns false if no increment at this time can continue an expired sum.
     pub(super) fn may_have_expired_sums(&self, time: u64) -> bool {
-        self.format >= EXPIRED_SUMS
+        // The releases with older formats have kept the expired increments, and their clients have read that.
+        self.older_format().is_none()
             && !self.draft.is_on()
             && (self.keys.first_expiry() <= time || !self.keys.fields().is_empty())
     }

@@ -14,10 +14,9 @@ use super::expiry::FoundField;
 use super::sums::borrowed;
 use super::writes::TAKEOVER_DELAY;
 use crate::causal::{Dot, HELD, NEVER, Version, real_expiry};
-use crate::format::TIMED_FIELDS;
 use crate::types::expiries::Expiry;
 use crate::types::string::expiry::{
-    FieldChange, TimedField, UntimedExpiry, expiry_dots, is_timed, is_untimed, timing,
+    FieldChange, TimedField, expiry_dots, is_timed, is_untimed, timing,
 };
 use crate::types::{Change, Fields, Scalar, Target};
 
@@ -38,9 +37,7 @@ pub(crate) fn set(
     value: &[u8],
     lifetime: Lifetime,
 ) -> bool {
-    if store.format < TIMED_FIELDS
-        || field_with_expiry(store, key, field).is_some_and(|it| is_untimed(&it))
-    {
+    if field_with_expiry(store, key, field).is_some_and(|it| is_untimed(&it)) {
         return set_untimed(store, key, field, value, lifetime);
     }
 
@@ -72,7 +69,7 @@ pub(crate) fn set(
     true
 }
 
-/// Writes a field, and then its expiry. In format 6, each write removes the expiries that its author had seen.
+/// Writes an untimed field, which removes the expiries that this site has seen, and then writes its expiry.
 fn set_untimed(
     store: &mut Store,
     key: &[u8],
@@ -130,10 +127,6 @@ fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Opti
 
 /// Writes the expiry `until` as it is, even if it has passed. `written` is as in [`expire`].
 fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) {
-    if store.format < TIMED_FIELDS {
-        return set_untimed_expiry(store, key, field, until, false);
-    }
-
     let Some(scalar) = store
         .keys
         .content(key)
@@ -149,20 +142,6 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: 
         .expiries
         .new_expiry(store.now, passed, until, rank, timed.kept(passed));
     change(store, key, field, FieldChange::Expiry(expiry));
-}
-
-/// Writes an expiry of format 6. It replaces those that this site has seen, but only retained ones if `is_retained`.
-fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
-    let scalar = store
-        .keys
-        .content(key)
-        .and_then(|content| content.part::<Fields>()?.scalar(field));
-    let expiry = UntimedExpiry::new(scalar.as_deref(), until, is_retained);
-    store.change(&Change::UntimedExpiry {
-        key: Bytes::new(key),
-        field: Bytes::new(field),
-        expiry,
-    });
 }
 
 /// Prepares a field for a new value, so that an expiry which has passed hides only the older values. This can write a
@@ -192,37 +171,20 @@ pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
     }
 }
 
-/// Like [`refresh`], for an untimed field. Removes it if it has expired. In format 6, a site with peers also retains
-/// the expiry, or [`NEVER`] in place of a passed one.
+/// Like [`refresh`], for an untimed field. Removes it if it has expired.
 fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(until) = stored_expiry(store, key, field).filter(|until| *until < HELD) else {
-        return;
-    };
-    let retains = store.format < TIMED_FIELDS && store.retains_expiries();
-
-    if until <= store.now {
+    if stored_expiry(store, key, field).is_some_and(|until| until < HELD && until <= store.now) {
         store.clear_field(key, field);
-        if retains {
-            // A concurrent increment has retained the passed expiry, which would hide the new value, too.
-            set_untimed_expiry(store, key, field, NEVER, true);
-        }
-    } else if retains {
-        let open = store.open_changes();
-        if !field_with_expiry(store, key, field)
-            .is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot)))
-        {
-            set_untimed_expiry(store, key, field, until, true);
-        }
     }
 }
 
 /// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
-/// Does nothing at a site without peers, or before format 7.
+/// Does nothing at a site without peers.
 pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
     let Some(scalar) = field_with_expiry(store, key, field) else {
         return;
     };
-    if store.format < TIMED_FIELDS || !store.retains_expiries() {
+    if !store.retains_expiries() {
         return;
     }
 

@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use super::Store;
 use crate::causal::{Dot, Incarnation, Version};
 use crate::database::RESERVED;
-use crate::format::STANDINGS;
 use crate::types::Fields;
 use crate::types::raft_group::ELECTED;
 
@@ -57,9 +56,9 @@ impl Store {
         postcard::from_bytes(&self.reserved_field(&field_of(site))?).ok()
     }
 
-    /// Sets or removes the standing of a site. Does nothing before format 9.
+    /// Sets or removes the standing of a site.
     pub fn set_standing(&mut self, site: NodeName, standing: Option<Standing>) {
-        if self.format < STANDINGS || self.standing(site) == standing {
+        if self.standing(site) == standing {
             return;
         }
 

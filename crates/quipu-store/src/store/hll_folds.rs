@@ -9,7 +9,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Store;
 use crate::causal::{Dot, Version};
 use crate::database::RESERVED;
-use crate::format::HLL_ADDITIONS;
 use crate::types::hll::HllChange;
 use crate::types::raft_group::ELECTED;
 use crate::types::{AnyChange, Change, Hll, Part};
@@ -38,9 +37,6 @@ impl Store {
     /// Folds the stable additions of some HLLs. `others` are the other members. `known_by_all` must be causally stable:
     /// every member has these changes, and this store has every change that the members had at that point.
     pub fn fold_hlls(&mut self, others: &[NodeName], known_by_all: &Version) {
-        if self.format < HLL_ADDITIONS {
-            return;
-        }
         if known_by_all.of(self.id()) >= self.hll_sweep.latest {
             self.hll_sweep.unacknowledged = 0;
         }

@@ -16,11 +16,12 @@ use super::Store;
 use super::elected_share::{elected_directory, name_heir};
 use super::elections::{self, AwaitedElection};
 use super::fences::{Fences, MAX_EPOCH, Uncertainty, legacy_token};
+use super::legacy;
 use super::locks::{locks_to_prolong, prolong};
 use super::modes::{ModeChoices, ModeTable};
 use crate::causal::Dot;
 use crate::database::{RESERVED, key_at};
-use crate::format::{SERIES, SUSPENSIONS};
+use crate::format::FORMAT;
 use crate::mode::Mode;
 use crate::types::raft_group::{ELECTED, RaftGroup};
 use crate::types::string::value::CLOCK_BITS;
@@ -277,7 +278,7 @@ impl HomeMap {
     /// Adds the homes, modes and series of another store.
     pub(super) fn merge(&mut self, other: Self, me: ReplicaId) {
         for (prefix, home) in other.by_prefix.iter().chain(&other.removed) {
-            self.apply_home(prefix, home, SERIES, me);
+            self.apply_home(prefix, home, FORMAT, me);
         }
         for (prefix, choice) in &other.choices {
             self.apply_mode(prefix, *choice, me);
@@ -305,11 +306,11 @@ impl HomeMap {
         )
     }
 
-    /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are corrupt.
+    /// Reads the homes of a snapshot, with their [extension](Self::head_extension) if its format has one. Returns
+    /// `None` if the bytes are corrupt.
     pub(super) fn restore(
         by_prefix: ByPrefix,
-        rest: &[u8],
-        format: u8,
+        extension: Option<&[u8]>,
         me: ReplicaId,
     ) -> Option<Self> {
         let mut homes = Self {
@@ -317,15 +318,15 @@ impl HomeMap {
             ..Self::default()
         };
 
-        if format < SERIES {
-            homes.fences.record_legacy_epoch(homes.epoch());
-        } else {
+        if let Some(rest) = extension {
             let (extension, rest) = postcard::take_from_bytes(rest).ok()?;
             (homes.removed, homes.fences, homes.choices) = extension;
             if !rest.is_empty() {
                 (homes.group, homes.group_time, homes.retired) =
                     postcard::take_from_bytes(rest).ok()?.0;
             }
+        } else {
+            homes.fences.record_legacy_epoch(homes.epoch());
         }
 
         homes.update(me);
@@ -363,7 +364,7 @@ impl HomeMap {
     /// Applies a move or a removal of a home, unless a later one is known. In either case, the next fencing token may
     /// need a new series.
     fn apply_home(&mut self, prefix: &[u8], home: &Home, format: u8, me: ReplicaId) {
-        if format < SERIES {
+        if !legacy::has_series(format) {
             self.fences.record_legacy_epoch(home.epoch);
         }
         let is_forced = home.from.is_empty();
@@ -486,7 +487,7 @@ impl Store {
         self.set_home(prefix, REMOVED, forced);
     }
 
-    /// Chooses the mode of the keys with a prefix, or lets the next shorter prefix apply. Needs format 6.
+    /// Chooses the mode of the keys with a prefix, or lets the next shorter prefix apply.
     pub fn set_mode(&mut self, prefix: &[u8], mode: Option<Mode>) {
         let epoch = self
             .homes
@@ -531,12 +532,10 @@ impl Store {
         all
     }
 
-    /// Makes a prefix wait for an elected home, or ends that with `None`. Before format 7,
-    /// [`AwaitedElection::Suspended`] is ignored.
+    /// Makes a prefix wait for an elected home, or ends that with `None`.
     pub fn set_awaited_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
         let field = [elections::FIELD, prefix].concat();
         match reason {
-            Some(AwaitedElection::Suspended) if self.format < SUSPENSIONS => {}
             Some(reason) => self.write_reserved(&field, reason.value()),
             None => self.remove_reserved(&field),
         }
@@ -667,9 +666,7 @@ impl Store {
         }
 
         let me = self.id();
-        if self.format >= SERIES
-            && let Some(token) = self.homes.fences.next_series(&self.history, me, self.now)
-        {
+        if let Some(token) = self.homes.fences.next_series(&self.history, me, self.now) {
             let from = self.last_number() + 1;
             self.change_metadata(&Change::Series {
                 incarnation: me,

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 
 use super::Store;
 use crate::causal::real_expiry;
-use crate::format::PLAIN_EXPIRIES;
 use crate::keyspace::{Content, NEVER, TimeIndex};
 use crate::mode::Mode;
 use crate::types::expiries::plain_since;
@@ -25,7 +24,7 @@ impl Store {
     /// Returns the start of a new expiry, with a flag if no home may take its key for a lock.
     pub(super) fn flag_if_plain(&self, since: u64, until: u64) -> u64 {
         let has_homes = !self.homes.all().is_empty();
-        if self.format >= PLAIN_EXPIRIES && has_homes && !self.homes.is_deciding() {
+        if has_homes && !self.homes.is_deciding() {
             plain_since(since, until)
         } else {
             since

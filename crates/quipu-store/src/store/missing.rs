@@ -63,16 +63,12 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 mod tests {
     use super::patched;
     use crate::store::pending_frames::KEPT_BUFFER_BYTES;
-    use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
-    use crate::{CommonProgress, Cursor, FORMAT, OLDEST, Store, fold_edits, rewrite_string};
-
-    /// The last format in which sites with peers write patches.
-    const PATCHING: u8 = crate::format::EDITS - 1;
+    use crate::testing::{apply, call, frames_of, id, restored, say, single_store};
+    use crate::{CommonProgress, Cursor, Store, fold_edits, rewrite_string};
 
     #[test]
     fn an_unloaded_store_keeps_only_the_values_that_no_frame_has() {
-        let mut paris = old_store("paris");
-        paris.upgrade_format(PATCHING);
+        let mut paris = single_store("paris");
         for key in [b"a", b"b"] {
             call(&mut paris, &[b"SET", key, &vec![b'x'; 1 << 20]]);
         }
@@ -87,28 +83,22 @@ mod tests {
     #[test]
     #[ignore = "slow: large data"]
     fn a_patch_has_a_small_frame_and_can_be_replayed_on_a_snapshot_that_contains_it() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        let mut head = Vec::new();
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(single_store);
+        call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
+        apply(&mut tokyo, &frames_of(&mut paris));
+        let head = paris.snapshot_head();
         let mut frames = Vec::new();
-
-        for (format, max) in [(OLDEST, 3 << 20), (PATCHING, 200)] {
-            paris.upgrade_format(format);
-            call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
-            apply(&mut tokyo, &frames_of(&mut paris));
-            head = paris.snapshot_head();
-            frames.clear();
-            for line in ["APPEND k abc", "SETRANGE k 5 def", "SETRANGE new 1000000 z"] {
-                say(&mut paris, line);
-                let frame = paris.take_frames().next().unwrap();
-                assert!(
-                    frame.bytes.len() < max,
-                    "{} bytes for {line}",
-                    frame.bytes.len()
-                );
-                frames.push(frame);
-            }
-            apply(&mut tokyo, &frames);
+        for line in ["APPEND k abc", "SETRANGE k 5 def", "SETRANGE new 1000000 z"] {
+            say(&mut paris, line);
+            let frame = paris.take_frames().next().unwrap();
+            assert!(
+                frame.bytes.len() < 200,
+                "{} bytes for {line}",
+                frame.bytes.len()
+            );
+            frames.push(frame);
         }
+        apply(&mut tokyo, &frames);
 
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(
@@ -129,8 +119,7 @@ mod tests {
 
     #[test]
     fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.upgrade_format(PATCHING);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(single_store);
         call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
         apply(&mut tokyo, &frames_of(&mut paris));
         paris.set_time(1);
@@ -158,8 +147,7 @@ mod tests {
 
     #[test]
     fn a_value_that_was_folded_with_an_edit_reaches_the_site_that_lacks_it() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.upgrade_format(PATCHING);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(single_store);
         call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
         apply(&mut tokyo, &frames_of(&mut paris));
 
@@ -167,7 +155,7 @@ mod tests {
         say(&mut paris, "APPEND k patch");
         say(&mut tokyo, "SET k tokyo");
         apply(&mut paris, &frames_of(&mut tokyo));
-        paris.upgrade_format(FORMAT);
+        paris.update_stable(&["tokyo".into()]);
         say(&mut paris, "APPEND k edit");
         apply(&mut tokyo, &frames_of(&mut paris));
         assert_eq!(tokyo.missing_values().len(), 1);
@@ -193,8 +181,7 @@ mod tests {
 
     #[test]
     fn a_flush_removes_a_value_that_this_site_lacks() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.upgrade_format(PATCHING);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(single_store);
         for args in [
             [b"SET".as_slice(), b"k", &[b'x'; 2000]],
             [b"APPEND", b"k", b"paris"],

@@ -51,6 +51,7 @@ mod flush;
 mod former_members;
 mod hll_folds;
 mod homes;
+pub(crate) mod legacy;
 pub(crate) mod locks;
 pub(crate) mod missing;
 mod modes;
@@ -83,7 +84,7 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId};
 use crate::causal::{Dot, History, Incarnation, Version, interval, real_expiry};
 use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::draft::state::{Draft, DraftSync};
-use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
+use crate::format::OLDEST_WRITTEN;
 use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::protocol::{ErrorReply, OLDER_SITES, Result};
 use crate::replay::state::Replay;
@@ -217,6 +218,8 @@ pub struct Store {
     lag: u64,
     /// The format in which the store writes. It only grows.
     format: u8,
+    /// The newest format of the snapshots and frames that the store has loaded, or 0.
+    loaded_format: u8,
     /// The number of times that all keys were replaced. See [`Store::flushes`].
     flushes: u64,
     /// The number of starts in the snapshot from which the store was restored, or 0.
@@ -299,7 +302,8 @@ impl Store {
             me: 0,
             now: 0,
             lag: 0,
-            format: OLDEST,
+            format: OLDEST_WRITTEN,
+            loaded_format: 0,
             flushes: 0,
             restored_starts: 0,
             expected_keys: 0,
@@ -332,6 +336,7 @@ impl Store {
 
         self.keys.set_time(old.now);
         self.upgrade_format(old.format);
+        self.loaded_format = self.loaded_format.max(old.loaded_format);
         self.record_time();
 
         self.watches = std::mem::take(&mut old.watches);
@@ -406,7 +411,7 @@ impl Store {
     }
 
     /// Fails unless all sites can read `format`. `feature` names what that format has added.
-    pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
+    pub fn require(&self, format: u8, feature: &str) -> Result {
         if self.format < format {
             let message = format!("{OLDER_SITES}, which has no {feature}");
             return Err(message.into());
@@ -457,7 +462,7 @@ impl Store {
     pub fn set_time(&mut self, now: u64) {
         let now = now.saturating_sub(self.lag);
         if now > self.now || self.now - now > MAX_CLOCK_STEP_BACK {
-            if self.format >= TIMED && interval(now) != interval(self.now) {
+            if interval(now) != interval(self.now) {
                 // Write times are rounded down to intervals, and all changes of a frame must be in the same one.
                 self.seal();
             }
@@ -511,13 +516,11 @@ impl Store {
         self.lag
     }
 
-    /// Records that this site's next changes are made at the current time, if the format has times.
+    /// Records that this site's next changes are made at the current time.
     pub(crate) fn record_time(&mut self) {
-        if self.format >= TIMED {
-            self.history
-                .times
-                .record(self.me, self.last_number() + 1, self.now);
-        }
+        self.history
+            .times
+            .record(self.me, self.last_number() + 1, self.now);
     }
 
     /// Returns the store's clock: the time of [`Store::set_time`] minus the [lag](Store::lag).
@@ -716,20 +719,12 @@ impl Store {
 
 /// Reads.
 impl Store {
-    /// Returns the database with a number. Fails if it is out of range, or if some site knows only
-    /// database 0.
+    /// Returns the database with a number. Fails if it is out of range.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database> {
-        let database = self
-            .databases
+        self.databases
             .get(number)
-            .ok_or(ErrorReply::new("ERR DB index is out of range"))?;
-        if number > 0 && self.format < SEVERAL_DATABASES {
-            return Err(ErrorReply::new(
-                "ERR only database 0 can be used until all sites run the newer Quipu",
-            ));
-        }
-        Ok(database)
+            .ok_or(ErrorReply::new("ERR DB index is out of range"))
     }
 
     /// Splits a stored name into the number of its database and the key as clients see it.

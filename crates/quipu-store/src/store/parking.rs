@@ -6,7 +6,6 @@
 //! A site that begins with a snapshot does not read the first message, so the reserved key records the id too.
 
 use super::Store;
-use crate::format::STOCK_RECOVERY;
 use crate::types::stock::LogIdentity;
 
 /// The field of the reserved key with the [`Parking`].
@@ -51,20 +50,17 @@ impl Parking {
         Self { directory, log }
     }
 
-    /// Returns false if the format is too old.
-    fn record(self, store: &mut Store) -> bool {
-        let is_possible = store.format >= STOCK_RECOVERY;
-        if is_possible && self != Self::recorded(store) {
+    fn record(self, store: &mut Store) {
+        if self != Self::recorded(store) {
             let value = postcard::to_extend(&(self.directory, self.log), Vec::new());
             store.write_reserved(FIELD, &value.expect("numbers can be encoded"));
         }
-        is_possible
     }
 }
 
-/// Records the identity of this site's shared log for the sites that start later. Returns false if the format is too old.
-pub fn record_parking(store: &mut Store) -> bool {
-    Parking::current(store).record(store)
+/// Records the identity of this site's shared log for the sites that start later.
+pub fn record_parking(store: &mut Store) {
+    Parking::current(store).record(store);
 }
 
 /// Makes all parked units lost, because the shared log has lost its messages up to a position.

@@ -25,7 +25,6 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use crate::database::key_at;
-use crate::format::WATCHED_KEYS;
 use crate::frame::Parsed;
 use crate::mode::Mode;
 use crate::types::Change;
@@ -128,7 +127,7 @@ pub(super) fn record_inexact(
 /// Announces to all sites that a transaction at the home has relied on a key, so that each site can detect
 /// its own plain writes that the transaction missed. A key in the mode `strong` has no plain writes.
 pub fn announce_watched(store: &mut Store, name: &[u8]) {
-    if store.format >= WATCHED_KEYS && store.homes.mode_of(name) != Mode::Strong {
+    if store.homes.mode_of(name) != Mode::Strong {
         store.append(&Change::Watched {
             key: Bytes::new(name),
         });

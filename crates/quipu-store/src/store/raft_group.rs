@@ -4,7 +4,6 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId};
 
 use super::Store;
 use crate::causal::Version;
-use crate::format::ELECTIONS;
 use crate::protocol::Result;
 use crate::types::Change;
 use crate::types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
@@ -19,7 +18,6 @@ const RANDOM_BITS: u32 = 40;
 /// Starts a Raft group at this site, unless one is active. The site must be the home of all keys, so
 /// that two sites cannot start one at the same time. It also fails unless `has_first_voters` is true.
 pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
-    store.require(ELECTIONS, "elected homes")?;
     if store.homes.raft_group().is_some() {
         return Ok(());
     }
@@ -78,14 +76,14 @@ pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
     has_group
 }
 
-/// Returns true if the format and the linked sites allow a Raft group to begin.
+/// Returns true if the linked sites allow a Raft group to begin.
 pub fn has_first_voters(store: &Store) -> bool {
     let voters = store
         .peers
         .candidates()
         .get(..FIRST_VOTERS)
         .unwrap_or_default();
-    store.format() >= ELECTIONS && voters.iter().filter(|voter| !voter.is_witness).count() >= 2
+    voters.iter().filter(|voter| !voter.is_witness).count() >= 2
 }
 
 /// Writes a leader's term into its draft, and replaces the voters if `voters` is `Some`. A leader can thus create a

@@ -17,6 +17,7 @@ use smallvec::SmallVec;
 use super::Store;
 use super::events::{EventOrigin, FILTER_FIELD, class};
 use super::flush::seen_at;
+use super::legacy;
 use super::missing::{Patched, patched, strings_of};
 use super::races::{find_races, report_forgotten_times, report_survivors};
 use super::transaction::OnceStage;
@@ -24,7 +25,6 @@ use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::{BASELINES, EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
@@ -161,7 +161,7 @@ impl Store {
     /// Returns true if writes repeat their expiries. A site without peers need not, because no removal can
     /// be concurrent.
     pub(super) fn retains_expiries(&self) -> bool {
-        self.format >= RETAINED_EXPIRIES && !self.history.is_alone()
+        !self.history.is_alone()
     }
 
     /// Returns the range of dots of the open frame, including the changes that are still to be added.
@@ -211,9 +211,8 @@ impl Store {
 
         self.history.set_known(self.me, known + increments);
         let first = known + increments + 1 - count;
-        let seen = self.history.dependencies(self.me, first, self.format);
-        self.history
-            .record_frame(self.me, first, &seen, self.format);
+        let seen = self.history.dependencies(self.me, first);
+        self.history.record_frame(self.me, first, &seen, true);
         let incarnation = self.id();
         let header = Header {
             version: self.format,
@@ -325,10 +324,9 @@ impl Store {
         }
 
         let client = self.events.client();
-        if self.format >= EVENTS
-            && self
-                .events
-                .is_needed_elsewhere(self.origin(class, client, key))
+        if self
+            .events
+            .is_needed_elsewhere(self.origin(class, client, key))
         {
             self.append(&Change::Event {
                 key: Bytes::new(key),
@@ -340,15 +338,10 @@ impl Store {
     }
 
     /// Writes this site's event filter into the reserved key, unless it is there already. Removes it if the site
-    /// needs no events of other sites, or the format has none.
+    /// needs no events of other sites.
     pub fn declare_event_filter(&mut self) {
         let field = [FILTER_FIELD, self.id().node.as_str().as_bytes()].concat();
-        let declaration = if self.format >= EVENTS {
-            self.events.declaration()
-        } else {
-            None
-        };
-        match declaration {
+        match self.events.declaration() {
             Some(filter) if self.reserved_field(&field).as_deref() == Some(filter.as_bytes()) => {}
             Some(filter) => self.write_reserved(&field, filter.as_bytes()),
             None => self.remove_reserved(&field),
@@ -451,9 +444,11 @@ impl Store {
 
         // The author knows that all sites can read this format.
         self.upgrade_format(header.version);
+        self.loaded_format = self.loaded_format.max(header.version);
+        let has_baseline = legacy::has_baselines(header.version);
         self.history
-            .record_frame(incarnation, header.first, &header.seen, header.version);
-        if header.version >= TIMED {
+            .record_frame(incarnation, header.first, &header.seen, has_baseline);
+        if legacy::has_times(header.version) {
             self.history
                 .times
                 .record(incarnation, header.first, header.time);
@@ -491,11 +486,13 @@ impl Store {
         let previous = (header.incarnation, header.first - 1);
         for (id, number) in header.seen.iter().copied().chain([previous]) {
             let incarnation = self.history.index_of(id);
-            if header.version >= BASELINES && number > 0 && self.history.known(incarnation) == 0 {
+            if legacy::has_baselines(header.version)
+                && number > 0
+                && self.history.known(incarnation) == 0
+            {
                 // Later frames rely on the baseline in the lost first frame. It had seen about what precedes it.
-                let seen = self.history.dependencies(incarnation, 1, header.version);
-                self.history
-                    .record_frame(incarnation, 1, &seen, header.version);
+                let seen = self.history.dependencies(incarnation, 1);
+                self.history.record_frame(incarnation, 1, &seen, true);
             }
             self.history.raise_known(incarnation, number);
         }
@@ -645,11 +642,11 @@ impl Store {
 
 /// Flushes.
 impl Store {
-    /// Removes all keys with one change. Returns false, and changes nothing, in a draft, in format 4, or while that
+    /// Removes all keys with one change. Returns false, and changes nothing, in a draft, or while that
     /// is not [allowed](super::RecentFrames::allow_flush). The caller must then remove the keys one by one.
     pub(crate) fn try_flush_all(&mut self) -> bool {
         // Other sites may no longer remember what a draft lacked by the time that its frame commits.
-        if !self.recent.may_flush() || self.draft.is_on() || self.format < Change::Flush.format() {
+        if !self.recent.may_flush() || self.draft.is_on() {
             return false;
         }
 

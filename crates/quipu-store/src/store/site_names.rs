@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use quipu_crdt::NodeName;
 
 use super::Store;
-use crate::format::LONG_NAMES;
 
 /// The beginning of the field for a long name. The name follows, and the value is empty.
 const FIELD: &[u8] = b"\0name ";
@@ -33,10 +32,9 @@ impl SiteNames {
         })
     }
 
-    /// Publishes the name of a store's site to all sites, if it is long and the format has such
-    /// names.
+    /// Publishes the name of a store's site to all sites, if it is long.
     pub fn declare(store: &mut Store, name: &str) {
-        if name == store.id().node.as_str() || store.format < LONG_NAMES {
+        if name == store.id().node.as_str() {
             return;
         }
         let field = [FIELD, name.as_bytes()].concat();

@@ -22,9 +22,11 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::answers::Answers;
 use super::chunk::{ChunkBuilder, SnapshotChunk};
 use super::flush::RecentFrames;
-use super::homes::HomeMap;
+use super::homes::{ByPrefix, HomeMap};
+use super::legacy;
 use super::omissions::Omissions;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
@@ -32,7 +34,7 @@ use super::sums::SumReader;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
-use crate::format::{BASELINES, PACKED_KEYS, SERIES, TIMED, TOMBSTONES};
+use crate::format::OLDEST_WRITTEN;
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, PREFETCHED};
 use crate::types::Change;
@@ -60,14 +62,45 @@ struct SnapshotHead {
     now: u64,
 }
 
-/// The part of a head that format 5 has added: what a flush of another site needs.
+/// The part of a head that a flush of another site needs.
 #[derive(Default, Serialize, Deserialize)]
-struct HeadExtension<'a> {
+pub(super) struct HeadExtension<'a> {
     /// The number up to which flushes have removed the changes of each incarnation.
     removed: Vec<u64>,
     /// Encoded frames.
     #[serde(borrow)]
     recent: Vec<&'a Bytes>,
+}
+
+/// What follows the [`SnapshotHead`].
+#[derive(Default)]
+pub(super) struct HeadContent<'a> {
+    pub(super) history: History,
+    /// The number of keys, or 0 if it is unknown.
+    pub(super) keys: usize,
+    pub(super) flushes: HeadExtension<'a>,
+    pub(super) homes: ByPrefix,
+    pub(super) answers: Answers,
+    /// The encoded [`HomeMap::head_extension`].
+    pub(super) home_extension: Option<&'a [u8]>,
+}
+
+impl<'a> HeadContent<'a> {
+    fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let (mut history, rest) = History::decode(bytes)?;
+        let (keys, rest) = postcard::take_from_bytes(rest).ok()?;
+        let (times, rest) = Times::decode(rest)?;
+        let ((flushes, homes, answers), rest) = postcard::take_from_bytes(rest).ok()?;
+        history.times = times;
+        Some(Self {
+            history,
+            keys,
+            flushes,
+            homes,
+            answers,
+            home_extension: Some(rest),
+        })
+    }
 }
 
 /// The approximate size of a chunk, in bytes.
@@ -96,10 +129,7 @@ impl Store {
         };
         let mut bytes = Rope::default();
         bytes.encode(&head);
-        self.history.encode(self.format, &mut bytes);
-        if self.format < TIMED {
-            return bytes.into_vec();
-        }
+        self.history.encode(&mut bytes);
 
         let recent: Vec<&Bytes> = self
             .recent
@@ -110,14 +140,10 @@ impl Store {
             removed: self.recent.flushed_up_to().to_vec(),
             recent,
         };
-        if self.format >= BASELINES {
-            bytes.encode(&keys);
-        }
-        self.history.times.encode(self.format, &mut bytes);
+        bytes.encode(&keys);
+        self.history.times.encode(&mut bytes);
         bytes.encode(&(flushes, self.homes.all(), &self.answers));
-        if self.format >= SERIES {
-            bytes.encode(&self.homes.head_extension());
-        }
+        bytes.encode(&self.homes.head_extension());
         bytes.into_vec()
     }
 
@@ -154,10 +180,9 @@ impl Store {
         };
         let mut size = 0;
         while cell < end && size + chunk.packed.len() < limit {
-            let may_pack = self.format >= PACKED_KEYS && part == 0;
             if includes(cell)
                 && let Some((name, content)) = self.keys.at(cell)
-                && !(may_pack && content.pack(name, &mut chunk.packed).is_some())
+                && !(part == 0 && content.pack(name, &mut chunk.packed).is_some())
             {
                 let room = if is_moved && cell == from.cell {
                     usize::MAX
@@ -180,7 +205,7 @@ impl Store {
 
         let (first_batch, batches_end) = from.tombstones.unwrap_or((0, self.tombstones.end()));
         let mut next_batch = None;
-        if cell >= end && self.format >= TOMBSTONES {
+        if cell >= end {
             let room = limit.saturating_sub(size + chunk.packed.len());
             (chunk.tombstones, next_batch) = self.tombstones.chunk(first_batch..batches_end, room);
         }
@@ -215,23 +240,16 @@ impl Store {
         let format = check_format(head)?;
         let corrupt = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| corrupt)?;
-        let (history, rest) = History::decode(rest, format).ok_or(corrupt)?;
-        let (keys, rest) = if format >= BASELINES {
-            postcard::take_from_bytes(rest).map_err(|_| corrupt)?
+        let content = if format < OLDEST_WRITTEN {
+            legacy::decode_head(rest, format)
         } else {
-            (0, rest)
+            HeadContent::decode(rest)
         };
-        let (times, (more, rest)) = if format < TIMED {
-            Default::default()
-        } else {
-            let (times, rest) = Times::decode(rest, format).ok_or(corrupt)?;
-            (times, postcard::take_from_bytes(rest).map_err(|_| corrupt)?)
-        };
-        let (HeadExtension { removed, recent }, homes, answers) = more;
+        let content = content.ok_or(corrupt)?;
+        let HeadExtension { removed, recent } = content.flushes;
 
         let mut store = Self::new(me, seed);
-        store.history = history;
-        store.history.times = times;
+        store.history = content.history;
         let frames = recent
             .into_iter()
             .map(|frame| Frame::from_bytes(frame.to_vec()));
@@ -239,10 +257,11 @@ impl Store {
         store.me = store.history.index_of_writer(me);
         store.keys = Keyspace::new(seed, store.me);
         store.restored_starts = store.starts();
-        store.expected_keys = keys;
-        store.format = format;
-        store.homes = HomeMap::restore(homes, rest, format, me).ok_or(corrupt)?;
-        store.answers = answers;
+        store.expected_keys = content.keys;
+        store.inherit_format(format);
+        store.loaded_format = format;
+        store.homes = HomeMap::restore(content.homes, content.home_extension, me).ok_or(corrupt)?;
+        store.answers = content.answers;
         store.set_time(head.now);
         Ok(store)
     }
@@ -424,6 +443,7 @@ impl Store {
         let partner = writers.find(|site| *site != me).unwrap_or(me);
 
         self.upgrade_format(other.format);
+        self.loaded_format = self.loaded_format.max(other.loaded_format);
         self.homes
             .merge(std::mem::take(&mut renamed.homes), self.history.id(self.me));
         self.answers.merge(std::mem::take(&mut renamed.answers));

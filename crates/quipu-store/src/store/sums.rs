@@ -128,7 +128,7 @@ impl<'a> SumReader<'a> {
     /// Returns one sum that can replace the sums of this site's earlier incarnations in a counter. Only sums that
     /// every member has qualify. Returns `None` if there are fewer than two, or if none of their incarnations had
     /// seen all the others.
-    pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<FoldedSum> {
+    pub(crate) fn folded(&self, scalar: &Scalar) -> Option<FoldedSum> {
         let is_foldable = |dot: Dot| {
             let known = self.known_by_all.get(usize::from(dot.incarnation()));
             self.is_earlier(dot.incarnation())
@@ -154,8 +154,7 @@ impl<'a> SumReader<'a> {
 
         let total = parts
             .iter()
-            .fold(Number::ZERO, |sum, (_, part)| sum.plus(part))
-            .fitted(format);
+            .fold(Number::ZERO, |sum, (_, part)| sum.plus(part));
         let increments = parts.iter().filter_map(|(last, _)| {
             scalar
                 .increments_of(last.incarnation())

@@ -16,7 +16,7 @@ use quipu_crdt::NodeName;
 use super::pending_frames::MAX_FRAME_BYTES;
 use super::*;
 use crate::testing::{
-    apply, bulk, frames_of, id, ok, old_store, pair, pass, restored, say, say_all, store, store_at,
+    apply, bulk, frames_of, id, ok, pair, pass, restored, say, say_all, store, store_at,
 };
 use crate::{Cursor, FORMAT, Frame, Reply};
 
@@ -62,6 +62,8 @@ struct Cluster {
     sites: Vec<Site>,
     history: CounterHistory,
     rng: fastrand::Rng,
+    /// True if the sites use expiries that pass.
+    has_expiries: bool,
 }
 
 /// Returns a random command on a list. Some have errors as replies.
@@ -107,12 +109,7 @@ impl Cluster {
     fn new(seed: u64) -> Self {
         let site = |index: usize| {
             let mut store = Store::new(id(&format!("s{index}"), seed), seed);
-            // Half of the clusters write the newest format, and use expiries that pass.
-            store.upgrade_format(if seed.is_multiple_of(2) {
-                OLDEST
-            } else {
-                FORMAT
-            });
+            store.upgrade_format(FORMAT);
             store.set_time(10_000);
             Site {
                 store,
@@ -126,6 +123,7 @@ impl Cluster {
             sites,
             history: CounterHistory::default(),
             rng: fastrand::Rng::with_seed(seed),
+            has_expiries: !seed.is_multiple_of(2),
         }
     }
 
@@ -141,7 +139,7 @@ impl Cluster {
     /// Runs a random command at a site, records it in the history of counters, and returns a line for the trace. Some
     /// calls let time pass, remove expired values or update the stable changes instead.
     fn operate(&mut self, site: usize) -> String {
-        if self.sites[site].store.format() == FORMAT && self.rng.bool() {
+        if self.has_expiries && self.rng.bool() {
             return self.operate_with_expiries(site);
         }
         let key = self.rng.usize(..2);
@@ -472,7 +470,7 @@ fn restart(site: &str, incarnation: u64, frames: &[Frame]) -> Store {
 
 #[test]
 fn a_clock_that_was_wrong_can_be_corrected() {
-    let mut store = old_store("s");
+    let mut store = store("s", 1);
     for (clock, time) in [
         (1_000_000, 1_000_000),
         (999_000, 1_000_000),
@@ -549,4 +547,16 @@ fn each_key_of_a_mass_expiry_counts_once_although_it_is_replaced_or_removed_at_o
     paris.keys.count_hidden(usize::MAX);
 
     assert_eq!(paris.keys.expired_count(), 3000);
+}
+
+#[test]
+fn a_feature_of_a_newer_format_is_refused_until_all_sites_have_it() {
+    let mut store = store("s", 1);
+    let refusal = store.require(FORMAT + 1, "teleports").unwrap_err();
+    assert_eq!(
+        refusal.as_str(),
+        "ERR some sites of the cluster run an older Quipu, which has no teleports"
+    );
+    store.upgrade_format(FORMAT + 1);
+    assert!(store.require(FORMAT + 1, "teleports").is_ok());
 }

@@ -242,7 +242,7 @@ impl ReadTracker {
 #[cfg(test)]
 mod tests {
     use crate::Store;
-    use crate::testing::{apply, frames_of, old_store, pair, say, say_all};
+    use crate::testing::{apply, frames_of, pair, say, say_all, store};
 
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.
     fn stale(store: &mut Store) -> String {
@@ -308,7 +308,7 @@ mod tests {
         say(&mut paris, "SET b 1");
         paris.answer(tokyo.id(), 8, 0, b"");
         say(&mut paris, "SET a 2");
-        paris.answer(old_store("oslo").id(), 9, 0, b"");
+        paris.answer(store("oslo", 1).id(), 9, 0, b"");
         say(&mut paris, "SET c 1");
         apply(&mut tokyo, &frames_of(&mut paris));
         assert_eq!(stale(&mut tokyo), "b[1]#8 a[1] c[1]");
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn the_oldest_of_too_many_keys_counts_as_changed() {
-        let mut store = old_store("paris");
+        let mut store = store("paris", 1);
         store.tracking.report_changes(true);
         for key in ["b", "a", "b", "c", "d"] {
             store.tracking.add_reader(key.as_bytes(), 1, 2, u64::MAX);

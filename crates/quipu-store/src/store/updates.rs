@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use super::races::{self, RaceKind};
 use super::{Store, fields};
 use crate::causal::{Author, Dot, Incarnation};
-use crate::format::REMOVED_UPDATES;
 use crate::frame::Parsed;
 use crate::keyspace::Content;
 use crate::types::string::expiry::TimedField;
@@ -137,8 +136,7 @@ pub(crate) fn update<T>(
     let update = written
         .zip(origin)
         .map(|(write, origin)| Update { write, origin });
-    let is_remembered = store.format >= REMOVED_UPDATES
-        && update.is_some_and(|update| store.updates.insert(subject, update));
+    let is_remembered = update.is_some_and(|update| store.updates.insert(subject, update));
     if !is_remembered {
         races::record_updated(store, at.key, at.field.map(|field| &field[..]));
     }

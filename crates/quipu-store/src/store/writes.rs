@@ -15,7 +15,6 @@ use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use super::{class, fields};
 use crate::causal::{Dot, HELD, Version};
 use crate::database::{Databases, RESERVED};
-use crate::format::{RANKED_EXPIRIES, TIMED};
 use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
 use crate::number::Number;
 use crate::protocol::Result;
@@ -29,11 +28,6 @@ use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
 pub(crate) trait Portable {
     /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
     fn copy_to(&self, store: &mut Store, key: &[u8]);
-
-    /// Fails if a value of `RESTORE` has this type, and some site cannot read that yet.
-    fn check_dump(_: &Store, _: &Value) -> Result {
-        Ok(())
-    }
 
     /// Writes a value of `RESTORE`. Returns `None` if it has another type.
     fn write_dump(_: &mut Store, _key: &[u8], _: &Value) -> Option<()> {
@@ -58,8 +52,7 @@ impl Store {
     }
 
     /// Prepares a key for a new value, so that an expiry which has passed hides only the older values. This can write
-    /// a [mark](crate::types::expiries). The key is removed instead if it has no value and only a future expiry, or if
-    /// it has expired in format 4.
+    /// a [mark](crate::types::expiries). The key is removed instead if it has no value and only a future expiry.
     pub(crate) fn refresh(&mut self, key: &[u8]) {
         if !self.keys.has_expiries() {
             return;
@@ -79,10 +72,9 @@ impl Store {
 
         let is_visible = || self.has(key);
         let kept = || content.expiries_to_keep(passed, &self.history);
-        if self.format >= TIMED
-            && let Some(mark) = content
-                .expiries()
-                .new_mark(self.me, self.now, passed, is_visible, kept)
+        if let Some(mark) = content
+            .expiries()
+            .new_mark(self.me, self.now, passed, is_visible, kept)
         {
             let NewExpiry {
                 since,
@@ -98,8 +90,7 @@ impl Store {
         }
     }
 
-    /// Returns the last passed expiry of a key, which may hide older values, or 0. It is always 0 in format 4, which
-    /// removes such values before a write.
+    /// Returns the last passed expiry of a key, which may hide older values, or 0.
     pub(crate) fn last_passed_expiry(&self, key: &[u8]) -> u64 {
         if self.keys.has_expiries() {
             self.keys
@@ -111,7 +102,7 @@ impl Store {
     }
 
     fn last_passed_expiry_of(&self, content: Content<'_>) -> u64 {
-        if self.format < TIMED || content.is_compact_at(self.now) {
+        if content.is_compact_at(self.now) {
             0
         } else {
             content.last_passed_expiry(self.now)
@@ -223,13 +214,6 @@ impl Store {
 
     /// Writes an expiry. `is_of_write` is true if the same command has written the value.
     fn write_expiry(&mut self, key: &[u8], until: u64, is_of_write: bool) {
-        if self.format < TIMED {
-            return self.change(&Change::Expire {
-                key: Bytes::new(key),
-                expiry: until,
-            });
-        }
-
         let NewExpiry {
             since,
             until,
@@ -258,11 +242,8 @@ impl Store {
     }
 
     /// Returns the *rank* of a new expiry: the time of the write to which it belongs, so that both win or lose together
-    /// against concurrent ones. Returns `None` if there is no such write, or the format has no ranks.
+    /// against concurrent ones. Returns `None` if there is no such write.
     fn expiry_rank(&self, content: Content<'_>, passed: u64, is_of_write: bool) -> Option<u64> {
-        if self.format < RANKED_EXPIRIES {
-            return None;
-        }
         if is_of_write {
             let (time, _) = content.write_by(|dot| dot.incarnation() == self.me)?;
             return Some(time);
@@ -315,9 +296,7 @@ impl Store {
                 let is_own =
                     |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
                 // Only one site needs to remove the key. The other sites take over after a delay.
-                let is_due = self.format < TIMED
-                    || time + TAKEOVER_DELAY <= until
-                    || expiries.iter().any(is_own);
+                let is_due = time + TAKEOVER_DELAY <= until || expiries.iter().any(is_own);
                 let mut passed = expiries.iter().filter(|expiry| expiry.until <= until);
                 is_due && passed.all(|expiry| is_known(expiry.dot))
             });
@@ -327,11 +306,7 @@ impl Store {
             self.keys.prefetch_keys(&names);
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
-                if self.format < TIMED {
-                    self.clear(key);
-                } else {
-                    self.free_expired(key, since, until);
-                }
+                self.free_expired(key, since, until);
             }
         }
 
@@ -449,7 +424,7 @@ impl Store {
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
         self.fold_sums(Target::key(key));
         self.replay.track_increment(key, || by.clone());
-        self.keys.increment(key, by, &self.history, self.format);
+        self.keys.increment(key, by, &self.history);
         self.notify(key);
     }
 
@@ -499,7 +474,7 @@ impl Store {
         let folded = scalar
             .filter(|scalar| is_whole(scalar))
             .filter(|scalar| !(has_ids && self.may_be_duplicated(scalar)))
-            .and_then(|scalar| self.sums().folded(&scalar, self.format));
+            .and_then(|scalar| self.sums().folded(&scalar));
         if let Some(FoldedSum { last, total, seen }) = folded {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();
             self.change(&Change::Fold {

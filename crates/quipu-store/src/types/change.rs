@@ -12,7 +12,7 @@ use super::raft_group::RaftGroup;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation, NEVER};
 use crate::database::RESERVED;
-use crate::format::{HLL_ADDITIONS, OLDEST};
+use crate::format::OLDEST;
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
@@ -336,9 +336,9 @@ impl Change<'_> {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
             Self::Part {
-                change: AnyChange::Runs(_),
+                change: AnyChange::Runs(_) | AnyChange::Hll(_),
                 ..
-            } => crate::format::TRANSACTION_IDS,
+            } => 9,
             Self::Series { .. }
             | Self::Mode { .. }
             | Self::Event { .. }
@@ -350,10 +350,6 @@ impl Change<'_> {
                 change: AnyChange::State(_),
                 ..
             } => 6,
-            Self::Part {
-                change: AnyChange::Hll(_),
-                ..
-            } => HLL_ADDITIONS,
             Self::Part { .. }
             | Self::Patch { .. }
             | Self::Value { .. }

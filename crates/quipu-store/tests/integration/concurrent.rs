@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{
-    Cursor, Database, FORMAT, OLDEST, RaceKind, Receipt, Replies, Reply, Store, execute,
+    Cursor, Database, FORMAT, RaceKind, Receipt, Replies, Reply, Standing, Store, execute,
 };
 
 mod bits;
@@ -23,46 +23,43 @@ mod windows;
 /// The time at which all tests begin, in milliseconds.
 const BEGIN: u64 = 1_000_000;
 
-/// The last format in which concurrent `APPEND` and `SETRANGE` do not merge: one site's whole string wins.
-const PATCHING: u8 = 6;
-
 /// Two sites, and the frames that each has not received yet.
 struct Sites {
     stores: [Store; 2],
     in_flight: [Vec<Vec<u8>>; 2],
+    writes_patches: bool,
 }
 
 impl Sites {
-    /// Creates two sites that write the oldest format.
     fn new() -> Self {
-        Self::of(OLDEST)
-    }
-
-    /// Creates two sites that write a format.
-    fn of(format: u8) -> Self {
         let store = |name: &str| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-            store.upgrade_format(format);
+            store.upgrade_format(FORMAT);
             store.set_time(BEGIN);
             store
         };
         Self {
             stores: [store("a"), store("b")],
             in_flight: [Vec::new(), Vec::new()],
+            writes_patches: false,
         }
+    }
+
+    /// Creates two sites that each take themselves for the only one, and so write patches in place of edits.
+    fn patching() -> Self {
+        let mut sites = Self::new();
+        sites.writes_patches = true;
+        for (store, other) in sites.stores.iter_mut().zip(["b", "a"]) {
+            store.set_standing(other.into(), Some(Standing::Left));
+        }
+        sites
     }
 
     /// Creates two sites that both know the commands `before`. Then `one` and `other`, each a site's index and its
     /// commands, run concurrently, and the sites exchange their changes. The clock of `other` is `ahead` by that
     /// many milliseconds.
-    fn after_partition(
-        format: u8,
-        before: &str,
-        one: (usize, &str),
-        other: (usize, &str),
-        ahead: u64,
-    ) -> Self {
-        let mut sites = Self::of(format);
+    fn after_partition(before: &str, one: (usize, &str), other: (usize, &str), ahead: u64) -> Self {
+        let mut sites = Self::new();
         sites.call_all(0, before);
         sites.heal();
 
@@ -76,6 +73,12 @@ impl Sites {
 
     /// Executes a command at a site, and returns the reply. Panics if it is an error.
     fn call(&mut self, site: usize, line: &str) -> Reply {
+        if self.writes_patches {
+            // A store keeps its result while the time and the number of members stay the same.
+            self.stores[site].update_stable(&["other".into()]);
+            self.stores[site].update_stable(&[]);
+        }
+
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
         execute(
@@ -100,13 +103,6 @@ impl Sites {
     fn set_time(&mut self, now: u64) {
         for store in &mut self.stores {
             store.set_time(now);
-        }
-    }
-
-    /// Makes both sites write a format.
-    fn upgrade_format(&mut self, format: u8) {
-        for store in &mut self.stores {
-            store.upgrade_format(format);
         }
     }
 
@@ -153,19 +149,11 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
 /// Checks one case: both sites know `before`, execute `a` and `b` concurrently, and then answer `query` with
 /// `answer`.
 fn case(before: &str, a: &str, b: &str, query: &str, answer: &str) {
-    for (first, second, format) in [
-        (0, 1, OLDEST),
-        (1, 0, OLDEST),
-        (0, 1, FORMAT),
-        (1, 0, FORMAT),
-    ] {
-        let mut sites = Sites::after_partition(format, before, (first, a), (second, b), 0);
+    for (first, second) in [(0, 1), (1, 0)] {
+        let mut sites = Sites::after_partition(before, (first, a), (second, b), 0);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
-            assert_eq!(
-                shown, answer,
-                "{before} | {a} || {b}, site {site}, format {format}"
-            );
+            assert_eq!(shown, answer, "{before} | {a} || {b}, site {site}");
         }
     }
 }
@@ -205,18 +193,9 @@ fn increments_of_both_sites_count() {
 }
 
 #[test]
-fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
+fn numbers_of_every_size_add_up() {
     let mut sites = Sites::new();
-    let mut replies = Replies::default();
-    execute(
-        &mut sites.stores[0],
-        Database::STORED,
-        &[b"INCRBYFLOAT", b"k", b"1e22"],
-        &mut replies,
-    );
-    assert!(show(&replies.take()[0]).starts_with("ERR numbers beyond 1.7e21 need"));
 
-    sites.upgrade_format(FORMAT);
     for (site, line) in [
         (0, "INCRBYFLOAT k 1e4000"),
         (1, "INCRBYFLOAT k -0.5"),
@@ -335,8 +314,7 @@ fn concurrent_patches_do_not_merge_and_the_later_string_wins() {
         ),
     ] {
         for (first, second) in [(0, 1), (1, 0)] {
-            let mut sites = Sites::new();
-            sites.upgrade_format(PATCHING);
+            let mut sites = Sites::patching();
             sites.call(0, &format!("SET k {long}"));
             sites.heal();
             sites.stores[second].set_time(1_000_001);
@@ -357,8 +335,7 @@ fn concurrent_patches_do_not_merge_and_the_later_string_wins() {
 
 #[test]
 fn readers_see_the_previous_string_until_they_can_see_the_next() {
-    let mut sites = Sites::new();
-    sites.upgrade_format(PATCHING);
+    let mut sites = Sites::patching();
     sites.call(0, &format!("SET k {}", "x".repeat(2000)));
     sites.heal();
     sites.call(0, "APPEND k 0");
@@ -413,7 +390,7 @@ fn a_value_does_not_get_the_expiry_of_another() {
 /// Checks a case like [`case`], in the newest format. `later` runs one second after `first`.
 fn timed_case(before: &str, first: &str, later: &str, answers: &[(&str, &str)]) {
     for (one, other) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (one, first), (other, later), 1000);
+        let mut sites = Sites::after_partition(before, (one, first), (other, later), 1000);
         sites.stores[one].set_time(BEGIN + 1000);
         for (query, answer) in answers {
             let shown = [0, 1].map(|site| show(&sites.call(site, query)));
@@ -468,7 +445,7 @@ fn an_increment_concurrent_with_an_edit_is_lost_and_reported() {
             ("BITFIELD k SET u8 8 120", "1x"),
         ] {
             for (one, other) in [("INCR k", edit), (edit, "INCR k")] {
-                let mut sites = Sites::after_partition(FORMAT, before, (0, one), (1, other), 1000);
+                let mut sites = Sites::after_partition(before, (0, one), (1, other), 1000);
                 for site in 0..2 {
                     assert_eq!(
                         show(&sites.call(site, "GET k")),
@@ -669,7 +646,7 @@ fn expired_keys_do_not_count_while_they_wait_for_another_site() {
 /// A `SET NX` at the home is concurrent with a plain `SET` that is later by the clock.
 #[test]
 fn a_decided_write_beats_concurrent_plain_writes() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.stores[0].set_home(b"", "a", true);
     sites.heal();
     sites.stores[1].set_time(BEGIN + 1000);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{
-    Caller, CommandSpec, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script,
-    Store, execute,
+    Caller, CommandSpec, Database, DirectCaller, Gauges, Output, Replies, Reply, Script, Store,
+    execute,
 };
 
 /// Alternating lines: a script, and the reply that Redis gave to it.
@@ -317,10 +317,6 @@ impl Caller for Slow {
         quipu_store::run(&mut self.0, Database::STORED, command, &args[1..], out);
     }
 
-    fn is_remote(&self) -> bool {
-        true
-    }
-
     fn gauges(&self) -> Option<Gauges> {
         static TENTHS: AtomicU64 = AtomicU64::new(0);
         let clock = || Duration::from_millis(100 * TENTHS.fetch_add(1, Ordering::Relaxed));
@@ -369,23 +365,6 @@ fn os_clock_reads_the_clock_of_the_host() {
         .unwrap()
         .run_at_once(&mut host, &mut replies);
     assert_eq!(show(&replies.take()[0]), "1");
-}
-
-#[test]
-fn older_sites_get_only_the_types_that_they_know() {
-    let recorded = |format: u8, script: &str| {
-        let mut host = Slow(store());
-        let mut recording = Recording::default();
-        host.0.upgrade_format(format);
-        let command = CommandSpec::find(&[b"eval"]).unwrap();
-        Script::begin(&mut host.0, command, &[script.as_bytes(), b"0"])
-            .unwrap()
-            .run_at_once(&mut host, &mut recording);
-        format!("{recording:?}")
-    };
-    let new = "redis.setresp(3) return {false, {big_number = '1'}, {verbatim_string = {format = 'txt', string = 'x'}}}";
-    assert_eq!(recorded(5, new), recorded(5, "return {0, '1', 'x'}"));
-    assert_ne!(recorded(6, new), recorded(5, new));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
-use quipu_store::{FORMAT, Version};
+use quipu_store::Version;
 
 use super::Cause;
 use super::history::{Change, History, Operation};
@@ -189,12 +189,9 @@ impl Cluster {
         }
     }
 
-    /// Returns true if barriers mean something: the sites have disks, their release syncs on request, and the links
-    /// lose no such request.
+    /// Returns true if barriers mean something: the sites have disks, and the links lose no request for an fsync.
     fn has_barriers(&self) -> bool {
-        self.timing.durability != Durability::SharedLog
-            && self.profile.format == FORMAT
-            && !self.profile.loses_messages
+        self.timing.durability != Durability::SharedLog && !self.profile.loses_messages
     }
 
     fn begin_barrier(&mut self, at: usize, batch: u64) {

@@ -21,7 +21,6 @@ use quipu_store::{Frame, Reply, Version};
 
 use crate::cluster::{Cluster, Machine};
 use crate::faults::Fault;
-use crate::faults::releases::LAST_PATCH_FORMAT;
 use crate::workloads::{Workload, parts, text};
 pub(crate) use expiry::SKEW;
 pub(crate) use history::History;
@@ -52,10 +51,8 @@ impl Cluster {
             return self.read_all(site);
         }
 
-        let writes_patches = self.format == LAST_PATCH_FORMAT;
         for _ in 0..self.rng.usize(1..4) {
-            if writes_patches || self.profile.workload == Workload::Strings && self.rng.u8(..4) > 0
-            {
+            if self.profile.workload == Workload::Strings && self.rng.u8(..4) > 0 {
                 self.change_long_string(site);
             } else {
                 self.execute_random(site);
@@ -71,8 +68,8 @@ impl Cluster {
         }
 
         let is_expiring = match self.profile.workload {
-            // This workload runs the oldest release, and checks expiries on the keys `e0` and `e1` instead.
-            Workload::OldExpiry => false,
+            // This workload has expiries on the keys `e0` and `e1` instead.
+            Workload::Purges => false,
             Workload::Expiry => self.rng.u8(..8) > 0,
             _ => self.rng.u8(..8) == 0,
         };
@@ -85,8 +82,8 @@ impl Cluster {
         let by = self.rng.i64(1..10);
         // Clocks matter for expiries, so that workload mostly uses keys with one.
         let kinds = match self.profile.workload {
-            Workload::OldExpiry if self.rng.bool() => 17..20,
-            Workload::OldExpiry => 0..20,
+            Workload::Purges if self.rng.bool() => 17..20,
+            Workload::Purges => 0..20,
             _ if self.rng.u8(..5) == 0 => return self.change_score_or_bit(site),
             _ if self.rng.u8(..3) == 0 => return self.change_list_or_id_counter(site),
             _ => 0..17,
@@ -190,7 +187,7 @@ impl Cluster {
         let has_found = reply != Reply::Integer(0);
         if has_found
             && matches!(change, Change::Expire(_))
-            && self.profile.workload == Workload::OldExpiry
+            && self.profile.workload == Workload::Purges
         {
             let incarnation = self.site(site).id();
             if let Some(removal) = self.history.early_removal(&name, &seen, incarnation) {
@@ -515,8 +512,8 @@ impl Cluster {
     pub(crate) fn needs_own_frame(&self, site: usize) -> bool {
         let incarnation = self.machines[site].incarnation();
         let is_open = |op: &Operation| op.incarnation == incarnation && op.frame.is_none();
-        // In the oldest release, a received frame can make a site remove an expiry.
-        self.profile.workload == Workload::OldExpiry || self.history.operations.iter().any(is_open)
+        // A received frame can make a site remove an expiry.
+        self.profile.workload == Workload::Purges || self.history.operations.iter().any(is_open)
     }
 
     /// Updates the history for the new frames of a site's WAL. `version` is the site's version before them.
@@ -601,7 +598,21 @@ impl Cluster {
         }
 
         self.check_lists()?;
+        self.check_purged_counters()?;
         self.check_expiry()
+    }
+
+    /// Checks that all sites show the same counters of the workload `Purges`. Their values depend on rounded times, which
+    /// the workload `Expiry` checks.
+    fn check_purged_counters(&mut self) -> Result<(), String> {
+        for key in ["e0", "e1"] {
+            let sites = self.running().into_iter();
+            let shown: BTreeSet<String> = sites.map(|site| self.shown_content(site, key)).collect();
+            if shown.len() > 1 {
+                return Err(format!("the sites show {key} = {shown:?}"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that all sites have lists and streams in the same order, and that `XREAD` finds each stream entry once.
@@ -641,7 +652,7 @@ impl Cluster {
             .operations
             .iter()
             .map(|op| &op.key)
-            .filter(|key| !key.starts_with('x'));
+            .filter(|key| !key.starts_with(['e', 'x']));
         let keys: BTreeSet<String> = keys.cloned().collect();
         keys.iter()
             .try_for_each(|key| self.check_key(site, key, &version, incarnation))

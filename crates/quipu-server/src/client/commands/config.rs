@@ -34,7 +34,7 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
 
 /// Changes all settings or none.
 pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    let legacy_password = server.global.config.legacy.password.clone();
+    let legacy_password = server.global.config.legacy_password.clone();
     let mut before = Vec::new();
     if let Err(error) = change(server, args, &mut before) {
         for (name, old) in before {
@@ -43,7 +43,7 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
                 // the one in the file as older releases parsed it, which is accepted too.
                 let config = &mut server.global.config;
                 config.password = Some(old).filter(|old| !old.is_empty());
-                config.legacy.password.clone_from(&legacy_password);
+                config.legacy_password.clone_from(&legacy_password);
                 server.reload_users();
             } else {
                 // The old value was valid, so this does not fail.

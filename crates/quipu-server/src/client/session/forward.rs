@@ -6,7 +6,7 @@
 //! A popped element whose reply cannot reach the client is *put back*: it returns to its position in the list.
 
 use quipu_site::forwarding::{
-    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, Lookahead, Plan,
+    BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Lookahead, Plan,
     SentRequest, Step, Wait, divide_transaction, to_owned_args,
 };
 use quipu_site::{Outcome, Task};
@@ -178,7 +178,6 @@ impl Session {
         queue: Vec<Queued>,
     ) -> Result<()> {
         let (shard, global) = server.shard_mut(range)?;
-        Forwarder::check_transaction(shard.host.site(), &queue)?;
 
         let needs_reads = self.track_queue(shard, global, &queue);
 

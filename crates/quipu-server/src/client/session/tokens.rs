@@ -12,9 +12,6 @@ use crate::cluster::Ranges;
 use crate::server::Server;
 use crate::slots::{Range, slot};
 
-/// The first format whose servers read tokens that name their ranges.
-const RANGE_TOKENS: u8 = 9;
-
 impl Session {
     /// `QUIPU.TOKEN [key]`: replies with a token for all changes that are visible in the key's range. Without a key, it
     /// covers all processes of this server, or this process in a transaction.
@@ -122,17 +119,9 @@ fn plan_wait(
 
 /// Commits the shards of some ranges, and returns a token for all changes that they have.
 fn commit(server: &mut Server, ranges: &[u16]) -> SessionToken {
-    // During an upgrade, the token may go to an earlier release. That takes tokens only if it has a single range.
-    let is_for_earlier_release =
-        !server.shards.has_several() && server.shards.first().host.site().format() < RANGE_TOKENS;
-
     let mut token = SessionToken::default();
     for &number in ranges {
-        let range = if is_for_earlier_release {
-            ALL_KEYS
-        } else {
-            numbered(server, number)
-        };
+        let range = numbered(server, number);
         if let Ok((shard, global)) = server.shard_mut(number) {
             shard.commit(global);
             token.merge(&SessionToken::new(range, shard.host.site().frontier()));

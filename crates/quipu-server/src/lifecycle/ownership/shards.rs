@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use quipu_site::Departure;
-use quipu_site::ownership::RECORDS_RANGES;
 use tokio::task::JoinHandle;
 
 use crate::config::Config;
@@ -151,23 +150,10 @@ pub(super) async fn close(
     Ok(())
 }
 
-/// Records in the data directory that `--hold` no longer describes it. The files of 0.1.4 stay as long as the server
-/// can be downgraded.
+/// Records in the data directory that `--hold` no longer describes it.
 pub(super) fn mark_assigned(server: &Server) {
     let data = &server.global.config.data;
-    let can_downgrade = server
-        .shards
-        .iter()
-        .all(|shard| shard.host.site().format() < RECORDS_RANGES);
-    let marked = DataRoot::read(data).and_then(|root| {
-        if can_downgrade && root.has_legacy_files() {
-            Ok(())
-        } else {
-            root.mark_assigned()
-        }
-    });
-
-    if let Err(error) = marked {
+    if let Err(error) = DataRoot::read(data).and_then(|root| root.mark_assigned()) {
         server.global.logger.warn(format!(
             "cannot write `{}`: {error}",
             data.join(ASSIGNED).display()

@@ -35,7 +35,6 @@ const REMOVALS: [&str; 11] = [
 fn empties_key(line: &str) -> bool {
     KEYS.iter().any(|(create, count)| {
         let mut store = store("paris", 1);
-        store.upgrade_format(quipu_store::FORMAT);
         let [.., left] = [create, line, count].map(|line| call(&mut store, Database::STORED, line));
         left == Reply::Integer(0)
     })

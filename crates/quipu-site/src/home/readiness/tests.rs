@@ -1,6 +1,6 @@
 //! A home that starts with less than other sites have, and homes that are handed over.
 
-use quipu_store::{FORMAT, Frame, Reply, Store};
+use quipu_store::{Frame, Reply, Store};
 use serde_bytes::Bytes;
 
 use crate::protocol::{MonotonicTime, WallTime};
@@ -12,7 +12,6 @@ fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
     }
-    store.upgrade_format(FORMAT);
     store
 }
 

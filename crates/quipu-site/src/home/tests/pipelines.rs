@@ -107,17 +107,6 @@ fn a_new_link_gets_a_script_again() {
 }
 
 #[test]
-fn a_home_of_the_previous_release_gets_the_text_of_a_script() {
-    let mut pair = Pair::with_format(5);
-    let call = call_of_script(&mut pair);
-    for _ in 0..2 {
-        let before = pair.traffic;
-        assert_eq!(pair.submit_and_wait(call.clone()), "7");
-        assert!(pair.traffic - before > 30_000);
-    }
-}
-
-#[test]
 fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     let mut pair = Pair::new();
     let number = pair.submit(pipeline(&["LPOP none", "SET k old"]));

@@ -3,7 +3,7 @@
 //! A request carries a digest of each small watched key. For keys of any size, the home also searches the frames that
 //! the request's version lacks.
 
-use quipu_store::{FORMAT, HOMES, RaceKind};
+use quipu_store::RaceKind;
 use serde_bytes::ByteBuf;
 
 use super::*;
@@ -122,14 +122,6 @@ fn a_site_that_becomes_the_home_compares_its_own_keys() {
 }
 
 #[test]
-fn a_home_of_an_earlier_release_gets_a_digest() {
-    let (mut pair, _) = with_hash(Pair::with_format(HOMES));
-    assert!(is_digest(&pair.sites[TOKYO].watch_digest(b"k")));
-    let task = update(&mut pair);
-    assert_eq!(pair.submit_and_wait(task), "[1]");
-}
-
-#[test]
 fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
     for (line, reply) in [("INCR other", "[1]"), ("HSET k 0 w", "null")] {
         let (mut pair, task) = with_hash(Pair::new());
@@ -168,7 +160,7 @@ fn a_change_that_was_undone_ends_the_transaction() {
 #[test]
 fn a_plain_write_that_a_transaction_has_missed_is_reported() {
     for (line, races) in [("SET k w", 1), ("DEL k", 1), ("INCR other", 0)] {
-        let mut pair = Pair::with_format(FORMAT);
+        let mut pair = Pair::new();
         pair.call(PARIS, "SET k v");
         pair.run_for(200);
         let task = update(&mut pair);

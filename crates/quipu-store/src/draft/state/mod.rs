@@ -25,6 +25,7 @@ use crate::database::{Database, RESERVED, key_at};
 use crate::frame::{Frame, FrameError, Parsed, header, keys_of};
 use crate::keyspace::Keyspace;
 use crate::store::Store;
+use crate::store::legacy::has_baselines;
 use crate::store::locks::{locks_to_prolong, prolong};
 use crate::store::missing::{MissingValues, patched};
 use crate::types::Change;
@@ -365,9 +366,12 @@ fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     }
 
     draft.inherit_format(header.version);
-    draft
-        .history
-        .record_frame(draft.me(), header.first, &header.seen, header.version);
+    draft.history.record_frame(
+        draft.me(),
+        header.first,
+        &header.seen,
+        has_baselines(header.version),
+    );
     draft
         .history
         .times

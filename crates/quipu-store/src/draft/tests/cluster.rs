@@ -31,16 +31,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns a cluster in which paris leads, and has committed its first entry.
     pub(super) fn new() -> Self {
-        Self::with_format(crate::FORMAT)
-    }
-
-    pub(super) fn with_format(format: u8) -> Self {
-        let site = |name| {
-            let mut store = crate::testing::old_store(name);
-            store.upgrade_format(format);
-            store.set_time(START);
-            store
-        };
+        let site = |name| store_at(name, 1, START);
         let mut cluster = Self {
             sites: NAMES.map(site),
             wals: Default::default(),

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use fastrand::Rng;
 
 use crate::testing::{frames_of, id, pass, restored, say, say_all, store_at};
-use crate::{FORMAT, Frame, OLDEST, Receipt, Store};
+use crate::{FORMAT, Frame, Receipt, Store};
 
 const START: u64 = 1_000_000;
 
@@ -33,10 +33,10 @@ struct TwoSites {
 }
 
 impl TwoSites {
-    fn new(format: u8) -> Self {
+    fn new() -> Self {
         let stores = ["paris", "tokyo"].map(|name| {
             let mut store = Store::new(id(name, 1), 7);
-            store.upgrade_format(format);
+            store.upgrade_format(FORMAT);
             store.expect_others(true);
             store.set_time(START);
             store
@@ -88,13 +88,7 @@ fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
         let kind = rng.usize(..TYPES.len());
         let lines = [TYPES[kind], TYPES[kind], GENERIC].join("; ");
         let commands: Vec<_> = lines.split("; ").collect();
-        let format = if rng.u8(..4) == 0 {
-            rng.u8(OLDEST..FORMAT)
-        } else {
-            FORMAT
-        };
-
-        let [mut compact, mut objects] = [format; 2].map(TwoSites::new);
+        let [mut compact, mut objects] = [TwoSites::new(), TwoSites::new()];
         for step in 0..80 {
             for store in &mut objects.stores {
                 store.keys.expand_to_objects();

@@ -3,10 +3,7 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 
 use super::{PackedKeyReader, PackedValue};
-use crate::format::PACKED_KEYS;
-use crate::testing::{
-    bulk, call, frames_of, id, old_store, pass, restored, say, say_all, store_at,
-};
+use crate::testing::{bulk, call, frames_of, id, pass, restored, say, say_all, store_at};
 use crate::{ChunkKeys, Cursor, Reply, Store};
 
 const START: u64 = 1_000_000;
@@ -106,19 +103,6 @@ fn a_key_in_a_later_chunk_replaces_the_earlier_one() {
 
     assert_eq!(copy.dump(), paris.dump());
     assert_eq!((copy.keys.stored_len(), copy.keys.expiring()), (8, 1));
-}
-
-#[test]
-fn an_earlier_release_gets_no_packed_keys_and_would_refuse_them() {
-    type OldBeginning = (Vec<quipu_crdt::ReplicaId>, bool);
-
-    let mut paris = old_store("paris");
-    say(&mut paris, "INCR likes");
-    for (format, is_readable) in [(PACKED_KEYS - 1, true), (PACKED_KEYS, false)] {
-        paris.upgrade_format(format);
-        let beginning = postcard::from_bytes::<OldBeginning>(&only_chunk(&paris));
-        assert_eq!(beginning.is_ok(), is_readable);
-    }
 }
 
 #[test]

@@ -169,15 +169,6 @@ fn an_update_that_survives_a_removal_is_a_race() {
             [(Revive, "k", 1)],
             "{one} and {other}"
         );
-
-        // Before format 7, an update survives a concurrent removal even without the increment.
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(crate::testing::old_store);
-        say(&mut paris, before);
-        pass(&mut paris, &mut tokyo);
-        say(&mut paris, one);
-        say(&mut tokyo, other.split("; ").next().unwrap());
-        pass(&mut paris, &mut tokyo);
-        assert_eq!(found(&tokyo), [(Revive, "k", 1)], "{one} and {other}");
     }
 }
 

@@ -14,13 +14,7 @@ fn call(store: &mut Store, number: usize, line: &str) -> Reply {
 
 #[test]
 fn databases_are_separate_and_replicated() {
-    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-    assert!(
-        paris.database(1).is_err(),
-        "earlier releases would show the keys under other names"
-    );
-
-    paris.upgrade_format(FORMAT);
+    let [mut paris, mut tokyo] = pair();
     let array = Reply::Array;
     for (database, line, reply) in [
         (0, "SET k zero", ok()),

@@ -145,7 +145,7 @@ impl Editors {
     /// Asserts that `store` has the value that a single store gets from the [`alive`](Self::alive) commands.
     #[track_caller]
     fn check(&self, store: &mut Store, version: &Version, seed: u64) {
-        let mut model = old_store("model");
+        let mut model = crate::testing::single_store("model");
         let alive = self
             .alive(version)
             .into_iter()

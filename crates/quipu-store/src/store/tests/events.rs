@@ -109,7 +109,7 @@ fn every_write_command_raises_an_event() {
 /// first is the home, and the prefix `strong:` has the mode `strong`.
 fn sites(filters: [&str; 3]) -> [Store; 3] {
     let names = ["paris", "tokyo", "oslo"];
-    let mut stores = names.map(crate::testing::old_store);
+    let mut stores = names.map(|name| crate::testing::store(name, 1));
     for ((store, name), filter) in stores.iter_mut().zip(names).zip(filters) {
         store.upgrade_format(FORMAT);
         store.write_reserved(name.as_bytes(), b"there");

@@ -3,6 +3,8 @@
 //! The last argument of `set_home` is true for a *forced* move, which the previous home has not agreed to.
 
 use super::*;
+use crate::store::fences::legacy_token;
+use crate::testing::in_format;
 
 /// A time in 2027, in milliseconds.
 const NOW: u64 = 1_800_000_000_000;
@@ -152,19 +154,12 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
 #[test]
 fn tokens_after_an_upgrade_exceed_those_of_format_5() {
     for moves in [1, 7, 8, 9000] {
-        let mut paris = old_store("paris");
-        paris.upgrade_format(5);
-        (0..moves).for_each(|_| paris.set_home(b"", "paris", false));
-        let old = next(&mut paris);
-        // This store writes the newer format before the older frames arrive.
-        let mut from_frames = store("paris", 2);
-        apply(&mut from_frames, &frames_of(&mut paris));
-        for mut store in [from_frames, from_snapshot(&mut paris)] {
-            store.upgrade_format(FORMAT);
-            let mut store = from_snapshot(&mut store);
-            assert_eq!(say(&mut store, "QUIPU.FENCE lock"), Reply::Integer(old));
-            assert!(next(&mut store) > old, "{moves}");
-        }
+        let mut old = store("paris", 1);
+        (0..moves).for_each(|_| old.set_home(b"", "paris", false));
+        let highest = legacy_token(old.homes.epoch(), u32::MAX.into()).cast_signed();
+
+        let mut paris = start("paris", 2, &in_format(5, frames_of(&mut old)), 0);
+        assert!(next(&mut from_snapshot(&mut paris)) > highest, "{moves}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! Merging two snapshots must give what the frames give.
 
 use super::*;
+use crate::types::hll::tests::add_to_share;
 
 #[test]
 #[ignore = "slow: many seeds"]
@@ -12,9 +13,6 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             .collect();
         (0..30).for_each(|turn| trace.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.collect_frames(site));
-        for site in &mut cluster.sites {
-            site.store.upgrade_format(FORMAT);
-        }
 
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
@@ -36,11 +34,8 @@ fn a_merge_gives_the_same_content_as_the_frames() {
         for name in merged.keys().chain(replayed.keys()) {
             let key = String::from_utf8_lossy(name);
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
-            // Before format 9, the registers of an HLL do not show which of them a flush has removed.
-            let is_flushed_sketch = ours.is_some_and(|dump| dump.contains("share"))
-                && trace.iter().any(|line| line.contains("FLUSHALL"));
             assert!(
-                ours == theirs || is_flushed_sketch,
+                ours == theirs,
                 "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}",
                 trace.join("\n")
             );
@@ -50,14 +45,11 @@ fn a_merge_gives_the_same_content_as_the_frames() {
 
 #[test]
 fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
-    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-    for store in [&mut paris, &mut tokyo] {
-        store.upgrade_format(crate::format::HLL_ADDITIONS - 1);
-    }
-    say(&mut paris, "PFADD p old");
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, 10_000));
+    add_to_share(&mut paris, b"p", &["old"], 8);
     pass(&mut paris, &mut tokyo);
     say(&mut tokyo, "FLUSHALL");
-    say(&mut paris, "PFADD p new");
+    add_to_share(&mut paris, b"p", &["new"], 8);
     // Tokyo's share of the HLL begins with this addition, and that of paris with the first.
     pass(&mut paris, &mut tokyo);
     for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {

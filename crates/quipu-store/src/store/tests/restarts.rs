@@ -9,7 +9,7 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
     let max = i64::MAX;
     // Increments of one frame, and of a frame each.
     for seals in [false, true] {
-        let mut store = old_store("s");
+        let mut store = store("s", 1);
         let mut wal = Vec::new();
         let mut run = |line: &str| {
             say(&mut store, line);
@@ -48,7 +48,7 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
 fn changes_of_many_counters_in_one_frame_are_in_the_wal() {
     const MANY: usize = 5000;
     for (changed, rest) in [("DEL", ""), ("INCRBYFLOAT", " 0.5")] {
-        let mut store = old_store("s");
+        let mut store = store("s", 1);
         (0..MANY).for_each(|key| _ = say(&mut store, &format!("INCRBY n{key} 2")));
         for key in (0..MANY).filter(|key| key % 3 > 0) {
             say_all(
@@ -154,7 +154,7 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
 
 #[test]
 fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
-    let mut store = old_store("s");
+    let mut store = store("s", 1);
     say_all(&mut store, "INCR n; HINCRBY h f 1");
     let mut store = restart("s", 2, &frames_of(&mut store));
     say(&mut store, "DEL n h");

@@ -85,7 +85,7 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     let visible = store
         .get(key)
         .map(|content| content.visible(&store.history));
-    let sum = decimal_sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
+    let sum = decimal_sum(visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
 
     store.raise_if_new(key);
     store.increment(key, &by);
@@ -108,9 +108,8 @@ pub(crate) fn parse_decimal(text: &[u8], infinite: ErrorReply) -> Result<Number>
 }
 
 /// Returns the value of a counter after a decimal increment, without changing it. Fails with `error` if the value is
-/// not a number, and also fails if the result is infinite or too wide for the store's format.
+/// not a number, and also fails if the result is infinite.
 pub(crate) fn decimal_sum(
-    store: &Store,
     visible: Option<&Visible<'_>>,
     by: &Number,
     error: ErrorReply,
@@ -118,12 +117,7 @@ pub(crate) fn decimal_sum(
     let before = visible
         .map_or(Some(Number::ZERO), Visible::to_number)
         .ok_or(error)?;
-    let sum = before.checked_plus(by).ok_or(ErrorReply::INFINITE)?;
-    if by.fits(store.format()) && sum.fits(store.format()) {
-        Ok(sum)
-    } else {
-        Err(ErrorReply::TOO_WIDE)
-    }
+    before.checked_plus(by).ok_or(ErrorReply::INFINITE)
 }
 
 /// Prepares an increment of a counter or a field, and returns the `total` for its change: the sum of this incarnation's
@@ -136,5 +130,4 @@ pub(crate) fn prepare_increment(store: &mut Store, at: Target<'_>, by: &Number) 
         .and_then(|content| content.own_increments(&at, store.me()));
     own.map_or(Number::ZERO, |increments| increments.total)
         .plus(by)
-        .fitted(store.format())
 }

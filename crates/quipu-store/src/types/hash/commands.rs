@@ -9,7 +9,6 @@ use serde_bytes::Bytes;
 
 use super::{Fields, Pair};
 use crate::causal::{NEVER, real_expiry};
-use crate::format::FIELD_BATCHES;
 use crate::keyspace::View;
 use crate::number::Number;
 use crate::protocol::{
@@ -87,7 +86,7 @@ fn new_plain_fields<'a>(
         content => fields.is_some() || content.is_none(),
     };
     let size: usize = pairs.as_flattened().iter().map(|text| text.len()).sum();
-    if store.format() < FIELD_BATCHES || !has_no_hidden || size > MAX_BATCH_BYTES {
+    if !has_no_hidden || size > MAX_BATCH_BYTES {
         return Ok(None);
     }
 
@@ -214,7 +213,7 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let field = args[1];
     let by = parse_decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
-    let sum = decimal_sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
+    let sum = decimal_sum(visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
 
     store.open_for_write(key);
     increment_field(store, key, field, by);
@@ -280,16 +279,6 @@ impl Portable for Fields {
             if let Some(until) = self.expiry(field).filter(|until| *until != NEVER) {
                 fields::expire_at(store, key, field, real_expiry(until));
             }
-        }
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        let has_expiry =
-            matches!(value, Value::Hash(_, expiries) if expiries.iter().any(|until| *until > 0));
-        if has_expiry {
-            expiry::require_format(store)
-        } else {
-            Ok(())
         }
     }
 

@@ -4,9 +4,8 @@ use quipu_rdb::{Value, hash_for_hll, read_hll};
 use serde_bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::registers::{Ranks, Register, pack, unpack};
-use super::{Hll, HllChange, legacy};
-use crate::format::{HLL_ADDITIONS, TIMED};
+use super::registers::{Ranks, Register, pack};
+use super::{Hll, HllChange};
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
 use crate::store::class::STRING;
@@ -48,10 +47,8 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     };
 
     // Using Redis's hash function lets an HLL be copied to Redis and back without counting elements twice. An HLL
-    // with elements from before format 5 keeps the hash of `quipu-crdt`, as does every HLL while the store has such a
-    // format.
-    let is_legacy =
-        store.format() < TIMED || hll.is_some_and(|hll| hll.has_legacy_hash(&store.history));
+    // with elements from before format 5 keeps the hash of `quipu-crdt`.
+    let is_legacy = hll.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let hash = if is_legacy { xxh3_64 } else { hash_for_hll };
     let mut raised: Few<Register> = args[1..]
         .iter()
@@ -117,17 +114,10 @@ fn add_ranks(store: &mut Store, key: &[u8], ranks: Vec<u8>) {
 }
 
 fn add_packed(store: &mut Store, key: &[u8], packed: &[u8]) {
-    let key = Bytes::new(key);
-    if store.format() >= HLL_ADDITIONS {
-        let change = AnyChange::Hll(HllChange::Add(Bytes::new(packed)));
-        store.change(&Change::Part { key, change });
-    } else {
-        let registers = legacy::encode(&unpack(packed));
-        store.change(&Change::Hll {
-            key,
-            registers: Bytes::new(&registers),
-        });
-    }
+    store.change(&Change::Part {
+        key: Bytes::new(key),
+        change: AnyChange::Hll(HllChange::Add(Bytes::new(packed))),
+    });
 }
 
 impl Portable for Hll {

@@ -77,6 +77,7 @@ impl Share {
 }
 
 /// Encodes registers for a [`Change::Hll`](crate::types::Change::Hll).
+#[cfg(test)]
 pub(super) fn encode(registers: &[Register]) -> Vec<u8> {
     let mut all = Registers::default();
     for register in registers {

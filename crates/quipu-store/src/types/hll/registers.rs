@@ -255,6 +255,7 @@ pub(super) fn highest(sorted: impl Iterator<Item = Register>) -> impl Iterator<I
 }
 
 /// Returns the registers above zero of a valid encoding.
+#[cfg(test)]
 pub(super) fn unpack(bytes: &[u8]) -> Vec<Register> {
     let packed = PackedRanks::new(bytes);
     if packed.dense.is_empty() {

@@ -5,8 +5,7 @@ use quipu_crdt::NodeName;
 
 use super::registers::{pack, unpack};
 use super::*;
-use crate::format::HLL_ADDITIONS;
-use crate::testing::{frames_of, id, receive_all, restored, say};
+use crate::testing::{frames_of, id, in_format, receive_all, restored, say, store_at};
 use crate::types::{AnyChange, Change};
 use crate::{FORMAT, Frame, Reply, Store, Version};
 
@@ -19,13 +18,15 @@ struct Cluster {
     frames: Vec<Frame>,
     /// The number of elements so far.
     elements: usize,
+    /// The format of the additions and their frames.
+    format: u8,
 }
 
 impl Cluster {
     fn new(format: u8) -> Self {
         let sites = NAMES.map(|name| {
             let mut store = Store::new(id(name, 1), 7);
-            store.upgrade_format(format);
+            store.upgrade_format(FORMAT);
             store.set_time(START);
             store
         });
@@ -33,11 +34,13 @@ impl Cluster {
             sites,
             frames: Vec::new(),
             elements: 0,
+            format,
         }
     }
 
     fn commit(&mut self, at: usize) {
-        self.frames.extend(frames_of(&mut self.sites[at]));
+        self.frames
+            .extend(in_format(self.format, frames_of(&mut self.sites[at])));
     }
 
     fn say(&mut self, at: usize, line: &str) -> Reply {
@@ -61,7 +64,12 @@ impl Cluster {
             .collect();
         self.elements += count;
         let line = format!("PFADD k {}", elements.join(" "));
-        self.say(at, &line);
+        if self.format < 9 {
+            add_to_share(&mut self.sites[at], b"k", &elements, self.format);
+            self.commit(at);
+        } else {
+            self.say(at, &line);
+        }
         line
     }
 
@@ -124,10 +132,30 @@ impl Cluster {
     }
 
     fn upgrade(&mut self) {
-        for site in &mut self.sites {
-            site.upgrade_format(FORMAT);
-        }
+        self.format = FORMAT;
     }
+}
+
+/// Adds elements as a release before format 9 did.
+pub(crate) fn add_to_share(
+    store: &mut Store,
+    key: &[u8],
+    elements: &[impl AsRef<[u8]>],
+    format: u8,
+) {
+    let hash = if format < 5 {
+        xxhash_rust::xxh3::xxh3_64
+    } else {
+        quipu_rdb::hash_for_hll
+    };
+    let registers: Vec<_> = elements
+        .iter()
+        .map(|element| Register::of_hash(hash(element.as_ref())))
+        .collect();
+    store.change(&Change::Hll {
+        key: Bytes::new(key),
+        registers: Bytes::new(&legacy::encode(&registers)),
+    });
 }
 
 fn catch_up(store: &mut Store, frames: &[Frame], version: &Version) {
@@ -264,17 +292,24 @@ fn memory_depends_on_neither_writers_nor_restarts() {
 
 #[test]
 fn shares_of_earlier_formats_become_one_sketch_with_the_same_elements() {
-    for format in [crate::OLDEST, HLL_ADDITIONS - 1] {
+    for format in [crate::OLDEST, 8] {
         let mut cluster = Cluster::new(format);
         let lines = [0, 1, 2].map(|at| cluster.add(at, 10));
-        cluster.say(0, "PFADD removed a");
-        cluster.restart(0);
+        add_to_share(&mut cluster.sites[0], b"removed", &["a"], format);
+        cluster.commit(0);
+
+        // The new release reads the frames of the old one.
+        cluster.sites = NAMES.map(|name| store_at(name, 2, START));
+        cluster
+            .sites
+            .iter_mut()
+            .for_each(|site| receive_all(site, &cluster.frames));
+        cluster.upgrade();
         cluster.say(0, "DEL removed");
-        cluster.settle();
+        cluster.sync();
         let before = cluster.say(0, "GET k");
 
         // The first pass only makes sure that all sites have switched.
-        cluster.upgrade();
         cluster.sweep();
         cluster.sweep();
         cluster.sync();
@@ -290,7 +325,7 @@ fn shares_of_earlier_formats_become_one_sketch_with_the_same_elements() {
 
 #[test]
 fn the_share_of_a_forgotten_site_is_not_folded_while_it_may_return() {
-    let mut cluster = Cluster::new(HLL_ADDITIONS - 1);
+    let mut cluster = Cluster::new(8);
     cluster.add(1, 10);
     cluster.sync();
     cluster.upgrade();
@@ -319,7 +354,7 @@ fn sites_converge_with_many_seeds() {
 fn run_randomly(seed: u64) {
     let mut rng = Rng::with_seed(seed);
     let [has_ttls, folds_early, has_shares] = [1, 2, 4].map(|bit| seed & bit != 0);
-    let mut cluster = Cluster::new(HLL_ADDITIONS - u8::from(has_shares));
+    let mut cluster = Cluster::new(if has_shares { 8 } else { FORMAT });
     let mut additions = Vec::new();
     let mut add = |cluster: &mut Cluster, at: usize| {
         let line = cluster.add(at, 1);

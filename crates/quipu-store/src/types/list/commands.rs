@@ -12,7 +12,6 @@ use smallvec::smallvec;
 use super::position::{ListPosition, Step, author_hash};
 use super::{Element, List, ListChange, Spans};
 use crate::database::key_at;
-use crate::format::{LISTS, POPPED_POSITIONS};
 use crate::keyspace::Content;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
@@ -27,11 +26,6 @@ const ZERO_RANK: ErrorReply = ErrorReply::new(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
      or use negative to start from the end of the list",
 );
-
-/// Fails unless the store's format has lists.
-pub(crate) fn require_format(store: &Store) -> Result {
-    store.require(LISTS, "lists")
-}
 
 const fn push_event(is_head: bool) -> &'static str {
     if is_head { "lpush" } else { "rpush" }
@@ -66,11 +60,6 @@ impl ToReply for Popped {
             None => out.bulk(&self.value),
         }
     }
-}
-
-/// Returns true if the reply must carry the positions of popped elements, so that the pop can be undone.
-fn keeps_positions(store: &Store, out: &dyn Output) -> bool {
-    store.format() >= POPPED_POSITIONS && out.keeps_positions()
 }
 
 /// Undoes a pop, given its recorded reply. Each element goes back to its original position, so the list
@@ -114,7 +103,7 @@ fn pop_elements(
     let len = list.len();
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
-    let keeps = keeps_positions(store, out);
+    let keeps = out.keeps_positions();
     let mut popped: Vec<_> = list
         .elements(range.start)
         .take(count)
@@ -195,7 +184,6 @@ pub(crate) fn push(
     if len == 0 && only_existing {
         return reply(out, len);
     }
-    require_format(store)?;
 
     let values = &args[1..];
     store.open_for_write(key);
@@ -224,7 +212,7 @@ pub(crate) fn pop(
 
     let key = args[0];
     match optional_count(&args[1..])? {
-        None if keeps_positions(store, out) => {
+        None if out.keeps_positions() => {
             let popped = pop_element(store, key, is_head, |it| Popped::new(it, true))?;
             reply(out, popped)
         }
@@ -400,7 +388,6 @@ fn move_element(
         return reply(out, Null);
     }
     store.part::<List>(to)?;
-    require_format(store)?;
 
     // Rotating a list of one element empties it for a moment, but the list must keep its expiry.
     store.open_for_write(to);
@@ -473,7 +460,7 @@ pub(crate) fn blocking_pop(
     is_head: bool,
     out: &mut dyn Output,
 ) -> Result {
-    let keeps = keeps_positions(store, out);
+    let keeps = out.keeps_positions();
     for key in keys_before_timeout(args)? {
         if let Some(value) = pop_element(store, key, is_head, |it| Popped::new(it, keeps))? {
             return reply(out, (key_at(key), value));
@@ -567,14 +554,6 @@ impl Portable for List {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         let values: Vec<_> = self.range(0..usize::MAX).collect();
         push_elements(store, key, false, &values);
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::List(_)) {
-            require_format(store)
-        } else {
-            Ok(())
-        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

@@ -11,8 +11,7 @@ use quipu_crdt::{
 
 use super::MeasuredState;
 use crate::testing::{
-    bulk, call, frames_of, id, ok, old_store, pair, pass, receive_all, restored, say, store,
-    store_at,
+    bulk, call, frames_of, id, ok, pair, pass, receive_all, restored, say, store, store_at,
 };
 use crate::{Reply, Store, settle_disputes};
 
@@ -115,32 +114,11 @@ fn only_new_changes_are_written() {
 }
 
 #[test]
-fn a_decrement_is_refused_until_all_sites_can_read_it() {
-    let mut cart: Causal<Cart<String>> = Causal::new();
-    let added = wire::encode(&cart.add(id("ada", 1), "tea".into(), 3).unwrap());
-    let lowered = wire::encode(&cart.decrement(id("ada", 1), "tea".into(), 1).unwrap());
-
-    let mut paris = old_store("paris");
-    paris.upgrade_format(7);
-    assert_eq!(state(&mut paris, "JOIN", &[&added]), CHANGED);
-    let refusal = state(&mut paris, "JOIN", &[&lowered]);
-    assert!(matches!(refusal, Reply::Error(it) if it.contains("older")));
-
-    paris.upgrade_format(8);
-    assert_eq!(state(&mut paris, "JOIN", &[&lowered]), CHANGED);
-}
-
-#[test]
-fn counts_by_key_are_refused_until_all_sites_can_read_them() {
+fn a_state_holds_counts_by_key() {
     let mut views = PnCounterMap::<String>::new();
     let delta = wire::encode(&views.add(id("ada", 1), "home".into(), 3).unwrap());
 
-    let mut paris = old_store("paris");
-    paris.upgrade_format(8);
-    let refusal = state(&mut paris, "JOIN", &[&delta]);
-    assert!(matches!(refusal, Reply::Error(it) if it.contains("older")));
-
-    paris.upgrade_format(9);
+    let mut paris = store("paris", 1);
     assert_eq!(state(&mut paris, "JOIN", &[&delta]), CHANGED);
     assert_eq!(state(&mut paris, "GET", &[]), bulk(r#"{"home":3}"#));
 }
@@ -181,9 +159,6 @@ fn errors_name_their_cause_and_change_nothing() {
     let mut paris = store("paris", 1);
     let mut ada = Editor::new("ada");
     let delta = ada.append("milk");
-    assert!(
-        matches!(state(&mut old_store("old"), "JOIN", &[&delta]), Reply::Error(it) if it.contains("older"))
-    );
     assert_eq!(
         code(&state(&mut paris, "JOIN", &[&delta, b"MAXSIZE", b"5"])),
         "TOOLARGE"
@@ -537,14 +512,6 @@ fn copies_and_dumps_are_states() {
     assert_eq!(
         crate::digest(&mut tokyo, b"k"),
         crate::digest(&mut paris, b"k")
-    );
-
-    assert_eq!(
-        code(&call(
-            &mut old_store("old"),
-            &[b"RESTORE", b"k", b"0", &dump]
-        )),
-        "ERR"
     );
 
     say(&mut tokyo, "COPY k l");

@@ -9,7 +9,6 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
-use crate::format::{COUNTER_MAPS, REVISED_STATES, SETTLEMENTS, STATES};
 use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
@@ -29,10 +28,8 @@ pub(super) fn join_state(
     limit: usize,
     creates: bool,
 ) -> Result<bool> {
-    require_format(store)?;
     let current = store.part(key)?.and_then(Generations::visible);
     let mut delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
-    require_revision(store, &delta)?;
 
     let Some(current) = current else {
         if delta.is_bottom() && !creates {
@@ -69,10 +66,6 @@ pub(super) fn join_state(
 /// Resolves a few of the states in which sites may differ, because clients have shared a replica id. For each, this
 /// site replicates its whole state. A site that accepts writes must call this regularly.
 pub fn settle_disputes(store: &mut Store) {
-    if store.format() < SETTLEMENTS {
-        return;
-    }
-
     for _ in 0..MAX_SETTLED {
         let Some(cell) = store.keys.take_disputed() else {
             return;
@@ -108,19 +101,6 @@ pub(super) fn decode_error(what: &str, error: &AnyError) -> ErrorReply {
 
 fn too_large(size: usize, limit: usize) -> ErrorReply {
     format!("TOOLARGE the state would take about {size} bytes, and the limit is {limit}").into()
-}
-
-fn require_format(store: &Store) -> Result {
-    store.require(STATES, "states")
-}
-
-/// Fails if some site cannot decode this state yet. That site would skip the change, and differ for ever.
-fn require_revision(store: &Store, state: &AnyState) -> Result {
-    match state.revision() {
-        0 => Ok(()),
-        1 => store.require(REVISED_STATES, "such change of a Cart or a Document"),
-        _ => store.require(COUNTER_MAPS, "PnCounterMap"),
-    }
 }
 
 /// Drops the events of a fast clock, which would close the present window of a counter for all readers. Only the site
@@ -165,14 +145,6 @@ impl Portable for Generations {
                 StateChange::Create(Bytes::new(&content.encode())),
             );
         }
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        let Some(state) = dumped_state(value) else {
-            return Ok(());
-        };
-        require_format(store)?;
-        require_revision(store, &state)
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

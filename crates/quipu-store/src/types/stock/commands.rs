@@ -6,10 +6,9 @@ use super::writes::{
     add_stock, give_stock, has_sale, linked_directory, record_cancellation, record_sale, stock_at,
     take_stock,
 };
-use crate::format::{CANCELLED_SALES, ELECTED_SHARES};
 use crate::mode::Mode;
 use crate::protocol::{
-    Args, ErrorReply, OLDER_SITES, Output, Result, ToReply, integer, is, write_fields, write_map,
+    Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
 };
 use crate::store::Store;
 use crate::store::class::HASH;
@@ -110,15 +109,13 @@ pub(crate) fn check_mode(store: &Store, args: Args<'_>) -> Result {
         if mode == Mode::Local {
             return Err(ErrorReply::needs_decisions("QUIPU.STOCK RETURN"));
         }
-        return store.require(CANCELLED_SALES, "QUIPU.STOCK RETURN");
+        return Ok(());
     }
     if !store.draft.is_on() {
         return Ok(());
     }
 
-    let error = if store.format() < ELECTED_SHARES {
-        format!("{OLDER_SITES}, whose elected home cannot use a stock in the mode {name}")
-    } else if mode != Mode::Strong && (is(action, "take") || is(action, "give")) {
+    let error = if mode != Mode::Strong && (is(action, "take") || is(action, "give")) {
         format!(
             "ERR the elected home has no units of a stock in the mode {name}: send this command on its own, or make \
              the stock strong with `quipu home`"

@@ -13,7 +13,6 @@ use super::{
     DIGITS, Stock, StockFields, StockShare, generation_start, parse_share, share_field_name,
 };
 use crate::causal::{Dot, interval};
-use crate::format::{GENERATIONS, REFUNDS, STOCK_RECOVERY};
 use crate::keyspace::Content;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{ErrorReply, Result};
@@ -77,11 +76,7 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
         .find(|generation| has_reached(store, generation))
     {
         Some(generation) => generation,
-        None if store.format() < GENERATIONS
-            || valid.iter().any(|share| share.generation.is_empty()) =>
-        {
-            String::new()
-        }
+        None if valid.iter().any(|share| share.generation.is_empty()) => String::new(),
         None => begin_generation(store, name),
     };
 
@@ -158,12 +153,8 @@ pub(super) fn change_share(store: &mut Store, name: &[u8], share: &StockShare, b
 }
 
 /// Records the id of the sale that has just taken `count` units, so that they are refunded if another site has made
-/// the same sale. Does nothing before format 7.
+/// the same sale.
 pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) {
-    if store.format() < REFUNDS {
-        return;
-    }
-
     // Each share stores this incarnation's consecutive increments as one sum. A refund goes to the oldest sum that
     // spans the sale. Extending that sum now keeps the refund in one share.
     let valid = read_stock_fields(store, name).unwrap_or_default().valid;
@@ -277,11 +268,7 @@ pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
         return;
     };
 
-    let generation = if store.format() < GENERATIONS {
-        String::new()
-    } else {
-        begin_generation(store, name)
-    };
+    let generation = begin_generation(store, name);
     for marker in &shares.generations {
         store.clear_field(name, marker.as_bytes());
     }
@@ -337,10 +324,7 @@ pub(super) fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockField
             || are_legacy_valid && share.generation.is_empty())
     };
     let removed = valid.extract_if(.., is_removed).collect();
-    let has_debts = store.format() >= STOCK_RECOVERY;
-    let overdrawn = valid
-        .iter()
-        .filter(|share| has_debts && share.is_overdrawn());
+    let overdrawn = valid.iter().filter(|share| share.is_overdrawn());
     let debt = StockShare::sum(overdrawn).saturating_neg();
     Ok(StockFields {
         generations,
@@ -366,8 +350,7 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
         })
     };
 
-    store.format() >= REFUNDS
-        && legacy().any(|share| share.count < 0)
+    legacy().any(|share| share.count < 0)
         && legacy().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
         && !legacy().any(has_added)
 }

@@ -11,7 +11,6 @@ use smallvec::SmallVec;
 use super::Stream;
 use super::id::Id;
 use super::writes::{add_entry, cut_entries, id_suffix, set_last_id};
-use crate::format::STREAMS;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply,
     saturating_usize, unsigned,
@@ -249,7 +248,6 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         NewId::Id(id) => Some(id).filter(|id| *id > last),
     };
     let id = id.ok_or(TOO_SMALL)?;
-    store.require(STREAMS, "streams")?;
 
     store.open_for_write(key);
     add_entry(store, key, id, texts);

@@ -7,8 +7,6 @@ use super::groups::{GroupChange, GroupProgress};
 use super::id::{Id, site_suffix};
 use super::portable::PortableStream;
 use super::{Stream, StreamChange};
-use crate::format::STREAMS;
-use crate::protocol::Result;
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
 
@@ -137,14 +135,6 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
 impl Portable for Stream {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         write_stream(store, key, &self.portable());
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::Stream(_)) {
-            store.require(STREAMS, "streams")
-        } else {
-            Ok(())
-        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

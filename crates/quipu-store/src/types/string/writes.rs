@@ -11,7 +11,6 @@ use super::bits::{Digit, Text, with_bit};
 use super::edit::Edit;
 use super::field::BitField;
 use super::value::MAX_GAP;
-use crate::format::{EDITS, PATCHES, RANKED_EXPIRIES};
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::Result;
 use crate::store::class::STRING;
@@ -42,11 +41,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
     // would overrule it.
-    let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
-        RANKED
-    } else {
-        0
-    };
+    let flag = if rank > 0 { RANKED } else { 0 };
     let increments = if is_plain {
         Vec::new()
     } else {
@@ -132,7 +127,7 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
 /// Returns true if changes to a part of a string are written as edits, which merge with concurrent ones. A site
 /// without others writes values or patches instead, and so needs no edit log.
 pub fn merges_edits(store: &Store) -> bool {
-    store.format() >= EDITS && !store.history.is_alone()
+    !store.history.is_alone()
 }
 
 /// Applies the logged edits of a string, so that the reads of a command need no copy of it.
@@ -179,7 +174,7 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
     store.open_for_write(key);
 
     // Other sites may lack the base of a patch, and cannot ask a speculative store for the value.
-    let may_patch = store.format() >= PATCHES && !store.draft.is_on();
+    let may_patch = !store.draft.is_on();
     if may_patch && from > MAX_GAP && base_of(store, key).is_none() {
         // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
         let before = store

@@ -3,7 +3,7 @@
 use crate::collections::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
 use crate::testing::{bulk, id, say};
 use crate::types::Fields;
-use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
+use crate::{FORMAT, Frame, Receipt, Reply, Store};
 
 const SITES: usize = 3;
 
@@ -16,16 +16,16 @@ struct Cluster {
     has_tables: bool,
 }
 
-fn store(site: usize, incarnation: u64, format: u8) -> Store {
+fn store(site: usize, incarnation: u64) -> Store {
     let mut store = Store::new(id(&format!("s{site}"), incarnation), 7);
-    store.upgrade_format(format);
+    store.upgrade_format(FORMAT);
     store.set_time(1_000_000);
     store
 }
 
 impl Cluster {
-    fn new(format: u8, has_tables: bool) -> Self {
-        let stores = (0..SITES).map(|site| store(site, 1, format)).collect();
+    fn new(has_tables: bool) -> Self {
+        let stores = (0..SITES).map(|site| store(site, 1)).collect();
         Self {
             stores,
             logs: vec![Vec::new(); SITES],
@@ -63,7 +63,7 @@ impl Cluster {
     /// Restarts a site as a new incarnation, by replaying all frames that it had.
     fn restart(&mut self, site: usize, incarnation: u64) {
         let old = &self.stores[site];
-        let mut new = store(site, incarnation, old.format());
+        let mut new = store(site, incarnation);
         new.set_time(old.now());
 
         let mut rest: Vec<_> = (0..SITES)
@@ -236,7 +236,7 @@ fn series_behave_like_tables() {
 
 #[test]
 fn a_series_keeps_the_order_of_its_fields_and_returns_after_an_overflow() {
-    let mut store = store(0, 1, FORMAT);
+    let mut store = store(0, 1);
     let mut fields: Vec<_> = (0..=MAX_PACKED_ENTRIES)
         .map(|at| format!("17000000{at:02}000"))
         .collect();
@@ -267,12 +267,7 @@ fn compare_with_tables(
     let mut stores = Vec::new();
     for seed in 0..seeds {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let format = if seed.is_multiple_of(4) {
-            OLDEST
-        } else {
-            FORMAT
-        };
-        let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
+        let mut both = [false, true].map(Cluster::new);
         let mut trace = Vec::new();
         for step in 0..rng.u64(10..max_steps) {
             let site = rng.usize(..SITES);

@@ -4,9 +4,13 @@
 use std::ops::Range;
 
 use fastrand::Rng;
+use serde_bytes::Bytes;
 
-use crate::format::{FIELD_EXPIRIES, FORMAT};
+use crate::causal::NEVER;
+use crate::format::FORMAT;
 use crate::testing::{frames_of, id, receive_all, restored, say};
+use crate::types::string::expiry::UntimedExpiry;
+use crate::types::{Change, Fields};
 use crate::{Frame, Receipt, Reply, Store};
 
 const START: u64 = 1_000_000;
@@ -61,6 +65,8 @@ struct Cluster {
     skews: [u64; 3],
     now: u64,
     is_field: bool,
+    /// Whether each site writes the expiries of fields as in format 6.
+    are_old: [bool; 3],
 }
 
 impl Cluster {
@@ -70,7 +76,7 @@ impl Cluster {
             .map(|name| Store::new(id(name, 1), 7))
             .collect();
         for site in &mut sites {
-            site.upgrade_format(format);
+            site.upgrade_format(FORMAT);
         }
 
         let mut cluster = Self {
@@ -79,6 +85,7 @@ impl Cluster {
             skews,
             now: START,
             is_field,
+            are_old: [format == 6; 3],
         };
         cluster.run(&Step::Wait(0));
         cluster
@@ -86,6 +93,14 @@ impl Cluster {
 
     fn run(&mut self, step: &Step) {
         match *step {
+            Step::Command {
+                site,
+                command,
+                number,
+                ttl,
+            } if self.are_old[site] => {
+                run_in_format_6(&mut self.sites[site], COMMANDS[command].1, number, ttl);
+            }
             Step::Command {
                 site,
                 command,
@@ -114,7 +129,7 @@ impl Cluster {
                 let version = self.sites[site].version();
                 self.sites[site].remove_expired(0, self.now, &version, 100);
             }
-            Step::Upgrade(site) => self.sites[site].upgrade_format(FORMAT),
+            Step::Upgrade(site) => self.are_old[site] = false,
             Step::Wait(millis) => self.now += millis,
         }
 
@@ -127,6 +142,8 @@ impl Cluster {
     fn pass(&mut self, from: usize, to: usize) {
         for frame in self.logs[from].clone() {
             if self.sites[to].receive(&frame.bytes) == Ok(Receipt::Applied) {
+                // A frame of the newest format makes its receiver switch.
+                self.are_old[to] &= self.are_old[from];
                 self.logs[to].push(frame);
                 self.logs[to].extend(frames_of(&mut self.sites[to]));
             }
@@ -167,6 +184,41 @@ impl Cluster {
             (value, say(site, "HPEXPIRETIME h FIELDS 1 f"))
         };
         self.sites.iter_mut().map(read).collect()
+    }
+}
+
+/// Makes changes like those of a command on the field in format 6: a write of the value, an untimed expiry, or both.
+fn run_in_format_6(store: &mut Store, line: &str, number: u64, ttl: u64) {
+    let scalar = |store: &Store| {
+        Some(
+            store
+                .keys
+                .content(b"h")?
+                .part::<Fields>()?
+                .scalar(b"f")?
+                .into_owned(),
+        )
+    };
+    let before = scalar(store).and_then(|_| store.part::<Fields>(b"h").ok()??.expiry(b"f"));
+    let name = line.split(' ').next().unwrap();
+    match name {
+        "HINCRBY" | "HDEL" => _ = say(store, &line.replace('#', &number.to_string())),
+        "HSET" | "HSETEX" => store.write_field(b"h", b"f", number.to_string().as_bytes()),
+        _ => {}
+    }
+
+    let until = match name {
+        "HINCRBY" => before.filter(|until| *until > store.now()),
+        "HPERSIST" => Some(NEVER),
+        _ => line.contains('~').then_some(store.now() + ttl),
+    };
+    let is_visible = say(store, "HEXISTS h f") == Reply::Integer(1);
+    if let Some((field, until)) = scalar(store).zip(until).filter(|_| is_visible) {
+        store.change(&Change::UntimedExpiry {
+            key: Bytes::new(b"h"),
+            field: Bytes::new(b"f"),
+            expiry: UntimedExpiry::new(&field, until, name == "HINCRBY"),
+        });
     }
 }
 
@@ -269,15 +321,15 @@ fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
 
 #[test]
 #[ignore = "slow: many random cases"]
-fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
-    for (seed, is_field) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
+fn sites_agree_on_fields_across_the_upgrade_from_format_6() {
+    for seed in seeds() {
         let (mut steps, skews) = history(seed);
         let mut rng = Rng::with_seed(seed);
         for site in 0..3 {
             steps.insert(rng.usize(..steps.len()), Step::Upgrade(site));
         }
 
-        let mut cluster = Cluster::new(is_field, FIELD_EXPIRIES, skews);
+        let mut cluster = Cluster::new(true, 6, skews);
         for step in &steps {
             let before = cluster.read_all();
             cluster.run(step);

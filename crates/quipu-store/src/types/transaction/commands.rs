@@ -1,7 +1,6 @@
 //! `QUIPU.ONCE`, which gives its transaction an id.
 
 use super::{IdHash, TransactionIds};
-use crate::format::TRANSACTION_IDS;
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::transaction::OnceStage;
 use crate::store::{Portable, Store};
@@ -25,7 +24,6 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let OnceStage::Announced { fingerprint } = store.once else {
         return Err(NOT_IN_TRANSACTION.into());
     };
-    store.require(TRANSACTION_IDS, "ids of transactions")?;
     if args[1].is_empty() {
         return Err(EMPTY_ID.into());
     }

@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use super::SortedSet;
 use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
-use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice,
@@ -37,8 +36,6 @@ pub(crate) fn store_scores(
     event: &'static str,
     out: &mut dyn Output,
 ) -> Result {
-    store.require(SCORES, "sorted sets")?;
-
     store.clear_destination(key, !members.is_empty());
     if !members.is_empty() {
         let members: Vec<_> = members
@@ -184,7 +181,6 @@ fn add(
             latest.insert(*member, new);
         }
     }
-    store.require(SCORES, "sorted sets")?;
 
     if !written.is_empty() {
         store.open_for_write(key);
@@ -221,7 +217,6 @@ fn increment(
         .part::<SortedSet>(key)?
         .and_then(|set| set.score(member));
     let new = options.new_score(current, by)?;
-    store.require(SCORES, "sorted sets")?;
     let Some(new) = new else {
         return reply(out, Null);
     };

@@ -7,10 +7,8 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{ScoreChange, SortedSet};
-use crate::format::SCORES;
 use crate::keyspace::{Content, View};
 use crate::number::Number;
-use crate::protocol::Result;
 use crate::store::{FoldedSum, Portable, Store};
 use crate::types::string::Rule;
 use crate::types::{AnyChange, Change, as_bytes};
@@ -94,7 +92,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
     let scalar = set.and_then(|set| set.scalar(member));
 
     if let Some(FoldedSum { last, total, seen }) =
-        scalar.and_then(|scalar| store.sums().folded(&scalar, store.format()))
+        scalar.and_then(|scalar| store.sums().folded(&scalar))
     {
         let change = ScoreChange::Fold {
             member: Bytes::new(member),
@@ -129,14 +127,6 @@ impl Portable for SortedSet {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         let scores: Vec<_> = self.range(0..usize::MAX).collect();
         write_scores(store, key, Rule::Set, &scores);
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::SortedSet(..)) {
-            store.require(SCORES, "sorted sets")
-        } else {
-            Ok(())
-        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

@@ -1,14 +1,12 @@
 //! Bits and other parts of strings.
 
-use quipu_store::FORMAT;
-
 use super::{Sites, show};
 
 /// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then answer `query` with
 /// `answer`.
 fn case(before: &str, one: &str, other: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 0);
+        let mut sites = Sites::after_partition(before, (first, one), (second, other), 0);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {one} || {other}, site {site}");

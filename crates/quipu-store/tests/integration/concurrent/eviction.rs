@@ -1,12 +1,12 @@
 //! Evictions: a site whose memory is full removes keys for all sites.
 
-use quipu_store::{COMMANDS, Database, EvictionOrder, FORMAT, Policy, Replies, execute};
+use quipu_store::{COMMANDS, Database, EvictionOrder, Policy, Replies, execute};
 
 use super::{BEGIN, Sites, show};
 
 /// Checks one case: both sites know `before`. Then the first one evicts all keys, while the other executes `line`.
 fn case(before: &str, line: &str, query: &str, answer: &str) {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.call_all(0, before);
     sites.heal();
 
@@ -41,7 +41,7 @@ fn keys_that_another_site_uses_are_not_evicted_first() {
         ("allkeys-lru", "GET KEY"),
         ("allkeys-lfu", "GET KEY"),
     ] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for store in &mut sites.stores {
             store.set_policy(policy.parse().unwrap(), 10);
         }
@@ -76,7 +76,7 @@ fn keys_that_another_site_uses_are_not_evicted_first() {
 #[test]
 fn every_command_answers_a_call_with_few_arguments_while_uses_are_recorded() {
     for command in COMMANDS {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         sites.stores[0].set_policy(Policy::All(EvictionOrder::Idle), 5);
         for arguments in ["", " k", " k 1"] {
             let line = command.name.replace('|', " ") + arguments;

@@ -1,9 +1,7 @@
 //! Expiries that pass while two sites are partitioned, since format 5.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{
-    Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, Version, execute,
-};
+use quipu_store::{Cursor, Database, FORMAT, Frame, Receipt, Replies, Store, Version, execute};
 
 use super::{BEGIN, Sites, show};
 
@@ -13,7 +11,7 @@ type At<'a> = (usize, u64, &'a str);
 /// Executes the commands `before` at site 0 and replicates them. Then executes the steps `apart` during a partition,
 /// heals it, and returns each site's reply to `query`. With `removes`, both sites first remove their expired keys.
 fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2] {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.call_all(0, before);
     sites.heal();
 
@@ -171,7 +169,7 @@ fn a_write_to_a_key_that_another_site_recreated_after_its_expiry_is_kept() {
     ] {
         // The writer's clock is before the expiry, or after it in the same 200 ms, to which write times are rounded.
         for clock in [500, 1100] {
-            let mut sites = Sites::of(FORMAT);
+            let mut sites = Sites::new();
             sites.call(0, old);
             sites.call(0, "PEXPIRE k 1050");
             sites.heal();
@@ -231,7 +229,7 @@ fn a_timely_extension_keeps_values_although_another_site_recreated_the_key() {
 
 #[test]
 fn nothing_is_left_of_what_has_expired() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     for line in ["SADD s x", "INCR c", "HSET h f 1", "SET k v", "PFADD p a"] {
         let key = line.split(' ').nth(1).unwrap();
         for line in [line, &format!("EXPIRE {key} 5")] {
@@ -264,7 +262,7 @@ fn nothing_is_left_of_what_has_expired() {
 
 #[test]
 fn only_expired_keys_that_an_absent_site_knows_are_kept_for_it() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     for line in ["SADD old x", "EXPIRE old 60"] {
         sites.call(0, line);
     }
@@ -300,7 +298,7 @@ fn only_expired_keys_that_an_absent_site_knows_are_kept_for_it() {
 
 #[test]
 fn a_snapshot_has_the_hidden_values_and_the_times() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     for line in ["SADD k x", "INCRBY k2 7", "EXPIRE k 5", "EXPIRE k2 5"] {
         sites.call(0, line);
     }
@@ -343,7 +341,7 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
 /// expiry from that site hides the old values, and after the snapshot a `PERSIST` brings them back. Returns the
 /// source and the restored store, or `None` if the snapshot has no more than `before` chunks.
 fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.stores[0].set_time(BEGIN + 10_000);
     for number in 0..200 {
         sites.call(number / 100, &add.replace('#', &format!("{number:0100}")));
@@ -410,7 +408,8 @@ fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_chunks() {
 
 #[test]
 fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
-    let mut sites = Sites::of(OLDEST);
+    let mut sites = Sites::new();
+    sites.stores[1].recent.allow_flush(false);
     sites.call_all(0, "INCR k; EXPIRE k 5");
     sites.heal();
 

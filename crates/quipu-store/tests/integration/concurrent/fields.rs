@@ -1,7 +1,7 @@
 //! Expiries of hash fields, and changes of several fields. Both came with format 6.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, EventFilter, FORMAT, OLDEST, Replies, Store, execute};
+use quipu_store::{Cursor, EventFilter, Store};
 
 use super::{BEGIN, Sites, show};
 
@@ -17,7 +17,7 @@ fn advance_to(sites: &mut Sites, seconds: u64) {
 
 /// Returns two sites that both know these commands.
 fn synced_sites(commands: &str) -> Sites {
-    Sites::after_partition(FORMAT, commands, (0, ""), (1, ""), 0)
+    Sites::after_partition(commands, (0, ""), (1, ""), 0)
 }
 
 /// Lets the first site remove its expired fields and keys, as if some members had been unreachable from `since` on.
@@ -100,13 +100,8 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
             "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f",
         ] {
             for (first, second) in [(0, 1), (1, 0)] {
-                let mut sites = Sites::after_partition(
-                    FORMAT,
-                    before,
-                    (first, one),
-                    (second, other),
-                    1000 * seconds,
-                );
+                let mut sites =
+                    Sites::after_partition(before, (first, one), (second, other), 1000 * seconds);
                 advance_to(&mut sites, seconds);
                 let ttl = format!("{{{ttl}}}");
                 let case = format!("{before} | {one} || {other}");
@@ -123,7 +118,7 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
 
 #[test]
 fn an_increment_after_an_unknown_expiry_starts_from_zero() {
-    let mut sites = Sites::after_partition(FORMAT, "SET other 1", (0, ""), (1, ""), 0);
+    let mut sites = Sites::after_partition("SET other 1", (0, ""), (1, ""), 0);
     sites.call_all(0, "HINCRBY h f 100; HEXPIRE h 1 FIELDS 1 f");
     advance_to(&mut sites, 4);
     sites.call(1, "HINCRBY h f 1");
@@ -135,13 +130,7 @@ fn an_increment_after_an_unknown_expiry_starts_from_zero() {
 
 #[test]
 fn a_ttl_covers_all_values_that_its_author_had_seen() {
-    let mut sites = Sites::after_partition(
-        FORMAT,
-        "SET other 1",
-        (0, "HSET h f a"),
-        (1, "HSET h f b"),
-        0,
-    );
+    let mut sites = Sites::after_partition("SET other 1", (0, "HSET h f a"), (1, "HSET h f b"), 0);
     sites.call(0, "HEXPIRE h 5 FIELDS 1 f");
     sites.heal();
     assert_eq!(answers(&mut sites, "HTTL h FIELDS 1 f"), ["{5}", "{5}"]);
@@ -188,7 +177,6 @@ fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
 fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
     let before = "HSETEX h EX 5 FIELDS 2 a 1 b 2; HINCRBY h a 1; HSETEX i EX 60 FIELDS 1 f 1";
     let mut sites = Sites::after_partition(
-        FORMAT,
         before,
         (0, "HDEL i f"),
         (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"),
@@ -296,23 +284,6 @@ fn each_site_reports_expired_fields_to_its_own_clients() {
 }
 
 #[test]
-fn fields_get_no_ttl_while_a_site_runs_an_older_release() {
-    let mut sites = Sites::of(5);
-    sites.call(0, "HSETEX h KEEPTTL FIELDS 1 f 1");
-    for line in [
-        "HEXPIRE h 5 FIELDS 1 f",
-        "HSETEX h EX 5 FIELDS 1 f 2",
-        "HGETEX h EX 5 FIELDS 1 f",
-    ] {
-        let mut replies = Replies::default();
-        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
-        assert!(show(&replies.take()[0]).contains("older Quipu"), "{line}");
-    }
-    assert_eq!(show(&sites.call(0, "HGETEX h PERSIST FIELDS 1 f")), "{1}");
-}
-
-#[test]
 fn one_change_for_several_fields_merges_like_one_for_each() {
     for (before, first, later, values) in [
         (
@@ -342,15 +313,13 @@ fn one_change_for_several_fields_merges_like_one_for_each() {
         ("", "HSET h a 1 b 1 c 1 a 2", "HINCRBY h b 5", "2 6 1"),
         ("HINCRBY h b 5", "HSET h c 1", "HSET h a 2 b 2", "2 2 1"),
     ] {
-        // Format 4 has a change for each field.
-        for (format, site) in [(OLDEST, 0), (OLDEST, 1), (FORMAT, 0), (FORMAT, 1)] {
-            let mut sites =
-                Sites::after_partition(format, before, (site, first), (1 - site, later), 1);
+        for site in 0..2 {
+            let mut sites = Sites::after_partition(before, (site, first), (1 - site, later), 1);
             let shown =
                 ["a", "b", "c"].map(|field| answers(&mut sites, &format!("HGET h {field}")));
             for site in 0..2 {
                 let shown = shown.each_ref().map(|both| &both[site][..]).join(" ");
-                assert_eq!(shown, values, "{first} and {later} in format {format}");
+                assert_eq!(shown, values, "{first} and {later}");
             }
         }
     }

@@ -1,13 +1,13 @@
 //! Increments of counters that have ids.
 
-use quipu_store::{Database, FORMAT, Replies, Reply, execute};
+use quipu_store::{Database, Replies, Reply, execute};
 
 use super::{Sites, show};
 
 /// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both show `answer`.
 fn case(before: &str, one: &str, other: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(before, (first, one), (second, other), 1);
         for site in 0..2 {
             let shown = show(&sites.call(site, "GET k"));
             assert_eq!(shown, answer, "{before} | {one} || {other}, site {site}");
@@ -53,7 +53,7 @@ fn a_removal_deletes_the_increment_but_remembers_its_id() {
     // The removal had not seen it.
     case("INCRBY k 10", "DEL k", once, "5");
 
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     for (line, sum) in [
         (once, 5),
         ("DEL k", 1),
@@ -68,7 +68,7 @@ fn a_removal_deletes_the_increment_but_remembers_its_id() {
 
 #[test]
 fn an_id_belongs_to_one_counter_and_one_number() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.call(0, "SADD set x");
     let mut ask = |line: &str| {
         let mut replies = Replies::default();
@@ -107,7 +107,7 @@ fn an_id_belongs_to_one_counter_and_one_number() {
 #[test]
 fn an_expired_counter_starts_from_zero_but_remembers_its_ids() {
     for removes in [false, true] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for line in ["QUIPU.INCRBY k 5 ID x", "EXPIRE k 5"] {
             sites.call(0, line);
         }
@@ -133,23 +133,4 @@ fn an_expired_counter_starts_from_zero_but_remembers_its_ids() {
         sites.heal();
         assert_eq!(show(&sites.call(0, "GET k")), "3");
     }
-}
-
-#[test]
-fn ids_need_the_newest_release_at_every_site() {
-    let mut sites = Sites::new();
-    let mut replies = Replies::default();
-    execute(
-        &mut sites.stores[0],
-        Database::STORED,
-        &[b"QUIPU.INCRBY", b"k", b"1", b"ID", b"x"],
-        &mut replies,
-    );
-    assert!(
-        show(&replies.take()[0]).starts_with("ERR some sites of the cluster run an older Quipu")
-    );
-    assert_eq!(
-        sites.stores.each_ref().map(|store| store.keys.stored_len()),
-        [0, 0]
-    );
 }

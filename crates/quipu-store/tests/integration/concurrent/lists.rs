@@ -1,6 +1,6 @@
 //! Lists.
 
-use quipu_store::{Database, FORMAT, Receipt, Replies, Reply, execute};
+use quipu_store::{Receipt, Reply};
 
 use super::{Sites, show};
 
@@ -16,7 +16,7 @@ fn in_order(reply: &Reply) -> String {
 /// have the elements `after` in the list `l`.
 fn case(before: &str, early: &str, late: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, early), (second, late), 1);
+        let mut sites = Sites::after_partition(before, (first, early), (second, late), 1);
         for site in 0..2 {
             let shown = in_order(&sites.call(site, "LRANGE l 0 -1"));
             assert_eq!(shown, after, "{before} | {early} || {late}, site {site}");
@@ -84,7 +84,7 @@ fn inserted_elements_stay_at_their_position() {
     );
 
     for (one, other) in [("BEFORE x", "AFTER 1"), ("BEFORE x", "BEFORE x")] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         sites.call(0, "RPUSH l 1 x 2");
         sites.heal();
         sites.call(0, &format!("LINSERT l {one} a"));
@@ -119,7 +119,7 @@ fn an_element_that_both_sites_take_is_removed_once() {
 
 #[test]
 fn rotating_a_list_of_one_element_keeps_its_expiry() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     for line in ["RPUSH l a", "EXPIRE l 1000", "RPOPLPUSH l l"] {
         sites.call(0, line);
     }
@@ -132,7 +132,7 @@ fn rotating_a_list_of_one_element_keeps_its_expiry() {
 
 #[test]
 fn a_removal_of_many_elements_is_a_small_change() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     let elements = (0..5000)
         .map(|number| number.to_string())
         .collect::<Vec<_>>()
@@ -172,7 +172,7 @@ fn nothing_is_left_of_a_removed_list() {
         "FLUSHALL",
         "EXPIRE l -1",
     ] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for site in 0..2 {
             sites.call(site, "RPUSH l a a");
             sites.call(site, "LSET l 0 a");
@@ -186,17 +186,4 @@ fn nothing_is_left_of_a_removed_list() {
             "{removal}"
         );
     }
-}
-
-#[test]
-fn lists_need_the_newest_release_at_every_site() {
-    let mut sites = Sites::new();
-    let mut replies = Replies::default();
-    for line in ["LPUSH l a", "RPUSH l a b"] {
-        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
-        let text = "ERR some sites of the cluster run an older Quipu, which has no lists";
-        assert_eq!(show(&replies.take()[0]), text, "{line}");
-    }
-    assert_eq!(show(&sites.call(0, "LRANGE l 0 -1")), "{}");
 }

@@ -3,7 +3,7 @@
 //! The write's frame repeats that TTL, which is then called *retained*.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, FORMAT, Store, keys_of};
+use quipu_store::{Cursor, Store, keys_of};
 
 use super::{BEGIN, Sites, show};
 
@@ -37,7 +37,6 @@ fn advance_to(sites: &mut Sites, seconds: u64) {
 fn check(first: &str, write: &str, other: &str, ttl: &str) {
     for (one, two) in [(0, 1), (1, 0)] {
         let mut sites = Sites::after_partition(
-            FORMAT,
             &format!("{first}; EXPIRE k 600"),
             (one, write),
             (two, other),
@@ -74,7 +73,7 @@ fn every_write_keeps_its_ttl_against_every_removal() {
 
 #[test]
 fn a_write_keeps_its_ttl_against_an_eviction() {
-    let mut sites = Sites::after_partition(FORMAT, "INCR k; EXPIRE k 600", (0, ""), (1, ""), 0);
+    let mut sites = Sites::after_partition("INCR k; EXPIRE k 600", (0, ""), (1, ""), 0);
     sites.stores[0].set_policy("allkeys-lru".parse().unwrap(), 5);
     assert!(sites.stores[0].evict().is_some());
     sites.call(1, "INCR k");
@@ -104,21 +103,14 @@ fn a_write_does_not_undo_a_concurrent_change_of_the_ttl() {
 #[test]
 fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
     let before = "SADD k x; EXPIRE k 600";
-    let mut sites = Sites::after_partition(
-        FORMAT,
-        before,
-        (0, "EXPIRE k 10"),
-        (1, "SADD k late"),
-        20_000,
-    );
+    let mut sites = Sites::after_partition(before, (0, "EXPIRE k 10"), (1, "SADD k late"), 20_000);
     advance_to(&mut sites, 20);
     assert_eq!(answers(&mut sites, "TTL k"), ["580", "580"]);
     sites.call(0, "EXPIRE k 900");
     sites.heal();
     assert_eq!(answers(&mut sites, "SMEMBERS k"), ["{late}", "{late}"]);
 
-    let mut sites =
-        Sites::after_partition(FORMAT, before, (0, "EXPIRE k 10"), (1, "SADD k early"), 0);
+    let mut sites = Sites::after_partition(before, (0, "EXPIRE k 10"), (1, "SADD k early"), 0);
     advance_to(&mut sites, 20);
     sites.call(0, "SADD k new");
     sites.heal();
@@ -128,8 +120,7 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
 
 #[test]
 fn a_snapshot_distinguishes_a_retained_ttl_from_one_that_was_set() {
-    let mut sites =
-        Sites::after_partition(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
+    let mut sites = Sites::after_partition("INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
     sites.call(0, "INCR k");
     sites.in_flight[1].extend(
         sites.stores[0]
@@ -152,7 +143,7 @@ fn a_snapshot_distinguishes_a_retained_ttl_from_one_that_was_set() {
 #[test]
 fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     let before = "SADD k x; EXPIRE k 600";
-    let mut sites = Sites::after_partition(FORMAT, before, (0, "DEL k"), (1, "SADD k y"), 0);
+    let mut sites = Sites::after_partition(before, (0, "DEL k"), (1, "SADD k y"), 0);
     advance_to(&mut sites, 700);
     let version = sites.stores[0].version();
     sites.stores[0].remove_expired(0, BEGIN + 700_000, &version, 10);
@@ -162,7 +153,7 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
         [0, 0]
     );
 
-    let sites = Sites::after_partition(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
+    let sites = Sites::after_partition(before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
     assert_eq!(
         sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
@@ -171,16 +162,14 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
 
 #[test]
 fn a_frame_repeats_a_ttl_once_and_only_if_it_must() {
-    for (format, is_alone, commands, changes) in [
-        (FORMAT, false, "INCR k; INCR plain; INCR k; INCR k", 3),
-        (FORMAT, false, "SADD s a; SADD other a; SADD s b", 4),
-        (FORMAT, false, "INCR k; EXPIRE k 60", 2),
-        (FORMAT, false, "SET k v EX 60", 2),
-        (FORMAT, true, "INCR k", 1),
-        (5, false, "INCR k", 1),
+    for (is_alone, commands, changes) in [
+        (false, "INCR k; INCR plain; INCR k; INCR k", 3),
+        (false, "SADD s a; SADD other a; SADD s b", 4),
+        (false, "INCR k; EXPIRE k 60", 2),
+        (false, "SET k v EX 60", 2),
+        (true, "INCR k", 1),
     ] {
         let mut sites = Sites::after_partition(
-            format,
             "INCR k; EXPIRE k 600; SADD s x; EXPIRE s 600",
             (0, ""),
             (1, ""),

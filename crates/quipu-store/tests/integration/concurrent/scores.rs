@@ -1,14 +1,12 @@
 //! Sorted sets.
 
-use quipu_store::{Database, FORMAT, Replies, execute};
-
 use super::{Sites, show};
 
 /// Checks one case: both sites know `before`, execute `early` and a moment later `late` concurrently, and then answer
 /// `query` with `answer`.
 fn case(before: &str, early: &str, late: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, early), (second, late), 1);
+        let mut sites = Sites::after_partition(before, (first, early), (second, late), 1);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {early} || {late}, site {site}");
@@ -119,7 +117,7 @@ fn increments_with_too_many_places_are_rounded_and_add_up() {
 
 #[test]
 fn a_single_site_keeps_all_digits_of_an_increment() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     sites.stores[0].update_stable(&[]);
     let reply = sites.call(0, "ZINCRBY z 0.0033333333333333335 x");
     assert_eq!(show(&reply), "0.0033333333333333335");
@@ -202,7 +200,7 @@ fn nothing_is_left_of_a_removed_sorted_set() {
         "FLUSHALL",
         "EXPIRE z -1",
     ] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for site in 0..2 {
             sites.call(site, "ZINCRBY z 3 a");
             sites.call(site, "ZADD z 1 b");
@@ -216,22 +214,4 @@ fn nothing_is_left_of_a_removed_sorted_set() {
             "{removal}"
         );
     }
-}
-
-#[test]
-fn sorted_sets_are_refused_in_the_oldest_format() {
-    let mut sites = Sites::new();
-    let mut replies = Replies::default();
-    for line in [
-        "ZADD z 1 a",
-        "ZINCRBY z 1 a",
-        "ZUNIONSTORE z 1 y",
-        "ZRANGESTORE z y 0 1",
-    ] {
-        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
-        let text = "ERR some sites of the cluster run an older Quipu, which has no sorted sets";
-        assert_eq!(show(&replies.take()[0]), text, "{line}");
-    }
-    assert_eq!(show(&sites.call(0, "ZRANGE z 0 -1")), "{}");
 }

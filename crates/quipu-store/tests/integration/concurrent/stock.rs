@@ -1,15 +1,18 @@
 //! Stocks that two sites change at the same time.
 
-use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store};
+use super::{BEGIN, Cursor, NodeName, ReplicaId, Replies, Reply, Sites, Store};
 use quipu_store::{Database, RaceKind, execute};
 
 /// Returns two linked sites, of which the first has ten units.
 fn shops() -> Sites {
-    shops_of(FORMAT)
+    shops_after("QUIPU.STOCK ADD k 10")
 }
 
-fn shops_of(format: u8) -> Sites {
-    let mut sites = Sites::of(format);
+/// The change by which a release before format 6 has added the units: a share without a generation.
+const OLD_ADD: &str = "HINCRBY k a:0000000000000001 10";
+
+fn shops_after(add: &str) -> Sites {
+    let mut sites = Sites::new();
     for (site, other) in [(0, "b"), (1, "a")] {
         sites.stores[site]
             .directories
@@ -19,7 +22,7 @@ fn shops_of(format: u8) -> Sites {
             .directories
             .set_other(other, 2 - site as u64);
     }
-    sites.call(0, "QUIPU.STOCK ADD k 10");
+    sites.call(0, add);
     sites.heal();
     sites
 }
@@ -282,8 +285,7 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
 
 #[test]
 fn a_transfer_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
-    let mut sites = shops_of(5);
-    sites.upgrade_format(FORMAT);
+    let mut sites = shops_after(OLD_ADD);
 
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(1, "DEL k");
@@ -295,15 +297,14 @@ fn a_transfer_does_not_outlive_the_removal_of_a_stock_from_before_generations() 
 
 #[test]
 fn the_giver_reports_a_removal_concurrent_with_a_transfer_without_a_generation() {
-    for (format, action, removal, count) in [
-        (5, "GIVE k 5 b", "DEL k", 1),
-        (5, "GIVE k 5 b", "FLUSHALL", 1),
-        (5, "TAKE k 5", "DEL k", 0),
-        (FORMAT, "GIVE k 5 b", "DEL k", 0),
+    for (add, action, removal, count) in [
+        (OLD_ADD, "GIVE k 5 b", "DEL k", 1),
+        (OLD_ADD, "GIVE k 5 b", "FLUSHALL", 1),
+        (OLD_ADD, "TAKE k 5", "DEL k", 0),
+        ("QUIPU.STOCK ADD k 10", "GIVE k 5 b", "DEL k", 0),
     ] {
-        let mut sites = shops_of(format);
+        let mut sites = shops_after(add);
         for store in &mut sites.stores {
-            store.upgrade_format(FORMAT);
             store.races.mark_recovered();
         }
 
@@ -315,7 +316,7 @@ fn the_giver_reports_a_removal_concurrent_with_a_transfer_without_a_generation()
         assert_eq!(
             sites.stores[0].races.found.total(RaceKind::Revive),
             count,
-            "{format}: {action}, {removal}"
+            "{add}: {action}, {removal}"
         );
     }
 }
@@ -426,13 +427,7 @@ fn a_transfer_concurrent_with_a_restore_is_not_part_of_the_restored_stock() {
 
 #[test]
 fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
-    let mut sites = shops_of(5);
-    let Reply::Array(fields) = sites.call(0, "HKEYS k") else {
-        panic!("a stock is a hash")
-    };
-    assert_eq!(fields, [Reply::Bulk(b"a:0000000000000001".to_vec())]);
-
-    sites.upgrade_format(FORMAT);
+    let mut sites = shops_after(OLD_ADD);
     sites.call(1, "QUIPU.STOCK ADD k 2");
     assert_eq!(heal_and_count(&mut sites), [(10, 12), (2, 12)]);
 

@@ -1,6 +1,6 @@
 //! Streams.
 
-use quipu_store::{FORMAT, Receipt, Reply};
+use quipu_store::{Receipt, Reply};
 
 use super::{BEGIN, Sites, show};
 
@@ -34,7 +34,7 @@ fn entries(sites: &mut Sites, site: usize) -> String {
 /// have the entries `after`.
 fn case(before: &str, one: &str, other: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(before, (first, one), (second, other), 1);
         for site in 0..2 {
             assert_eq!(
                 entries(&mut sites, site),
@@ -89,7 +89,7 @@ fn a_removal_removes_only_the_entries_that_it_had_seen() {
 
 #[test]
 fn sites_never_choose_the_same_id() {
-    let mut sites = Sites::of(FORMAT);
+    let mut sites = Sites::new();
     let mut known = Vec::new();
     // The second site joins the first one.
     sites.call(0, "SET k v");
@@ -126,7 +126,7 @@ fn a_trim_is_a_small_change() {
         "XTRIM x MAXLEN ~ 1000 LIMIT 0",
         "DEL x",
     ] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for _ in 0..5000 {
             sites.call(0, "XADD x * f v");
         }
@@ -147,7 +147,7 @@ fn a_trim_is_a_small_change() {
 #[test]
 fn an_empty_stream_exists_until_it_is_removed() {
     for removal in ["DEL x", "RENAME x k; DEL k", "FLUSHALL", "EXPIRE x -1"] {
-        let mut sites = Sites::of(FORMAT);
+        let mut sites = Sites::new();
         for site in 0..2 {
             sites.call(site, "XADD x * f v");
         }
@@ -170,7 +170,7 @@ fn an_empty_stream_exists_until_it_is_removed() {
 /// have the pending entries `after`, each with its consumer, or no group for `None`.
 fn case_of_group(before: &str, one: &str, other: &str, after: Option<&str>) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(before, (first, one), (second, other), 1);
         for site in 0..2 {
             let has_group = sites.call(site, "XINFO GROUPS x") != Reply::Array(Vec::new());
             assert_eq!(has_group, after.is_some(), "{one} || {other}, site {site}");
@@ -238,7 +238,7 @@ fn concurrent_cursors_are_joined_and_a_later_one_replaces_them() {
     let back = "XGROUP SETID x g 0 ENTRIESREAD 0";
     let read = "XREADGROUP GROUP g c STREAMS x >";
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::after_partition(FORMAT, before, (first, beyond), (second, back), 1);
+        let mut sites = Sites::after_partition(before, (first, beyond), (second, back), 1);
         assert_eq!(
             sites.call(0, "XINFO GROUPS x"),
             sites.call(1, "XINFO GROUPS x")
@@ -264,7 +264,6 @@ fn concurrent_cursors_are_joined_and_a_later_one_replaces_them() {
 fn a_late_entry_is_kept_until_the_group_has_read_it() {
     let read = "XADD s 5-1 a 1; XREADGROUP GROUP g c STREAMS s >";
     let mut sites = Sites::after_partition(
-        FORMAT,
         "XGROUP CREATE s g 0 MKSTREAM",
         (0, read),
         (1, "XADD s 2-1 a 2"),

@@ -7,10 +7,9 @@
 use serde_bytes::Bytes;
 
 use super::{integer_sum, prepare_increment};
-use crate::format::{IDS, SOURCE_MARKS};
 use crate::number::parse_integer;
 use crate::protocol::{
-    Args, ErrorReply, ID_CONFLICT, Null, OK, OLDER_SITES, Output, Result, integer, is, reply,
+    Args, ErrorReply, ID_CONFLICT, Null, OK, Output, Result, integer, is, reply,
 };
 use crate::store::class::STRING;
 use crate::store::races::can_race;
@@ -44,17 +43,13 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// Validates an increment with an id, without making it. Returns the value that the counter will have, and the id's
 /// digest, or `None` in its place if the id is already counted.
 ///
-/// Fails if the id is empty or was counted with another amount, if the result is not an `i64`, or if the store's
-/// format has no ids.
+/// Fails if the id is empty or was counted with another amount, or if the result is not an `i64`.
 pub(crate) fn check_id(
     store: &Store,
     key: &[u8],
     by: i64,
     id: &[u8],
 ) -> Result<(i64, Option<Digest>)> {
-    if store.format() < IDS {
-        return Err(format!("{OLDER_SITES}, which knows no ids").into());
-    }
     if id.is_empty() {
         return Err(EMPTY_ID.into());
     }
@@ -127,7 +122,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     store.open_for_write(key);
     write_decided(store, key, position, false);
     // Flag the key as a source's position, so that it is not evicted.
-    if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
+    if !is_of_outbox(key) {
         store.change_silently(&Change::Part {
             key: Bytes::new(key),
             change: AnyChange::Source(MarkSource),

@@ -11,7 +11,6 @@
 use std::ops::Range;
 
 use crate::causal::History;
-use crate::format::RESIZED_WINDOWS;
 use crate::keyspace::{Content, Expiry, NEVER};
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
@@ -211,8 +210,7 @@ fn record_resize(store: &mut Store, key: &[u8], window: &TimeWindow, length: Len
         return;
     };
 
-    // Earlier releases take a hash with this field for no window.
-    if store.format() >= RESIZED_WINDOWS && Some(since) > window.complete_since {
+    if Some(since) > window.complete_since {
         store.write_field(key, SINCE_FIELD, since.to_string().as_bytes());
     }
 }

@@ -5,7 +5,6 @@
 use std::borrow::Cow;
 
 use crate::causal::{NEVER, real_expiry};
-use crate::format::FIELD_EXPIRIES;
 use crate::protocol::{
     Args, ErrorReply, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
     at_least, choice, integer, is, reply,
@@ -53,7 +52,6 @@ pub(crate) fn hexpire(
     store.part::<Fields>(key)?;
     let until = parse_time(args[1], unit, store.now(), command)?;
     let (allows, fields) = parse_condition(&args[2..])?;
-    require_format(store)?;
 
     let expire = |field: &&[u8]| match expiry(store, key, field) {
         None => NO_FIELD,
@@ -171,11 +169,6 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, true)
 }
 
-/// Fails unless the store's format has expiries of fields.
-pub(super) fn require_format(store: &Store) -> Result {
-    store.require(FIELD_EXPIRIES, "TTLs of hash fields")
-}
-
 /// Returns the expiry of a field, or [`NEVER`] if it has none. Returns `None` if readers do not see the field.
 fn expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     // Removing the last field can reveal another type under the key, and then reading a field fails.
@@ -272,7 +265,6 @@ impl<'a> FieldOptions<'a> {
                 (time, args) = rest.split_first().ok_or("ERR missing expire time")?;
                 let until = parse_time(time, unit, store.now(), command)?;
                 parsed.lifetime = Some(Lifetime::Until(until));
-                require_format(store)?;
             } else {
                 parsed.lifetime = Some(if is_set {
                     Lifetime::Kept

@@ -8,7 +8,6 @@ use super::{
     add_stock, change_share, other_sites, read_stock_fields, repay_debts, sellable_shares, stock_of,
 };
 use crate::causal::Dot;
-use crate::format::STOCK_RECOVERY;
 use crate::store::Store;
 use crate::store::class::HASH;
 use crate::store::elected_share::{heir_of, is_sold_by_elected_home};
@@ -112,12 +111,13 @@ pub fn park_stock(store: &mut Store, name: &[u8]) -> bool {
         site: store.id().node.to_string(),
         directory: parking_directory(store),
     };
-    record_parking(store) && collect_units(store, name, &parking)
+    record_parking(store);
+    collect_units(store, name, &parking)
 }
 
 /// Repays debts, and moves the units that this store can sell to one share. Returns false if that is impossible.
 fn collect_units(store: &mut Store, name: &[u8], to: &Receiver) -> bool {
-    if store.format() < STOCK_RECOVERY || to.directory == 0 {
+    if to.directory == 0 {
         return false;
     }
 

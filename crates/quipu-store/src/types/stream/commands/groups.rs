@@ -12,7 +12,6 @@ use super::reading::ReadOptions;
 use super::{distinct_ids, parse_id, parse_range_end};
 use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
-use crate::format::STREAMS;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply,
     saturating_usize, zero_as_unlimited,
@@ -173,7 +172,6 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         return Err(ErrorReply::SYNTAX);
     };
     let (makes_stream, read) = parse_group_options(rest, b"CREATE", true)?;
-    store.require(STREAMS, "streams")?;
 
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && !makes_stream {

@@ -7,7 +7,6 @@ use std::ops::Range;
 use super::bitwise::{count_ones, find_other, join};
 use super::string_range;
 use crate::buffer::SharedBytes;
-use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::class::STRING;
@@ -55,7 +54,6 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         .ok()
         .and_then(as_bit)
         .ok_or("ERR bit is not an integer or out of range")?;
-    store.require(BITS, "bitmaps")?;
 
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;

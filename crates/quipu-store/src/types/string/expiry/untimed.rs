@@ -27,16 +27,13 @@ pub(crate) struct UntimedExpiry {
 }
 
 impl UntimedExpiry {
-    /// Returns an expiry for the current content of a field.
-    pub(crate) fn new(field: Option<&Scalar>, until: u64, is_retained: bool) -> Self {
+    /// Returns the expiry that a release with format 6 has written for the current content of a field.
+    #[cfg(test)]
+    pub(crate) fn new(field: &Scalar, until: u64, is_retained: bool) -> Self {
         Self {
             until,
             is_retained,
-            writes: field
-                .into_iter()
-                .flat_map(Scalar::present_writes)
-                .map(tag)
-                .collect(),
+            writes: field.present_writes().map(tag).collect(),
         }
     }
 
