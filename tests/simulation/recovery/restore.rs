@@ -29,7 +29,8 @@ fn the_old_directory_of_a_restored_site_brings_no_removed_increments_back() {
     let mut restored = load(&backup, "oslo", 4);
     paris.merge(restored.snapshot()).unwrap();
     restored.merge(paris.snapshot()).unwrap();
-    paris.free_tombstones(&["oslo".into()], &restored.version(), |_| None);
+    let known_by_all = paris.version().intersection(&restored.version());
+    paris.free_tombstones(&["oslo".into()], &known_by_all, |_| None);
     assert_eq!(paris.tombstone_bytes(), 0);
 
     paris.merge(old.snapshot()).unwrap();

@@ -139,6 +139,7 @@ impl Tombstones {
     pub(super) fn by_key(&self) -> TombstonesByKey<'_> {
         let mut all = Vec::new();
         for batch in self.batches.values() {
+            debug_assert!(batch.is_valid(), "a merge would overlook tombstones");
             all.extend(batch.decode().flatten().map(|one| (&batch.of, one)));
         }
         // The sort is stable, because a removal lists the latest sum of an incarnation first.
@@ -306,6 +307,11 @@ impl Store {
         known_by_all: &Version,
         reported_by: impl Fn(ReplicaId) -> Option<&'a Version>,
     ) {
+        debug_assert!(
+            self.knows(known_by_all),
+            "an increment that needs a tombstone may still arrive"
+        );
+
         let me = self.id();
         let is_member = |site| site == me.node || site == ELECTED.into() || others.contains(&site);
         let known_by_all = &self.seen_by_former_members(others, known_by_all);
@@ -329,7 +335,12 @@ impl Store {
                 && self.standing(batch.of.node).is_none()
                 && self.now < batch.time.saturating_add(RETURN_WINDOW_MS);
             let is_seen_by_all = has_removal(known_by_all) && !awaits_author;
-            !is_seen_by_author && !is_seen_by_all
+            let is_needed = !is_seen_by_author && !is_seen_by_all;
+            debug_assert!(
+                is_needed || removal.is_some(),
+                "the tombstones of an unknown removal are freed"
+            );
+            is_needed
         });
         self.tombstones.batches = batches;
     }

@@ -11,11 +11,12 @@
 //! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
 //! because a folded sum does not show which runs it contains.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
 
-use super::{CountRun, CounterKind, CounterName, IdRecord, RunChange};
+use super::{CountRun, CounterKind, CounterName, IdHash, IdRecord, RunChange};
 use crate::causal::{Dot, Version};
 use crate::keyspace::ContestedId;
 use crate::number::Number;
@@ -95,6 +96,10 @@ pub fn review_duplicates(
 
         if can_settle && (takes_over || is_home(store, &key, is_leader)) {
             store.change_id(&key, RunChange::Settle { id: contested.id });
+            debug_assert!(
+                record_of(store, &key, contested.id).is_none_or(|record| record.runs.is_empty()),
+                "a settled id has an open run"
+            );
         }
         surplus.retain(|counter, _| takes_over || is_home(store, counter.key, is_leader));
         subtract(store, &key, contested, &surplus);
@@ -270,6 +275,22 @@ fn subtract(store: &mut Store, scope: &[u8], contested: ContestedId, surplus: &C
         }
     }
     store.end_correction();
+    debug_assert!(
+        is_corrected(store, scope, contested.id, surplus),
+        "the runs and corrections of an id do not add up to one run"
+    );
+}
+
+/// Returns true if none of the `corrected` counters has a surplus from an id any more.
+fn is_corrected(store: &Store, scope: &[u8], id: IdHash, corrected: &CounterSums<'_>) -> bool {
+    record_of(store, scope, id).is_none_or(|record| {
+        let rest = surplus(store, &record);
+        corrected.keys().all(|counter| !rest.contains_key(counter))
+    })
+}
+
+fn record_of<'a>(store: &'a Store, scope: &[u8], id: IdHash) -> Option<Cow<'a, IdRecord>> {
+    store.keys.object(scope)?.transaction_ids()?.get(id)
 }
 
 fn is_home(store: &Store, key: &[u8], is_leader: bool) -> bool {
