@@ -1,4 +1,6 @@
-//! A site with a WAL and a clock, for the tests of all layers.
+//! A site with a WAL and a clock, for the tests of all layers. A [`Cluster`] links several of them.
+
+mod cluster;
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
@@ -12,6 +14,8 @@ use crate::replica::Cx;
 use crate::{
     Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
 };
+
+pub(crate) use cluster::Cluster;
 
 thread_local! {
     /// The number of times that a task or a blocked client was examined.

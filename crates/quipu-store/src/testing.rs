@@ -1,8 +1,14 @@
 //! Helpers for unit tests: they create stores, execute commands, and pass frames between stores.
+//!
+//! Tests of more than a few steps at several sites use a [`Cluster`].
+
+mod cluster;
 
 use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
+
+pub(crate) use cluster::Cluster;
 
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {

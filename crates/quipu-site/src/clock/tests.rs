@@ -2,42 +2,25 @@
 //!
 //! The *founder* is the first site, which bootstraps the cluster.
 
-use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
 use quipu_store::Reply;
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::protocol::{MonotonicTime, WallTime};
+use crate::protocol::MonotonicTime;
 use crate::testing::{TestSite, TestWal, store};
-use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Settings};
+use crate::{CLOCKS_DIFFER, CausalBuffer, Input, Settings};
 
 const HOUR: i64 = 3_600_000;
 
 /// The true time at which each test begins, in milliseconds.
 const BEGIN: u64 = 1_700_000_000_000;
 
-/// Sites whose links have a delay.
-#[derive(Default)]
-struct Cluster {
-    hosts: Vec<Machine>,
-    /// The time since the beginning.
-    now: u64,
-    delay: u64,
-    /// Messages with the time of their arrival, sender and receiver.
-    network: VecDeque<(u64, usize, usize, Vec<u8>)>,
-    /// True once a site has reported to its operator that another site's clock is wrong.
-    has_warned: bool,
-}
+/// Marks a cluster whose clocks are tested.
+struct Clocks;
 
-struct Machine {
-    site: TestSite,
-    /// The milliseconds by which the wall clock is ahead of the true time.
-    lead: i64,
-    /// The milliseconds by which the monotonic clock has jumped ahead.
-    monotonic_lead: u64,
-}
+type Cluster = crate::testing::Cluster<Clocks>;
 
 fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
@@ -67,8 +50,9 @@ fn open(at: usize, incarnation: u64, wall: u64, wal: TestWal) -> TestSite {
 
 impl Cluster {
     /// Starts sites whose clocks are ahead by these times, in turn. The first one bootstraps the cluster.
-    fn of(leads: &[i64]) -> Self {
-        let mut cluster = Self::default();
+    fn with_leads(leads: &[i64]) -> Self {
+        let mut cluster = Self::of(Vec::new(), BEGIN, Clocks);
+        cluster.now.monotonic = MonotonicTime(1);
         for lead in leads {
             cluster.join(*lead);
         }
@@ -77,99 +61,50 @@ impl Cluster {
 
     /// Adds a site whose clock is `lead` ms ahead, links it to all others, and runs the cluster for two seconds.
     fn join(&mut self, lead: i64) {
-        let at = self.hosts.len();
-        let site = open(
-            at,
-            1,
-            (BEGIN + self.now).saturating_add_signed(lead),
-            TestWal::default(),
-        );
-        self.hosts.push(Machine {
-            site,
-            lead,
-            monotonic_lead: 0,
-        });
+        let at = self.sites.len();
+        self.skews[at] = lead;
+        let site = open(at, 1, self.clocks(at).wall.0, TestWal::default());
+        self.sites.push(site);
         self.read(at);
-        self.link(at).pass(2000);
-        assert!(!self.hosts[at].site.is_loading());
+        self.link_all(at).pass(2000);
+        assert!(!self.sites[at].is_loading());
     }
 
     /// Starts a site again from its WAL, without links. Only the founder's WAL is complete.
     fn restart(&mut self, at: usize, lead: i64) {
-        self.unlink(at);
-        let wall = (BEGIN + self.now).saturating_add_signed(lead);
-        let host = &mut self.hosts[at];
-        host.site = open(at, self.now, wall, std::mem::take(&mut host.site.wal));
-        host.lead = lead;
+        self.unlink_all(at);
+        self.skews[at] = lead;
+        let wal = std::mem::take(&mut self.sites[at].wal);
+        self.sites[at] = open(at, self.now.monotonic.0, self.clocks(at).wall.0, wal);
         self.read(at);
     }
 
-    fn link(&mut self, at: usize) -> &mut Self {
-        for other in (0..self.hosts.len()).filter(|other| *other != at) {
-            let [here, there] = self.hosts.get_disjoint_mut([at, other]).unwrap();
-            here.site.connect(&mut there.site);
-        }
+    fn link_all(&mut self, at: usize) -> &mut Self {
+        (0..self.sites.len())
+            .filter(|other| *other != at)
+            .for_each(|other| self.link(at, other));
         self
     }
 
-    fn unlink(&mut self, at: usize) {
-        self.network
-            .retain(|(_, from, to, _)| *from != at && *to != at);
-        for other in (0..self.hosts.len()).filter(|other| *other != at) {
-            self.step(at, Input::Unlinked(name(other)));
-            self.step(other, Input::Unlinked(name(at)));
-        }
-    }
-
-    fn clocks(&self, at: usize) -> Now {
-        let Machine {
-            lead,
-            monotonic_lead,
-            ..
-        } = self.hosts[at];
-        Now {
-            wall: WallTime((BEGIN + self.now).saturating_add_signed(lead)),
-            monotonic: MonotonicTime(1 + self.now + monotonic_lead),
-        }
+    fn unlink_all(&mut self, at: usize) {
+        (0..self.sites.len())
+            .filter(|other| *other != at)
+            .for_each(|other| self.unlink(at, other));
     }
 
     /// Sets the time of a site as for a command.
     fn read(&mut self, at: usize) {
         let now = self.clocks(at);
-        self.hosts[at].site.set_time(now);
-    }
-
-    fn step(&mut self, at: usize, input: Input<'_>) {
-        self.hosts[at].site.now = self.clocks(at);
-        for effect in self.hosts[at].site.step_and_save(input) {
-            match effect {
-                Effect::Send(to, message) => {
-                    let to = (0..self.hosts.len())
-                        .find(|other| name(*other) == to)
-                        .unwrap();
-                    self.network
-                        .push_back((self.now + self.delay, at, to, message.into_vec()));
-                }
-                Effect::LinkState(_, state) => self.has_warned |= state == CLOCKS_DIFFER,
-                _ => {}
-            }
-        }
+        self.sites[at].set_time(now);
     }
 
     /// Runs all sites for some milliseconds.
     fn pass(&mut self, millis: u64) -> &mut Self {
         for _ in 0..millis.div_ceil(250) {
-            self.now += 250;
-            for at in 0..self.hosts.len() {
+            self.advance(250);
+            for at in 0..self.sites.len() {
                 self.step(at, Input::Tick);
-                (0..self.hosts.len())
-                    .for_each(|other| self.step(at, Input::Writable(name(other), 1 << 20)));
-            }
-            let now = self.now;
-            while let Some((_, from, to, message)) =
-                self.network.pop_front_if(|(time, ..)| *time <= now)
-            {
-                self.step(to, Input::Received(name(from), &message));
+                (0..self.sites.len()).for_each(|other| self.fill_link(at, other, 1 << 20));
             }
         }
         self
@@ -177,21 +112,21 @@ impl Cluster {
 
     fn call(&mut self, at: usize, line: &str) -> Reply {
         self.read(at);
-        assert!(!self.hosts[at].site.is_clock_unverified());
-        self.hosts[at].site.call(line)
+        assert!(!self.sites[at].is_clock_unverified());
+        self.sites[at].call(line)
     }
 
     /// Checks that the time of all sites is ahead by `lead`, within 1.5 s plus the delay of the links, and that exactly
     /// the sites in `wrong` ignore their hosts' clocks.
     #[track_caller]
     fn expect(&mut self, lead: i64, wrong: &[usize]) {
-        for at in 0..self.hosts.len() {
+        for at in 0..self.sites.len() {
             self.read(at);
-            let site = &self.hosts[at].site;
+            let site = &self.sites[at];
             let error = site
                 .store
                 .now()
-                .abs_diff((BEGIN + self.now).saturating_add_signed(lead));
+                .abs_diff(self.now.wall.0.saturating_add_signed(lead));
             assert!(
                 error <= 1500 + self.delay,
                 "the time of s{at} is off by {error} ms"
@@ -204,17 +139,17 @@ impl Cluster {
 #[test]
 fn a_jump_is_ignored_before_any_heartbeat() {
     for (sites, lead) in [(1, HOUR), (2, HOUR), (2, -HOUR), (3, 11_000), (3, -11_000)] {
-        let mut cluster = Cluster::of(&vec![0; sites]);
+        let mut cluster = Cluster::with_leads(&vec![0; sites]);
         cluster.call(0, "SET lock mine NX EX 8");
-        cluster.hosts[0].lead = lead;
+        cluster.skews[0] = lead;
         cluster.expect(0, &[0]);
         assert_eq!(cluster.call(0, "SET lock yours NX"), Reply::Null);
         cluster.pass(3000).expect(0, &[0]);
-        assert_eq!(cluster.has_warned, sites > 1);
-        cluster.hosts[0].lead = 0;
+        assert_eq!(cluster.count_link_states(CLOCKS_DIFFER) > 0, sites > 1);
+        cluster.skews[0] = 0;
         cluster.expect(0, &[]);
         assert_eq!(cluster.call(sites - 1, "TTL lock"), Reply::Integer(5));
-        let events = cluster.hosts[0].site.take_clock_events();
+        let events = cluster.sites[0].take_clock_events();
         assert_eq!(
             events,
             [Some(lead), None].map(|error| ClockState { error, faults: 1 })
@@ -225,13 +160,13 @@ fn a_jump_is_ignored_before_any_heartbeat() {
 #[test]
 fn a_site_that_joins_takes_the_time_of_the_cluster() {
     for lead in [HOUR, -HOUR, 15_000, -15_000] {
-        let mut cluster = Cluster::of(&[0, lead]);
+        let mut cluster = Cluster::with_leads(&[0, lead]);
         cluster.expect(0, &[1]);
-        assert!(cluster.hosts[0].site.store.latest_write() <= BEGIN + cluster.now);
+        assert!(cluster.sites[0].store.latest_write() <= cluster.now.wall.0);
         // It keeps that time without a link.
-        cluster.unlink(1);
+        cluster.unlink_all(1);
         cluster.pass(5000).expect(0, &[1]);
-        cluster.hosts[1].lead = 0;
+        cluster.skews[1] = 0;
         cluster.expect(0, &[]);
     }
 }
@@ -239,10 +174,10 @@ fn a_site_that_joins_takes_the_time_of_the_cluster() {
 #[test]
 fn a_founder_is_outvoted_or_corrected() {
     for lead in [HOUR, -HOUR, 30_000] {
-        Cluster::of(&[lead, 0, 0]).expect(0, &[0]);
-        let mut cluster = Cluster::of(&[lead, 0]);
+        Cluster::with_leads(&[lead, 0, 0]).expect(0, &[0]);
+        let mut cluster = Cluster::with_leads(&[lead, 0]);
         cluster.expect(lead, &[1]);
-        cluster.hosts[0].lead = 0;
+        cluster.skews[0] = 0;
         cluster.pass(1000).expect(0, &[]);
     }
 }
@@ -250,57 +185,56 @@ fn a_founder_is_outvoted_or_corrected() {
 #[test]
 fn a_site_that_restarts_waits_for_another_clock() {
     for lead in [HOUR, -HOUR] {
-        let mut cluster = Cluster::of(&[0, 0]);
+        let mut cluster = Cluster::with_leads(&[0, 0]);
         cluster.call(0, "SET k v EX 100");
         cluster.pass(1000);
         cluster.restart(0, lead);
         cluster.pass(1000);
-        assert!(cluster.hosts[0].site.is_clock_unverified() && !cluster.hosts[0].site.can_decide());
-        cluster.link(0).pass(1000).expect(0, &[0]);
+        assert!(cluster.sites[0].is_clock_unverified() && !cluster.sites[0].can_decide());
+        cluster.link_all(0).pass(1000).expect(0, &[0]);
         assert!(matches!(cluster.call(0, "TTL k"), Reply::Integer(96..=98)));
     }
 }
 
 #[test]
 fn a_site_whose_clock_seems_ahead_waits_for_a_slow_round_trip() {
-    let mut cluster = Cluster::of(&[0, 0]);
+    let mut cluster = Cluster::with_leads(&[0, 0]);
     cluster.delay = 4000;
     cluster.restart(0, HOUR);
-    cluster.link(0).pass(7000);
-    assert!(cluster.hosts[0].site.is_clock_unverified());
+    cluster.link_all(0).pass(7000);
+    assert!(cluster.sites[0].is_clock_unverified());
     cluster.pass(3000).expect(0, &[0]);
 }
 
 #[test]
 fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
-    let mut cluster = Cluster::of(&[0, 0]);
+    let mut cluster = Cluster::with_leads(&[0, 0]);
     cluster.restart(0, 0);
-    assert!(!cluster.hosts[0].site.is_clock_unverified());
+    assert!(!cluster.sites[0].is_clock_unverified());
     cluster.restart(0, HOUR);
     cluster.pass(LINK_TIMEOUT);
-    assert!(!cluster.hosts[0].site.is_clock_unverified());
-    cluster.link(0).pass(1000).expect(0, &[0]);
+    assert!(!cluster.sites[0].is_clock_unverified());
+    cluster.link_all(0).pass(1000).expect(0, &[0]);
 }
 
 #[test]
 fn a_recovered_time_that_is_a_few_seconds_ahead_is_set_back() {
-    let mut cluster = Cluster::of(&[0, 0]);
+    let mut cluster = Cluster::with_leads(&[0, 0]);
     cluster.restart(0, -20_000);
-    let recovered = BEGIN + cluster.now + 8000;
-    cluster.hosts[0].site.store.set_time(recovered);
+    let recovered = cluster.now.wall.0 + 8000;
+    cluster.sites[0].store.set_time(recovered);
 
-    cluster.link(0).pass(1000).expect(0, &[0]);
+    cluster.link_all(0).pass(1000).expect(0, &[0]);
 }
 
 #[test]
 fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
     for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Suspect)] {
-        let mut cluster = Cluster::of(&[0, 0]);
+        let mut cluster = Cluster::with_leads(&[0, 0]);
         cluster.restart(0, lead);
         cluster.pass(5000);
         assert_eq!(
-            cluster.hosts[0]
-                .site
+            cluster.sites[0]
                 .replica
                 .clock()
                 .rule
@@ -309,23 +243,22 @@ fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
                 .trust,
             trust
         );
-        cluster.hosts[1]
-            .site
+        cluster.sites[1]
             .replica
             .clock_mut()
             .rule
             .as_mut()
             .unwrap()
             .trust = Trust::Unconfirmed;
-        cluster.link(0).pass(1000).expect(0, &[0]);
+        cluster.link_all(0).pass(1000).expect(0, &[0]);
     }
 }
 
 #[test]
 fn a_jump_of_all_clocks_counts_once_it_has_lasted() {
     for sites in [1, 2] {
-        let mut cluster = Cluster::of(&vec![0; sites]);
-        cluster.hosts.iter_mut().for_each(|host| host.lead = HOUR);
+        let mut cluster = Cluster::with_leads(&vec![0; sites]);
+        cluster.skews.fill(HOUR);
         cluster.pass(JUMP_TIMEOUT - 1000).expect(0, &[0, 1]);
         cluster.pass(2000).expect(HOUR, &[]);
     }
@@ -333,19 +266,19 @@ fn a_jump_of_all_clocks_counts_once_it_has_lasted() {
 
 #[test]
 fn a_jump_of_most_clocks_or_of_an_isolated_one_never_counts() {
-    let mut cluster = Cluster::of(&[0, 0, 0]);
-    (cluster.hosts[0].lead, cluster.hosts[1].lead) = (HOUR, HOUR);
-    cluster.unlink(0);
+    let mut cluster = Cluster::with_leads(&[0, 0, 0]);
+    (cluster.skews[0], cluster.skews[1]) = (HOUR, HOUR);
+    cluster.unlink_all(0);
     cluster.pass(JUMP_TIMEOUT + 1000);
-    cluster.link(0).pass(1000).expect(0, &[0, 1]);
+    cluster.link_all(0).pass(1000).expect(0, &[0, 1]);
 }
 
 #[test]
 fn small_jumps_add_up() {
     for step in [-900, 900] {
-        let mut cluster = Cluster::of(&[0, 0]);
+        let mut cluster = Cluster::with_leads(&[0, 0]);
         for _ in 0..60 {
-            cluster.hosts[1].lead += step;
+            cluster.skews[1] += step;
             cluster.pass(250);
         }
         cluster.expect(0, &[1]);
@@ -354,13 +287,13 @@ fn small_jumps_add_up() {
 
 #[test]
 fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
-    let mut cluster = Cluster::of(&[0, 0]);
+    let mut cluster = Cluster::with_leads(&[0, 0]);
     cluster.delay = 250;
     cluster.pass(1000);
-    (cluster.hosts[0].lead, cluster.hosts[0].monotonic_lead) = (HOUR, HOUR.unsigned_abs());
+    (cluster.skews[0], cluster.monotonic_skews[0]) = (HOUR, HOUR.unsigned_abs());
     for _ in 0..8 {
         cluster.read(0);
-        assert!(cluster.hosts[0].site.store.now() <= BEGIN + cluster.now);
+        assert!(cluster.sites[0].store.now() <= cluster.now.wall.0);
         cluster.pass(250);
     }
     cluster.expect(0, &[0]);
@@ -368,35 +301,32 @@ fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
 
 #[test]
 fn a_pause_or_a_slow_link_is_not_mistaken_for_a_wrong_clock() {
-    let mut cluster = Cluster::of(&[0, 0]);
+    let mut cluster = Cluster::with_leads(&[0, 0]);
     cluster.delay = 15_000;
     cluster.pass(20_000);
-    cluster.now += 20_000;
-    cluster.unlink(0);
-    cluster.link(0).pass(35_000).expect(0, &[]);
+    cluster.advance(20_000);
+    cluster.unlink_all(0);
+    cluster.link_all(0).pass(35_000).expect(0, &[]);
     assert!(
-        !cluster.has_warned
-            && cluster
-                .hosts
-                .iter()
-                .all(|host| host.site.clock().faults == 0)
+        cluster.count_link_states(CLOCKS_DIFFER) == 0
+            && cluster.sites.iter().all(|host| host.clock().faults == 0)
     );
 }
 
 #[test]
 fn a_site_with_a_wrong_clock_does_not_become_the_home() {
-    let mut cluster = Cluster::of(&[0, 0]);
-    cluster.hosts[1].lead = HOUR;
+    let mut cluster = Cluster::with_leads(&[0, 0]);
+    cluster.skews[1] = HOUR;
     cluster.pass(250);
     let reply = cluster.call(0, "QUIPU.HOME * s1");
     assert!(matches!(reply, Reply::Error(error) if error.contains("clock of s1")));
     let now = cluster.clocks(0);
-    assert_eq!(cluster.hosts[0].site.hand_over(now), None);
+    assert_eq!(cluster.sites[0].hand_over(now), None);
     cluster.join(0);
-    cluster.hosts[0].lead = -HOUR;
+    cluster.skews[0] = -HOUR;
     let now = cluster.clocks(0);
-    assert_eq!(cluster.hosts[0].site.hand_over(now), Some(name(2)));
-    cluster.hosts[1].lead = 0;
+    assert_eq!(cluster.sites[0].hand_over(now), Some(name(2)));
+    cluster.skews[1] = 0;
     cluster.pass(1000);
     assert_eq!(
         cluster.call(2, "QUIPU.HOME * s1"),

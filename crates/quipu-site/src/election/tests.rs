@@ -8,18 +8,10 @@ use crate::protocol::{MonotonicTime, WalOffset, WallTime};
 use crate::testing::{TestSite, store, task};
 use crate::{Effect, Input, Now, Outcome, Placement, Reachability, Role, Settings, Task, Wal};
 
-/// Sites whose messages arrive at once, unless a site is isolated.
-struct Cluster {
-    hosts: Vec<TestSite>,
-    now: u64,
-    /// The time by which each site's clock is ahead of `now`, in milliseconds.
-    skews: [u64; 4],
-    isolated: Vec<usize>,
-    /// Pairs of sites that lose each other's messages.
-    cut: Vec<[usize; 2]>,
-    /// All effects other than messages, with the index of their site.
-    effects: Vec<(usize, Effect)>,
-}
+/// Marks a cluster with an elected home.
+struct Elected;
+
+type Cluster = crate::testing::Cluster<Elected>;
 
 impl Cluster {
     /// Creates a cluster with an elected home, whose first site leads.
@@ -40,20 +32,14 @@ impl Cluster {
                 at as u64,
             )
         };
-        let hosts = roles.iter().enumerate().map(open).collect();
-        let (isolated, cut, effects) = Default::default();
-        let mut cluster = Self {
-            hosts,
-            now: 1_000_000,
-            skews: [0; 4],
-            isolated,
-            cut,
-            effects,
-        };
+        let mut cluster = Self::of(
+            roles.iter().enumerate().map(open).collect(),
+            1_000_000,
+            Elected,
+        );
         for to in 1..roles.len() {
             for from in 0..to {
-                let [one, other] = cluster.hosts.get_disjoint_mut([from, to]).unwrap();
-                one.connect(other);
+                cluster.link(from, to);
                 cluster.run(500);
             }
         }
@@ -69,80 +55,42 @@ impl Cluster {
     fn with_slow_tokyo() -> Self {
         let mut cluster = Self::of_three();
         cluster.skews = [2000, 0, 2000, 0];
+        cluster.monotonic_skews = [2000, 0, 2000, 0];
         cluster.run(500);
         cluster
     }
 
     fn run(&mut self, millis: u64) {
+        let count = self.sites.len();
         for _ in 0..millis / 100 {
-            self.now += 100;
-            for at in 0..self.hosts.len() {
-                self.hosts[at].at(self.now + self.skews[at]);
+            self.advance(100);
+            for at in 0..count {
+                let time = self.clocks(at).wall.0;
+                self.sites[at].at(time);
                 self.step(at, Input::Tick);
             }
-            for _ in 0..3 {
-                for (from, to) in
-                    (0..self.hosts.len()).flat_map(|from| (0..4).map(move |to| (from, to)))
-                {
-                    if let Some(name) = self
-                        .hosts
-                        .get(to)
-                        .filter(|_| from != to)
-                        .map(|host| host.name())
-                    {
-                        self.step(from, Input::Poll);
-                        self.step(from, Input::Writable(name, 1 << 20));
-                    }
+            for from in (0..count).cycle().take(3 * count) {
+                for to in (0..count).filter(|to| *to != from) {
+                    self.step(from, Input::Poll);
+                    self.fill_link(from, to, 1 << 20);
                 }
-            }
-        }
-    }
-
-    /// Passes an input to a site, and delivers all messages that follow from it.
-    fn step(&mut self, at: usize, input: Input<'_>) {
-        let mut queue = std::collections::VecDeque::new();
-        queue.extend(
-            self.hosts[at]
-                .step_and_save(input)
-                .into_iter()
-                .map(|effect| (at, effect)),
-        );
-        while let Some((from, effect)) = queue.pop_front() {
-            let Effect::Send(name, message) = effect else {
-                self.effects.push((from, effect));
-                continue;
-            };
-            let to = self
-                .hosts
-                .iter()
-                .position(|host| host.name() == name)
-                .unwrap();
-            let is_cut = self.cut.contains(&[from, to]) || self.cut.contains(&[to, from]);
-            if !is_cut && !self.isolated.contains(&from) && !self.isolated.contains(&to) {
-                let input = Input::Received(self.hosts[from].name(), &message);
-                queue.extend(
-                    self.hosts[to]
-                        .step_and_save(input)
-                        .into_iter()
-                        .map(|effect| (to, effect)),
-                );
             }
         }
     }
 
     fn leaders(&self) -> Vec<usize> {
         let leads = |at: &usize| {
-            self.hosts[*at]
+            self.sites[*at]
                 .leadership()
                 .is_some_and(|(_, is_leader)| is_leader)
         };
-        (0..self.hosts.len()).filter(leads).collect()
+        (0..self.sites.len()).filter(leads).collect()
     }
 
     /// Submits a request at a site, without running the cluster. Returns the site and the number of the request.
     fn ask(&mut self, at: usize, task: Task) -> (usize, u64) {
-        let now = self.hosts[at].now;
-        (at, self.hosts[at].site.submit_request(task, now).unwrap())
+        let now = self.sites[at].now;
+        (at, self.sites[at].site.submit_request(task, now).unwrap())
     }
 
     fn outcome(&self, request: (usize, u64)) -> Option<&Outcome> {
@@ -190,19 +138,19 @@ fn bulk(text: &str) -> Reply {
 #[test]
 fn every_site_gets_its_own_job() {
     let mut cluster = Cluster::new(&[Role::Voter, Role::Voter, Role::Voter, Role::NonVoter]);
-    cluster.hosts[2].call("RPUSH jobs a b c d");
+    cluster.sites[2].call("RPUSH jobs a b c d");
     cluster.run(100);
     assert_eq!(
         [0, 1, 2, 3].map(|at| cluster.decide(at, "LPOP jobs")),
         ["a", "b", "c", "d"].map(|job| Some(bulk(job)))
     );
-    assert_eq!(cluster.hosts[3].election().unwrap().voters.len(), 3);
+    assert_eq!(cluster.sites[3].election().unwrap().voters.len(), 3);
 }
 
 #[test]
 fn the_proposal_of_a_deposed_leader_has_no_effect_and_its_request_runs_once() {
     let mut cluster = Cluster::of_three();
-    cluster.hosts[0].call("RPUSH jobs a b c");
+    cluster.sites[0].call("RPUSH jobs a b c");
     cluster.run(100);
     cluster.isolated.push(0);
     let requests = [0, 1].map(|at| cluster.ask(at, task("LPOP jobs")));
@@ -211,13 +159,13 @@ fn the_proposal_of_a_deposed_leader_has_no_effect_and_its_request_runs_once() {
         requests.map(|request| cluster.reply(request)),
         [None, Some(bulk("a"))]
     );
-    assert_eq!(cluster.hosts[0].call("LLEN jobs"), Reply::Integer(3));
+    assert_eq!(cluster.sites[0].call("LLEN jobs"), Reply::Integer(3));
     cluster.isolated.clear();
     cluster.run(2000);
     assert_eq!(cluster.reply(requests[0]), Some(bulk("b")));
     assert!(
         cluster
-            .hosts
+            .sites
             .iter_mut()
             .all(|host| host.call("LLEN jobs") == Reply::Integer(1))
     );
@@ -234,14 +182,14 @@ fn a_message_is_published_only_after_the_commit() {
             .count()
     };
     cluster
-        .hosts
+        .sites
         .iter_mut()
         .for_each(|host| host.wal.written = Some(WalOffset(0)));
     cluster.ask(1, task("PUBLISH news hello"));
     cluster.run(200);
     assert_eq!(count(&cluster), 0);
     cluster
-        .hosts
+        .sites
         .iter_mut()
         .for_each(|host| host.wal.written = None);
     cluster.run(200);
@@ -253,7 +201,7 @@ fn a_watch_notices_an_uncommitted_change_that_was_undone() {
     let mut cluster = Cluster::of_three();
     cluster.decide(0, "SETNX k 1");
     cluster
-        .hosts
+        .sites
         .iter_mut()
         .for_each(|host| host.wal.written = Some(WalOffset(0)));
     for line in ["GETSET k 2", "GETSET k 1"] {
@@ -261,7 +209,7 @@ fn a_watch_notices_an_uncommitted_change_that_was_undone() {
     }
     let watched = Some(vec![(
         b"k".to_vec().into(),
-        cluster.hosts[1].watch_digest(b"k"),
+        cluster.sites[1].watch_digest(b"k"),
     )]);
     let request = cluster.ask(
         1,
@@ -272,7 +220,7 @@ fn a_watch_notices_an_uncommitted_change_that_was_undone() {
     );
     cluster.run(100);
     cluster
-        .hosts
+        .sites
         .iter_mut()
         .for_each(|host| host.wal.written = None);
     cluster.run(200);
@@ -282,10 +230,10 @@ fn a_watch_notices_an_uncommitted_change_that_was_undone() {
 #[test]
 fn a_blocked_client_follows_the_leader() {
     let mut cluster = Cluster::of_three();
-    let now = cluster.hosts[2].now;
+    let now = cluster.sites[2].now;
     let request = (
         2,
-        cluster.hosts[2]
+        cluster.sites[2]
             .run_or_block(task("BLPOP jobs 0"), now)
             .unwrap_err(),
     );
@@ -294,11 +242,11 @@ fn a_blocked_client_follows_the_leader() {
         Some(Reply::Status("OK".into()))
     );
     assert_eq!(
-        (cluster.leaders(), cluster.hosts[1].blocked_clients()),
+        (cluster.leaders(), cluster.sites[1].blocked_clients()),
         (vec![1], 1)
     );
-    cluster.hosts[1].call("RPUSH jobs a");
-    assert!(cluster.hosts[1].needs_poll());
+    cluster.sites[1].call("RPUSH jobs a");
+    assert!(cluster.sites[1].needs_poll());
     cluster.run(100);
     assert_eq!(
         cluster.reply(request),
@@ -316,7 +264,7 @@ fn a_site_that_is_cut_off_from_the_leader_sends_requests_through_a_relay() {
         (cluster.reply(request), cluster.leaders()),
         (Some(Reply::Integer(1)), vec![0])
     );
-    let status = cluster.hosts[2].election().unwrap();
+    let status = cluster.sites[2].election().unwrap();
     assert_eq!(
         (status.leader, status.is_relayed),
         (Some("paris".into()), true)
@@ -336,9 +284,9 @@ fn clients_wait_five_seconds_for_a_leader_and_are_then_refused_at_once() {
         cluster.outcome(request),
         Some(Outcome::Refused(_))
     ));
-    let now = cluster.hosts[2].now;
+    let now = cluster.sites[2].now;
     assert!(
-        cluster.hosts[2]
+        cluster.sites[2]
             .site
             .submit_request(task("SETNX lock oslo"), now)
             .is_err()
@@ -357,7 +305,7 @@ fn two_sites_fail_over_with_a_witness_that_has_no_content() {
     cluster.run(2500);
     assert_eq!(cluster.reply(request), Some(Reply::Integer(0)));
     assert!(
-        !cluster.hosts[2].store.has(b"lock") && !cluster.hosts[1].members().contains_key("oslo")
+        !cluster.sites[2].store.has(b"lock") && !cluster.sites[1].members().contains_key("oslo")
     );
 }
 
@@ -366,19 +314,19 @@ fn the_home_becomes_fixed_on_request_and_when_two_sites_are_left() {
     let mut cluster = Cluster::of_three();
     cluster.decide(2, "QUIPU.HOME * tokyo");
     cluster.run(500);
-    assert!(cluster.hosts.iter().all(|host| host.election().is_none()));
+    assert!(cluster.sites.iter().all(|host| host.election().is_none()));
     assert_eq!(
-        cluster.hosts[1].call("QUIPU.HOME * AUTO"),
+        cluster.sites[1].call("QUIPU.HOME * AUTO"),
         Reply::Status("OK".into())
     );
     cluster.run(500);
     assert_eq!(cluster.leaders(), [1]);
     cluster.isolated.push(2);
     (0..2).for_each(|at| cluster.step(at, Input::Unlinked("oslo".into())));
-    assert_eq!(cluster.hosts[0].forget("oslo"), Ok(true));
+    assert_eq!(cluster.sites[0].forget("oslo"), Ok(true));
     cluster.run(1000);
     assert_eq!(
-        cluster.hosts[0].store.homes.home_of(b"").unwrap().1.site,
+        cluster.sites[0].store.homes.home_of(b"").unwrap().1.site,
         "tokyo"
     );
 }
@@ -400,27 +348,27 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
         }
         let state =
             |host: &mut TestSite| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
-        let before = state(&mut cluster.hosts[0]);
+        let before = state(&mut cluster.sites[0]);
         cluster.isolated.push(2);
-        cluster.hosts[0].store.remove_reserved(b"oslo");
+        cluster.sites[0].store.remove_reserved(b"oslo");
         cluster.run(1000);
-        assert_eq!(cluster.hosts[1].election(), None);
+        assert_eq!(cluster.sites[1].election(), None);
         assert_eq!(
-            cluster.hosts[1].awaited_election(),
+            cluster.sites[1].awaited_election(),
             Some(AwaitedElection::Suspended)
         );
         cluster.isolated.clear();
         for at in 0..2 {
             cluster.step(at, Input::Unlinked("oslo".into()));
-            cluster.step(2, Input::Unlinked(cluster.hosts[at].name()));
-            let [one, oslo] = cluster.hosts.get_disjoint_mut([at, 2]).unwrap();
+            cluster.step(2, Input::Unlinked(cluster.sites[at].name()));
+            let [one, oslo] = cluster.sites.get_disjoint_mut([at, 2]).unwrap();
             one.connect(oslo);
         }
         cluster.run(3000);
         assert_eq!(
             (
-                state(&mut cluster.hosts[2]),
-                cluster.hosts[2].awaited_election()
+                state(&mut cluster.sites[2]),
+                cluster.sites[2].awaited_election()
             ),
             (before, None)
         );
@@ -443,7 +391,7 @@ fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
         .map(|args| {
             let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
             let command = CommandSpec::find(&args).unwrap();
-            cluster.hosts[2].placement(Database::STORED, command, &args[1..], false)
+            cluster.sites[2].placement(Database::STORED, command, &args[1..], false)
                 != Placement::Everywhere
         })
     };
@@ -461,7 +409,7 @@ fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
 #[test]
 fn every_site_reports_a_voter_whose_disk_hangs_as_stalled() {
     let mut cluster = Cluster::of_three();
-    let oslo = *cluster.hosts[0]
+    let oslo = *cluster.sites[0]
         .election()
         .unwrap()
         .voters
@@ -472,11 +420,11 @@ fn every_site_reports_a_voter_whose_disk_hangs_as_stalled() {
         (true, Reachability::Stalled),
         (false, Reachability::Reachable),
     ] {
-        cluster.hosts[2].election.set_unwritable(hangs);
+        cluster.sites[2].election.set_unwritable(hangs);
         cluster.run(200);
         assert!(
             cluster
-                .hosts
+                .sites
                 .iter()
                 .all(|host| host.reachability_of(&oslo) == reachability)
         );
@@ -490,7 +438,7 @@ fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
     cluster.decide(0, &format!("SETNX page {old}"));
     let written = |cluster: &Cluster| {
         cluster
-            .hosts
+            .sites
             .iter()
             .map(|host| host.wal.end().0)
             .sum::<u64>()
@@ -527,7 +475,7 @@ fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
     cluster.run(15_000);
     let frames = |cluster: &Cluster| {
         cluster
-            .hosts
+            .sites
             .iter()
             .map(|host| host.wal.memory.frames.len())
             .sum::<usize>()
@@ -535,7 +483,7 @@ fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
     let before = frames(&cluster);
     cluster.run(15_000);
     assert_eq!(
-        (frames(&cluster), cluster.hosts[0].store.keys.expiring()),
+        (frames(&cluster), cluster.sites[0].store.keys.expiring()),
         (before, 0)
     );
 }
@@ -571,7 +519,7 @@ fn a_slow_leader_leaves_no_lag_behind_and_its_locks_keep_their_time() {
     cluster.decide(0, "QUIPU.HOME * AUTO oslo");
     cluster.run(200);
     cluster.decide(0, "SET fresh paris NX PX 1000");
-    let Reply::Integer(left) = cluster.hosts[0].call("PTTL fresh") else {
+    let Reply::Integer(left) = cluster.sites[0].call("PTTL fresh") else {
         panic!()
     };
     assert!((700..=1000).contains(&left), "{left}");
@@ -609,7 +557,7 @@ fn a_lock_of_a_slow_fixed_home_outlasts_a_failover_right_after_its_move() {
     cluster.run(3000);
     cluster.decide(0, "SETNX other 1");
     for line in ["SET lock tokyo NX PX 1900", "QUIPU.HOME lock AUTO"] {
-        assert_eq!(cluster.hosts[1].call(line), Reply::Status("OK".into()));
+        assert_eq!(cluster.sites[1].call(line), Reply::Status("OK".into()));
     }
     cluster.run(200);
     cluster.isolated.push(0);
@@ -625,13 +573,13 @@ fn a_lock_of_a_slow_fixed_home_outlasts_a_failover_right_after_its_move() {
 fn the_first_leader_continues_its_clock_as_a_fixed_home_also_after_a_restart() {
     let mut cluster = Cluster::with_slow_tokyo();
     cluster.decide(0, "QUIPU.HOME * tokyo");
-    cluster.hosts[1].call("QUIPU.HOME * oslo");
+    cluster.sites[1].call("QUIPU.HOME * oslo");
     cluster.run(3000);
     for line in ["SET lock oslo NX PX 1500", "QUIPU.HOME * AUTO"] {
-        assert_eq!(cluster.hosts[2].call(line), Reply::Status("OK".into()));
+        assert_eq!(cluster.sites[2].call(line), Reply::Status("OK".into()));
     }
     // A start restores the clock lag only at a home.
-    assert!(!cluster.hosts[2].store.restore_lag());
+    assert!(!cluster.sites[2].store.restore_lag());
     cluster.run(500);
     assert_eq!(cluster.decide(0, "SET lock paris NX"), Some(Reply::Null));
 }

@@ -12,7 +12,7 @@ use quipu_store::{FORMAT, Reply};
 
 use super::executor::decode;
 use crate::protocol::{MonotonicTime, WallTime};
-use crate::testing::{TestSite, call, store, task};
+use crate::testing::{Cluster, TestSite, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
 const NOW: Now = Now {
@@ -26,15 +26,17 @@ const TOKYO: usize = 1;
 const FORCED: bool = true;
 const HANDED_OVER: bool = false;
 
-/// Two linked sites, of which paris is the home.
-struct Pair {
-    sites: [TestSite; 2],
-    now: Now,
+/// What has passed between the sites.
+#[derive(Default)]
+struct Exchanged {
     /// The replies that have not been taken, by site and request.
     answers: BTreeMap<(usize, u64), String>,
     /// The size of all messages so far.
     traffic: usize,
 }
+
+/// Two linked sites, of which paris is the home. The test delivers each message itself.
+type Pair = Cluster<Exchanged>;
 
 impl Pair {
     fn new() -> Self {
@@ -44,12 +46,7 @@ impl Pair {
         paris.add_member("tokyo");
         tokyo.add_member("paris");
 
-        let mut pair = Self {
-            sites: [paris, tokyo],
-            now: NOW,
-            answers: BTreeMap::new(),
-            traffic: 0,
-        };
+        let mut pair = Self::of(vec![paris, tokyo], NOW.wall.0, Exchanged::default());
         pair.run_for(300);
         pair.sites[PARIS].store.set_home(b"", "paris", FORCED);
         pair.run_for(300);
@@ -67,7 +64,9 @@ impl Pair {
         let reply = call(&mut host.store, database, line);
         let mut out = Vec::new();
         host.site.serve_blocked(&mut host.wal, self.now, &mut out);
-        self.carry_out(at, out);
+        self.effects
+            .extend(out.into_iter().map(|effect| (at, effect)));
+        self.record_answers();
         shown(&[reply])
     }
 
@@ -93,12 +92,12 @@ impl Pair {
 
     /// Takes the reply to a request, if it has arrived.
     fn answer(&mut self, at: usize, number: u64) -> Option<String> {
-        self.answers.remove(&(at, number))
+        self.model.answers.remove(&(at, number))
     }
 
     /// Returns the messages that a site has for the other one, without delivering them.
     fn send(&mut self, from: usize) -> Vec<Vec<u8>> {
-        self.step(
+        self.input(
             from,
             Input::Writable(self.sites[1 - from].name(), usize::MAX),
         )
@@ -106,8 +105,8 @@ impl Pair {
 
     fn receive(&mut self, at: usize, messages: &[Vec<u8>]) {
         for message in messages {
-            self.traffic += message.len();
-            self.step(at, Input::Received(self.sites[1 - at].name(), message));
+            self.model.traffic += message.len();
+            self.input(at, Input::Received(self.sites[1 - at].name(), message));
         }
     }
 
@@ -126,41 +125,40 @@ impl Pair {
     /// A message that a site sends during the tick itself is lost.
     fn run_for(&mut self, millis: u64) {
         for _ in 0..millis / 100 {
-            self.now = Now {
-                wall: self.now.wall + 100,
-                monotonic: self.now.monotonic + 100,
-            };
-            self.step(PARIS, Input::Tick);
-            self.step(TOKYO, Input::Tick);
+            self.advance(100);
+            self.input(PARIS, Input::Tick);
+            self.input(TOKYO, Input::Tick);
             self.exchange();
         }
     }
 
-    fn step(&mut self, at: usize, input: Input<'_>) -> Vec<Vec<u8>> {
-        self.sites[at].now = self.now;
-        let out = self.sites[at].step(input);
-        self.carry_out(at, out)
+    /// Passes an input to a site, and returns its messages.
+    fn input(&mut self, at: usize, input: Input<'_>) -> Vec<Vec<u8>> {
+        let messages = self.step_alone(at, input);
+        self.record_answers();
+        messages.into_iter().map(|(_, message)| message).collect()
     }
 
-    /// Records the answers among the effects, and returns the messages.
-    fn carry_out(&mut self, at: usize, effects: Vec<Effect>) -> Vec<Vec<u8>> {
-        let mut messages = Vec::new();
-        for effect in effects {
+    fn record_answers(&mut self) {
+        for (at, effect) in self.effects.drain(..) {
             match effect {
-                Effect::Send(_, message) => messages.push(message.into_vec()),
                 Effect::Answer(number, Outcome::Reply(reply)) => {
                     assert_eq!(
-                        self.answers.insert((at, number), shown(&decode(&reply))),
+                        self.model
+                            .answers
+                            .insert((at, number), shown(&decode(&reply))),
                         None
                     );
                 }
                 Effect::Answer(number, other) => {
-                    _ = self.answers.insert((at, number), format!("{other:?}"));
+                    _ = self
+                        .model
+                        .answers
+                        .insert((at, number), format!("{other:?}"))
                 }
                 _ => {}
             }
         }
-        messages
     }
 }
 
@@ -277,7 +275,7 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
 fn a_sent_request_does_not_run_again_after_a_forced_move() {
     let mut pair = Pair::new();
     let number = pair.submit(task("INCR n"));
-    let [paris, tokyo] = &mut pair.sites;
+    let [paris, tokyo] = pair.sites.get_disjoint_mut([PARIS, TOKYO]).unwrap();
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     assert!(paris.store.has(b"n"));
 

@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 
 use super::*;
 use crate::protocol::{CatchUp, RESUME_TIMEOUT, SnapshotPart};
-use crate::testing::{TestSite, call, store, write};
+use crate::testing::{Cluster, TestSite, call, store, write};
 use crate::{Input, Message, Settings, Wal};
 
 /// Gives paris a snapshot of tokyo.
@@ -17,11 +17,13 @@ fn fill(paris: &mut TestSite) {
     assert!(paris.is_loading());
 }
 
-/// A site that sends its snapshot to a new one.
-struct Joining {
-    paris: TestSite,
-    oslo: TestSite,
-}
+const PARIS: usize = 0;
+const OSLO: usize = 1;
+
+/// Marks a cluster in which paris sends its snapshot to the new site oslo.
+struct Transferring;
+
+type Joining = Cluster<Transferring>;
 
 impl Joining {
     /// Runs a transfer until its first keys have arrived.
@@ -41,37 +43,26 @@ impl Joining {
         }
         let paris = TestSite::open(keys, Settings::new("paris"), 7);
 
-        let mut sites = Self {
-            paris,
-            oslo: TestSite::open(store("oslo", 1), settings, 8),
-        };
-        sites.paris.connect(&mut sites.oslo);
-        sites.paris.step(Input::Tick);
+        let mut pair = Self::of(
+            vec![paris, TestSite::open(store("oslo", 1), settings, 8)],
+            0,
+            Transferring,
+        );
+        pair.link(PARIS, OSLO);
+        pair.sites[PARIS].step(Input::Tick);
         assert!((0..20).any(|_| {
-            sites.exchange();
-            sites
-                .oslo
+            pair.exchange();
+            pair.sites[OSLO]
                 .incoming_stores()
                 .any(|store| store.has(b"paris3"))
         }));
-        sites
+        pair
     }
 
     /// Lets each site fill its link once, and delivers all messages and their answers.
     fn exchange(&mut self) {
-        let mut effects = self.oslo.step(Input::Writable("paris".into(), 100));
-        effects.extend(self.paris.step(Input::Writable("oslo".into(), 100)));
-        while !effects.is_empty() {
-            let Effect::Send(to, message) = effects.remove(0) else {
-                continue;
-            };
-            let (site, from) = if to == self.oslo.name() {
-                (&mut self.oslo, "paris")
-            } else {
-                (&mut self.paris, "oslo")
-            };
-            effects.extend(site.step_and_save(Input::Received(from.into(), &message)));
-        }
+        self.fill_link(OSLO, PARIS, 100);
+        self.fill_link(PARIS, OSLO, 100);
     }
 
     fn run(&mut self) {
@@ -79,62 +70,61 @@ impl Joining {
     }
 
     /// Ends the link, with a message on its way.
-    fn cut(&mut self) {
-        self.paris.send("oslo", 100);
-        self.paris.step(Input::Unlinked("oslo".into()));
-        self.oslo.step(Input::Unlinked("paris".into()));
+    fn break_link(&mut self) {
+        self.sites[PARIS].send("oslo", 100);
+        self.unlink(PARIS, OSLO);
     }
 }
 
 /// After a `FLUSHALL` the keys are elsewhere, so the rest of the snapshot would not be the missing part.
 #[test]
 fn a_snapshot_begins_again_after_a_flush() {
-    let mut sites = Joining::begin();
-    sites.paris.call("FLUSHALL");
-    sites.run();
-    assert!(sites.oslo.store.has(RESERVED) && !sites.oslo.store.has(b"paris3"));
+    let mut pair = Joining::begin();
+    pair.sites[PARIS].call("FLUSHALL");
+    pair.run();
+    assert!(pair.sites[OSLO].store.has(RESERVED) && !pair.sites[OSLO].store.has(b"paris3"));
 }
 
 /// The new store orders its keys anew, so the rest of the snapshot would not be the missing part.
 #[test]
 fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
-    let mut sites = Joining::begin();
-    fill(&mut sites.paris);
+    let mut pair = Joining::begin();
+    fill(&mut pair.sites[PARIS]);
     // The site has the snapshot, and what only its own WAL had.
-    assert!(sites.paris.store.has(b"tokyo0") && sites.paris.store.has(b"paris0"));
+    assert!(pair.sites[PARIS].store.has(b"tokyo0") && pair.sites[PARIS].store.has(b"paris0"));
 
-    sites.exchange();
-    assert!(!sites.oslo.is_receiving_snapshot());
+    pair.exchange();
+    assert!(!pair.sites[OSLO].is_receiving_snapshot());
 }
 
 #[test]
 fn a_transfer_resumes_with_the_writes_that_were_made_meanwhile() {
-    let mut sites = Joining::begin();
-    let copy = sites.oslo.incoming_stores().next().unwrap().id();
+    let mut pair = Joining::begin();
+    let copy = pair.sites[OSLO].incoming_stores().next().unwrap().id();
     for key in 0..3 {
-        sites.cut();
-        sites.paris.call(&format!("DEL paris{key}"));
-        sites.paris.connect(&mut sites.oslo);
-        (0..2).for_each(|_| sites.exchange());
+        pair.break_link();
+        pair.sites[PARIS].call(&format!("DEL paris{key}"));
+        pair.link(PARIS, OSLO);
+        (0..2).for_each(|_| pair.exchange());
     }
 
-    sites.run();
-    assert_eq!(sites.oslo.id(), copy);
-    assert!(sites.oslo.store.has(b"paris19") && !sites.oslo.store.has(b"paris0"));
-    assert_eq!(sites.paris.transfer_memory(), 0);
+    pair.run();
+    assert_eq!(pair.sites[OSLO].id(), copy);
+    assert!(pair.sites[OSLO].store.has(b"paris19") && !pair.sites[OSLO].store.has(b"paris0"));
+    assert_eq!(pair.sites[PARIS].transfer_memory(), 0);
 }
 
 #[test]
 fn both_ends_free_a_transfer_that_does_not_resume() {
-    let mut sites = Joining::begin();
-    sites.cut();
+    let mut pair = Joining::begin();
+    pair.break_link();
     for now in (0..=RESUME_TIMEOUT).step_by(1000) {
-        sites.paris.at(now).step(Input::Tick);
-        sites.oslo.at(now).step(Input::Tick);
+        pair.sites[PARIS].at(now).step(Input::Tick);
+        pair.sites[OSLO].at(now).step(Input::Tick);
         let are_kept = [
-            sites.oslo.is_receiving_snapshot(),
-            sites.paris.transfer_memory() > 0,
-            sites.paris.peers.needed_by_linked() < WalOffset::MAX,
+            pair.sites[OSLO].is_receiving_snapshot(),
+            pair.sites[PARIS].transfer_memory() > 0,
+            pair.sites[PARIS].peers.needed_by_linked() < WalOffset::MAX,
         ];
         assert_eq!(are_kept, [now < RESUME_TIMEOUT; 3], "at {now}");
     }
@@ -155,15 +145,15 @@ fn a_sender_pauses_without_acknowledgements() {
 
 #[test]
 fn a_snapshot_is_complete_only_once_its_results_are_durable_at_the_sender() {
-    let mut sites = Joining::begin();
-    sites.paris.wal.written = Some(WalOffset::ZERO);
-    sites.paris.cx().hold_back_results();
-    sites.run();
-    assert_eq!(sites.oslo.cluster(), 0);
+    let mut pair = Joining::begin();
+    pair.sites[PARIS].wal.written = Some(WalOffset::ZERO);
+    pair.sites[PARIS].cx().hold_back_results();
+    pair.run();
+    assert_eq!(pair.sites[OSLO].cluster(), 0);
 
-    sites.paris.wal.written = None;
-    sites.run();
-    assert_eq!(sites.oslo.cluster(), 1);
+    pair.sites[PARIS].wal.written = None;
+    pair.run();
+    assert_eq!(pair.sites[OSLO].cluster(), 1);
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn integer(reply: &Reply) -> i64 {
 fn cluster_with(lines: &str) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.plain(1, lines);
-    cluster.sync();
+    cluster.heal();
     cluster
 }
 
@@ -75,7 +75,7 @@ fn a_large_copy_and_its_source_do_not_see_each_others_changes() {
         cluster.plain(0, plain);
         assert_eq!(cluster.task(count), Reply::Integer(4301), "{decision}");
 
-        draft::release(&mut cluster.draft, &mut cluster.sites[0]);
+        draft::release(&mut cluster.model.draft, &mut cluster.sites[0]);
         assert_eq!(
             (cluster.copies(), cluster.task(count)),
             (0, Reply::Integer(4301)),
@@ -105,7 +105,7 @@ fn a_renewal_that_outlives_a_deletion_is_a_race() {
 
         cluster.plain(2, "DEL k");
         if is_delivered {
-            cluster.sync();
+            cluster.heal();
         }
         assert_eq!(cluster.task(decision), ok());
         cluster.commit_all();
@@ -172,13 +172,13 @@ fn small_keys_are_dropped_soon_and_large_ones_after_ten_idle_seconds() {
     cluster.tick(9000);
     assert_eq!(cluster.copies(), 1);
     cluster.tick(1000);
-    assert_eq!(draft::memory(&cluster.draft), (0, 0));
+    assert_eq!(draft::memory(&cluster.model.draft), (0, 0));
 }
 
 #[test]
 fn reads_and_commands_for_all_keys_copy_nothing() {
     let mut cluster = cluster_with("SADD s a; SET k v; RPUSH l a");
-    cluster.draft.set_lag(5);
+    cluster.model.draft.set_lag(5);
     cluster.tick(100);
 
     for line in [
@@ -210,17 +210,17 @@ fn reads_and_commands_for_all_keys_copy_nothing() {
 fn only_changes_of_held_keys_wake_the_draft() {
     let mut cluster = Cluster::new();
     cluster.task("BLPOP jobs 0");
-    cluster.draft.watches.await_key(b"jobs");
+    cluster.model.draft.watches.await_key(b"jobs");
     cluster.rest();
 
     cluster.plain(0, "SET k v; INCR n");
     cluster.plain(1, "SET k v; INCR n");
-    cluster.sync();
-    assert!(!draft::has_changes(&cluster.draft, &cluster.sites[0]));
+    cluster.heal();
+    assert!(!draft::has_changes(&cluster.model.draft, &cluster.sites[0]));
 
     cluster.plain(1, "RPUSH jobs a");
-    cluster.sync();
-    assert!(draft::has_changes(&cluster.draft, &cluster.sites[0]));
+    cluster.heal();
+    assert!(draft::has_changes(&cluster.model.draft, &cluster.sites[0]));
     assert_eq!(
         cluster.decide(|draft, _| (draft.watches.take_ready(), draft.has(b"jobs"))),
         (vec![b"jobs".into()], true)
@@ -232,7 +232,7 @@ fn blocked_clients_find_the_keys_of_a_swapped_database() {
     for is_plain in [false, true] {
         let mut cluster = cluster_with("RPUSH jobs a; MOVE jobs 1");
         cluster.task("BLPOP jobs 0");
-        cluster.draft.watches.await_key(b"jobs");
+        cluster.model.draft.watches.await_key(b"jobs");
         _ = if is_plain {
             cluster.plain(0, "SWAPDB 0 1")
         } else {
@@ -272,7 +272,7 @@ fn a_draft_knows_the_results_of_other_homes_and_of_open_frames() {
     cluster.decide(|draft, _| draft.answer(requester, 1, 0, b"done"));
     cluster.elect(2, 1, 0);
     cluster.sites[0].answer(requester, 2, 0, b"done");
-    cluster.sync();
+    cluster.heal();
     let known = cluster
         .decide(|draft, _| [1, 2, 3].map(|number| draft.answers.is_answered(requester, number)));
     assert_eq!(known, [true, true, false]);
@@ -285,7 +285,7 @@ fn a_flush_holds_no_single_key_and_lets_later_writes_through() {
     assert_eq!(draft::state::held_names(&cluster.sites[0]).count(), 0);
 
     cluster.plain(1, "SET new 1; INCR n");
-    cluster.sync();
+    cluster.heal();
     for _ in 0..2 {
         (0..3).for_each(|_| cluster.tick(100));
         assert_eq!(texts(cluster.task("MGET a b new n")), ["1", "1"]);
@@ -302,7 +302,7 @@ fn a_plain_flush_leaves_what_open_frames_have_written() {
     let mut cluster = cluster_with("RPUSH jobs a b; SET other 1");
     cluster.task("LMOVE jobs active LEFT RIGHT");
     cluster.plain(1, "FLUSHALL");
-    cluster.sync();
+    cluster.heal();
     assert_eq!(texts(cluster.task("KEYS *")), ["active"]);
     cluster.commit_all();
     assert_eq!(texts(cluster.plain(2, "KEYS *")), ["active"]);
@@ -312,7 +312,7 @@ fn a_plain_flush_leaves_what_open_frames_have_written() {
 fn a_draft_gets_the_value_of_a_patch_whose_base_it_has_replaced() {
     let mut cluster = Cluster::new();
     cluster.plain(1, &format!("SET k {}", "x".repeat(2001)));
-    cluster.sync();
+    cluster.heal();
     cluster.task("GETSET k short");
     cluster.tick(100);
     // Only a site without peers, or a release before format 7, writes patches.
@@ -466,7 +466,7 @@ fn counters_lists_and_streams_continue_across_leaders() {
             ["x", &id[0], "f", "v"]
         );
         cluster.commit(usize::try_from(round).unwrap());
-        cluster.elect((cluster.leader + 1) % 3, usize::MAX, 0);
+        cluster.elect((cluster.model.leader + 1) % 3, usize::MAX, 0);
     }
 
     cluster.commit_all();
@@ -482,11 +482,13 @@ fn the_raft_group_drops_its_leftovers_although_another_site_led_when_they_arose(
     cluster.task("EVAL redis.call('SADD','s','a')_redis.call('EXPIRE','s',9999) 0");
     cluster.rest();
     cluster.plain(1, "DEL visitors; SREM s a");
-    cluster.sync();
+    cluster.heal();
     cluster.elect(2, 0, 0);
     cluster.rest();
     assert_eq!(
-        cluster.sites.each_ref().map(|site| site.keys.stored_len()),
+        [0, 1, 2]
+            .map(|at| &cluster.sites[at])
+            .map(|site| site.keys.stored_len()),
         [1; 3]
     );
 }
@@ -512,7 +514,9 @@ fn a_rate_limiter_leaves_nothing_behind() {
     assert_eq!(
         (
             cluster.copies(),
-            cluster.sites.each_ref().map(|site| site.keys.stored_len())
+            [0, 1, 2]
+                .map(|at| &cluster.sites[at])
+                .map(|site| site.keys.stored_len())
         ),
         (0, [1; 3])
     );
@@ -528,21 +532,16 @@ fn events_reach_the_leader_and_the_client_once_and_only_with_the_commit() {
         });
         site.declare_event_filter();
     }
-    cluster.sync();
+    cluster.heal();
 
-    let counts = |cluster: &mut Cluster| {
-        cluster
-            .sites
-            .each_mut()
-            .map(|site| site.events.take().len())
-    };
+    let counts = |cluster: &mut Cluster| [0, 1, 2].map(|at| cluster.sites[at].events.take().len());
     for (client, expected) in [("tokyo", [1, 1, 0]), ("paris", [1, 0, 0])] {
-        cluster.draft.events.set_client(Some(client.into()));
+        cluster.model.draft.events.set_client(Some(client.into()));
         cluster.task("LPOP jobs");
         assert_eq!(counts(&mut cluster), [0; 3]);
         cluster.commit_all();
         assert_eq!(
-            (counts(&mut cluster), cluster.draft.events.has_any()),
+            (counts(&mut cluster), cluster.model.draft.events.has_any()),
             (expected, false)
         );
     }
@@ -581,12 +580,12 @@ fn the_clock_starts_at_the_last_time_of_the_raft_group() {
         cluster.tick(1199);
         cluster.task("INCR n");
         cluster.commit(commits);
-        cluster.sync();
+        cluster.heal();
         if reloads {
             cluster.reload(1);
         }
         cluster.elect(1, 1, 5000);
-        assert_eq!(cluster.draft.now(), START + 1199);
+        assert_eq!(cluster.model.draft.now(), START + 1199);
     }
 }
 
@@ -608,7 +607,7 @@ fn keys_that_expired_in_the_source_are_visible_in_a_draft_whose_clock_trails() {
 /// Returns true if a change of tokyo is stable at paris, once all sites have written after it.
 fn is_stable_after(cluster: &mut Cluster, millis: u64) -> bool {
     cluster.plain(1, "SET k v");
-    cluster.sync();
+    cluster.heal();
     let dot = crate::causal::Dot::new(
         cluster.sites[0]
             .history
@@ -619,7 +618,7 @@ fn is_stable_after(cluster: &mut Cluster, millis: u64) -> bool {
 
     cluster.tick(millis);
     (0..3).for_each(|site| _ = cluster.plain(site, "SET k v"));
-    cluster.sync();
+    cluster.heal();
     cluster.tick(1000);
     cluster.sites[0].history.stable().has(dot)
 }
@@ -694,7 +693,10 @@ fn a_race_with_a_decision_is_reported_once() {
     cluster.commit_all();
     let races = |store: &Store| store.races.found.iter().count();
     assert_eq!(
-        (cluster.sites.each_ref().map(races), races(&cluster.draft)),
+        (
+            [0, 1, 2].map(|at| &cluster.sites[at]).map(races),
+            races(&cluster.model.draft)
+        ),
         ([1, 0, 0], 0)
     );
 }

@@ -48,23 +48,19 @@ struct Clear {
     seen: [usize; SITES],
 }
 
-struct Site {
-    store: Store,
-    /// The frames that the site has made, each with the number of its operations until then.
-    frames: Vec<(Frame, usize)>,
-    /// Number of frames read from each site.
-    read: [usize; SITES],
-    /// The operations in the frames that were applied, per site.
-    seen: [usize; SITES],
-}
-
-struct Cluster {
-    sites: Vec<Site>,
+/// The state of a random execution.
+struct Execution {
     history: CounterHistory,
+    /// `seen[to][from]` is the number of operations of the site `from` that the site `to` has applied.
+    seen: [[usize; SITES]; SITES],
+    /// For each site, the number of its operations when it had written each number of frames.
+    operations: [Vec<usize>; SITES],
     rng: fastrand::Rng,
     /// True if the sites use expiries that pass.
     has_expiries: bool,
 }
+
+type Cluster = crate::testing::Cluster<Execution>;
 
 /// Returns a random command on a list. Some have errors as replies.
 fn list_command(rng: &mut fastrand::Rng, key: &str) -> String {
@@ -107,29 +103,62 @@ fn stream_command(rng: &mut fastrand::Rng, key: &str) -> String {
 
 impl Cluster {
     fn new(seed: u64) -> Self {
-        let site = |index: usize| {
-            let mut store = Store::new(id(&format!("s{index}"), seed), seed);
-            store.upgrade_format(FORMAT);
-            store.set_time(10_000);
-            Site {
-                store,
-                frames: Vec::new(),
-                read: [0; SITES],
-                seen: [0; SITES],
-            }
-        };
-        let sites = (0..SITES).map(site).collect();
-        Self {
-            sites,
+        let execution = Execution {
             history: CounterHistory::default(),
+            seen: Default::default(),
+            operations: Default::default(),
             rng: fastrand::Rng::with_seed(seed),
             has_expiries: !seed.is_multiple_of(2),
+        };
+        let mut cluster = Self::of(&["s0", "s1", "s2"], 10_000, execution);
+        for site in &mut cluster.sites {
+            *site = Store::new(id(site.id().node.as_str(), seed), seed);
+            site.upgrade_format(FORMAT);
+            site.set_time(10_000);
         }
+        cluster
+    }
+
+    /// Logs a site's new frames, and records the operations that they complete.
+    fn collect_frames(&mut self, site: usize) {
+        self.log(site);
+        let count = self.own_frames(site, site);
+        self.model.operations[site].resize(count, self.model.seen[site][site]);
+    }
+
+    /// Returns the number of frames that the site `at` has from the site `of`.
+    fn own_frames(&self, at: usize, of: usize) -> usize {
+        let author = self.sites[of].id();
+        self.wals[at]
+            .iter()
+            .filter(|frame| frame.incarnation == author)
+            .count()
+    }
+
+    /// Delivers some of another site's frames in order. Some may arrive before frames that they depend on.
+    fn deliver(&mut self, to: usize) -> String {
+        let from = (to + self.model.rng.usize(1..SITES)) % SITES;
+        self.collect_frames(from);
+        self.collect_frames(to);
+        let max = self.model.rng.usize(1..4);
+        let count = (0..max).map_while(|_| self.pass_own(from, to)).count();
+        self.collect_frames(to);
+
+        if let Some(last) = self.own_frames(to, from).checked_sub(1) {
+            self.model.seen[to][from] = self.model.operations[from][last];
+        }
+        format!("s{to} reads {count} frames of s{from}")
+    }
+
+    /// Delivers all frames, so that every site has seen all operations.
+    fn deliver_all(&mut self) {
+        self.heal();
+        self.model.seen = [std::array::from_fn(|site| self.model.seen[site][site]); SITES];
     }
 
     fn step(&mut self) -> String {
-        let site = self.rng.usize(..SITES);
-        if self.rng.u8(..10) < 4 {
+        let site = self.model.rng.usize(..SITES);
+        if self.model.rng.u8(..10) < 4 {
             self.deliver(site)
         } else {
             self.operate(site)
@@ -139,13 +168,13 @@ impl Cluster {
     /// Runs a random command at a site, records it in the history of counters, and returns a line for the trace. Some
     /// calls let time pass, remove expired values or update the stable changes instead.
     fn operate(&mut self, site: usize) -> String {
-        if self.has_expiries && self.rng.bool() {
+        if self.model.has_expiries && self.model.rng.bool() {
             return self.operate_with_expiries(site);
         }
-        let key = self.rng.usize(..2);
-        let other = self.rng.u8(..4);
-        let number = self.rng.i64(-5..9);
-        let command = match self.rng.u8(..41) {
+        let key = self.model.rng.usize(..2);
+        let other = self.model.rng.u8(..4);
+        let number = self.model.rng.i64(-5..9);
+        let command = match self.model.rng.u8(..41) {
             0..=4 => format!("INCRBY c{key} {number}"),
             5 | 6 => format!("DEL c{key}"),
             7 => format!("SADD s{key} m{other} m{}", other + 1),
@@ -166,16 +195,15 @@ impl Cluster {
             25 if other < 2 => format!("DEL b{key}"),
             25 => format!("{} b{key} text", if number > 0 { "SET" } else { "APPEND" }),
             26 => return self.update_stable(site),
-            27..=30 => list_command(&mut self.rng, &format!("l{key}")),
-            31..=34 => stream_command(&mut self.rng, &format!("x{key}")),
-            35.. => ids::command(&mut self.rng, &format!("i{key}")),
+            27..=30 => list_command(&mut self.model.rng, &format!("l{key}")),
+            31..=34 => stream_command(&mut self.model.rng, &format!("x{key}")),
+            35.. => ids::command(&mut self.model.rng, &format!("i{key}")),
             _ => format!("INCRBYFLOAT k{key} 0.{other}"),
         };
 
-        let here = &mut self.sites[site];
-        here.seen[site] += 1;
-        let sequence = here.seen[site];
-        let seen = here.seen;
+        self.model.seen[site][site] += 1;
+        let seen = self.model.seen[site];
+        let sequence = seen[site];
         let clear = |key| Clear {
             key,
             site,
@@ -183,28 +211,25 @@ impl Cluster {
             seen,
         };
         if command.starts_with("INCRBY c") {
-            self.history.increments.push(Increment {
+            self.model.history.increments.push(Increment {
                 key,
                 site,
                 sequence,
                 by: number,
             });
         } else if command.starts_with("DEL c") {
-            self.history.clears.push(clear(key));
+            self.model.history.clears.push(clear(key));
         } else if command == "FLUSHALL" {
-            self.history.clears.extend((0..2).map(clear));
+            self.model.history.clears.extend((0..2).map(clear));
         }
-        let reply = say(&mut here.store, &command);
+        let reply = say(&mut self.sites[site], &command);
         format!("s{site}: {command} -> {reply:?}")
     }
 
     /// Lets a site recompute which changes are causally stable, so that it can drop their dots.
     fn update_stable(&mut self, site: usize) -> String {
-        let others = (0..SITES).filter(|other| *other != site);
-        let others: Vec<_> = others
-            .map(|other| NodeName::new(&format!("s{other}")))
-            .collect();
-        self.sites[site].store.update_stable(&others);
+        let others = self.others(site);
+        self.sites[site].update_stable(&others);
         format!("s{site} updates its stable changes")
     }
 
@@ -212,18 +237,18 @@ impl Cluster {
     /// early: the sites must converge all the same.
     fn operate_with_expiries(&mut self, site: usize) -> String {
         self.collect_frames(site);
-        let key = self.rng.usize(..2);
-        let part = self.rng.u8(..3);
-        let number = self.rng.u64(1..9);
-        let store = &mut self.sites[site].store;
+        let key = self.model.rng.usize(..2);
+        let part = self.model.rng.u8(..3);
+        let number = self.model.rng.u64(1..9);
+        let store = &mut self.sites[site];
         let now = store.now();
-        let command = match self.rng.u8(..36) {
+        let command = match self.model.rng.u8(..36) {
             0..=3 => {
                 store.set_time(now + 1000 * number);
                 return format!("s{site}: {number} seconds pass");
             }
             4 => {
-                let since = if self.rng.bool() {
+                let since = if self.model.rng.bool() {
                     0
                 } else {
                     now.saturating_sub(5000 * number)
@@ -245,11 +270,11 @@ impl Cluster {
             16 => format!("ZADD e{key} {number} m{part}"),
             17 => format!("ZINCRBY e{key} {number} m{part}"),
             18 => format!("ZINCRBY f{key} {number} m{part}"),
-            19 => list_command(&mut self.rng, &format!("e{key}")),
-            20..=22 => list_command(&mut self.rng, &format!("p{key}")),
+            19 => list_command(&mut self.model.rng, &format!("e{key}")),
+            20..=22 => list_command(&mut self.model.rng, &format!("p{key}")),
             23 => format!("PEXPIRE p{key} {}", 1000 * number),
-            24 => stream_command(&mut self.rng, &format!("e{key}")),
-            25..28 => stream_command(&mut self.rng, &format!("p{key}")),
+            24 => stream_command(&mut self.model.rng, &format!("e{key}")),
+            25..28 => stream_command(&mut self.model.rng, &format!("p{key}")),
             28..=30 => format!("HPEXPIRE f{key} {} FIELDS 2 f{part} f0", 1000 * number),
             31 => format!(
                 "HSETEX f{key} PX {} FIELDS 1 f{part} {number}",
@@ -266,74 +291,19 @@ impl Cluster {
         format!("s{site} at {now}: {command} -> {reply:?}")
     }
 
-    fn collect_frames(&mut self, site: usize) {
-        let here = &mut self.sites[site];
-        here.frames.extend(
-            here.store
-                .take_frames()
-                .map(|frame| (frame, here.seen[site])),
-        );
-    }
-
-    /// Delivers some of another site's frames in order. Some may arrive before frames that they depend on.
-    fn deliver(&mut self, to: usize) -> String {
-        let from = (to + self.rng.usize(1..SITES)) % SITES;
-        self.collect_frames(from);
-        self.collect_frames(to);
-        let until = self.sites[from]
-            .frames
-            .len()
-            .min(self.sites[to].read[from] + self.rng.usize(1..4));
-
-        let mut line = format!("s{to} reads s{from}:");
-        for index in self.sites[to].read[from]..until {
-            let (frame, sequence) = self.sites[from].frames[index].clone();
-            // Changes caused by the previous frame go into a frame of their own.
-            self.collect_frames(to);
-            let receipt = self.sites[to].store.receive(&frame.bytes).unwrap();
-            line.extend([" ", &index.to_string(), " ", &format!("{receipt:?}")]);
-            if receipt == Receipt::Early {
-                break;
-            }
-            self.sites[to].read[from] = index + 1;
-            self.sites[to].seen[from] = sequence;
-        }
-        line
-    }
-
-    /// Delivers frames until every site has all of them.
-    fn heal(&mut self) {
-        // Frames of one round can cause more, in which sites drop increments removed by others.
-        for _ in 0..100 {
-            (0..SITES).for_each(|site| self.collect_frames(site));
-            let has = |to: usize, from: usize| {
-                to == from || self.sites[to].read[from] == self.sites[from].frames.len()
-            };
-            if (0..SITES).all(|to| (0..SITES).all(|from| has(to, from))) {
-                return;
-            }
-            (0..SITES * SITES * SITES).for_each(|turn| _ = self.deliver(turn % SITES));
-        }
-        panic!("the sites do not come to rest");
-    }
-
-    fn frames(&self) -> Vec<Frame> {
-        self.sites
-            .iter()
-            .flat_map(|site| &site.frames)
-            .map(|(frame, _)| frame.clone())
-            .collect()
-    }
-
     /// Checks that the counters at every site have the values that the history specifies.
     fn check(&mut self, seed: u64, trace: &[String]) {
         for (at, site) in self.sites.iter_mut().enumerate() {
             for key in 0..2 {
-                let shown = match say(&mut site.store, &format!("GET c{key}")) {
+                let shown = match say(site, &format!("GET c{key}")) {
                     Reply::Null => bulk("0"),
                     reply => reply,
                 };
-                let sum = self.history.sum(key, &site.seen).to_string();
+                let sum = self
+                    .model
+                    .history
+                    .sum(key, &self.model.seen[at])
+                    .to_string();
                 assert_eq!(
                     shown,
                     bulk(&sum),
@@ -369,13 +339,13 @@ fn counters_show_what_their_history_says_and_sites_converge() {
     for seed in 0..1000 {
         let mut cluster = Cluster::new(seed);
         let mut trace = Vec::new();
-        for _ in 0..cluster.rng.usize(5..60) {
+        for _ in 0..cluster.model.rng.usize(5..60) {
             trace.push(cluster.step());
             cluster.check(seed, &trace);
         }
-        cluster.heal();
+        cluster.deliver_all();
         cluster.check(seed, &trace);
-        let [a, b, c] = [0, 1, 2].map(|site| cluster.sites[site].store.dump());
+        let [a, b, c] = [0, 1, 2].map(|site| cluster.sites[site].dump());
         assert_eq!(a, b, "seed {seed}\n{}", trace.join("\n"));
         assert_eq!(b, c, "seed {seed}\n{}", trace.join("\n"));
     }
@@ -389,16 +359,16 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         (0..40).for_each(|_| _ = cluster.step());
         cluster.collect_frames(0);
         let mut snapshot =
-            Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
+            Store::restore(id("copy", 1), 3, &cluster.sites[0].snapshot_head()).unwrap();
 
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
-            let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
+            let (chunk, after) = cluster.sites[0].snapshot_chunk(from, 1);
             snapshot.add_chunk(&chunk).unwrap();
             next = after;
             for _ in 0..4 {
                 // Only site 0 makes changes and receives frames.
-                let act = if cluster.rng.bool() {
+                let act = if cluster.model.rng.bool() {
                     Cluster::operate
                 } else {
                     Cluster::deliver
@@ -411,7 +381,7 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         let mut frames = cluster.frames();
         // Both get all frames repeatedly: known ones are skipped, early ones wait, and some cause more.
         loop {
-            let source = &mut cluster.sites[0].store;
+            let source = &mut cluster.sites[0];
             let applied = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);
             let before = frames.len();
             frames.extend(source.take_frames().chain(snapshot.take_frames()));
@@ -422,14 +392,10 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
 
         assert_eq!(
             snapshot.version(),
-            cluster.sites[0].store.version(),
+            cluster.sites[0].version(),
             "seed {seed}"
         );
-        assert_eq!(
-            snapshot.dump(),
-            cluster.sites[0].store.dump(),
-            "seed {seed}"
-        );
+        assert_eq!(snapshot.dump(), cluster.sites[0].dump(), "seed {seed}");
     }
 }
 

@@ -20,7 +20,7 @@ impl Cluster {
     }
 
     fn set_mode(&mut self, mode: Mode) {
-        self.hosts[0].store.set_mode(b"", Some(mode));
+        self.sites[0].store.set_mode(b"", Some(mode));
         self.run(600);
     }
 
@@ -30,8 +30,8 @@ impl Cluster {
             key: ByteBuf::from("k"),
             ..task(&format!("QUIPU.STOCK TAKE k {arguments}"))
         };
-        let now = self.hosts[at].now;
-        let reply = match self.hosts[at].run_or_block(task, now) {
+        let now = self.sites[at].now;
+        let reply = match self.sites[at].run_or_block(task, now) {
             Ok(reply) => decode(&reply).pop(),
             Err(number) => (0..100).find_map(|_| {
                 self.run(100);
@@ -52,8 +52,8 @@ impl Cluster {
             key: ByteBuf::from("k"),
             ..task(line)
         };
-        let now = self.hosts[1].now;
-        (1, self.hosts[1].run_or_block(task, now).unwrap_err())
+        let now = self.sites[1].now;
+        (1, self.sites[1].run_or_block(task, now).unwrap_err())
     }
 
     /// Lets tokyo send its requests to paris, and lets paris run them. Their results stay in paris.
@@ -103,7 +103,7 @@ fn a_sale_and_its_cancellation_each_happen_once() {
 
             assert_eq!(cluster.take(1, "2 ID bob"), "0");
             assert_eq!(cluster.take(2, "1"), "SOLDOUT");
-            assert_eq!(cluster.hosts[2].call("GET k:sold"), super::bulk("2"));
+            assert_eq!(cluster.sites[2].call("GET k:sold"), super::bulk("2"));
         }
     }
 }
@@ -111,7 +111,7 @@ fn a_sale_and_its_cancellation_each_happen_once() {
 #[test]
 fn a_cancelled_sale_beyond_a_partition_returns_when_it_arrives() {
     let mut cluster = Cluster::with_mode(Mode::Decisions, true);
-    cluster.hosts[2].call("QUIPU.STOCK ADD k 2");
+    cluster.sites[2].call("QUIPU.STOCK ADD k 2");
     cluster.run(200);
     cluster.isolated.push(2);
     assert_eq!(cluster.take(2, "2 ID ann"), "0");
@@ -123,13 +123,13 @@ fn a_cancelled_sale_beyond_a_partition_returns_when_it_arrives() {
         (0..300)
             .find(|_| {
                 cluster.run(100);
-                cluster.hosts[0].store.version() == cluster.hosts[2].store.version()
+                cluster.sites[0].store.version() == cluster.sites[2].store.version()
             })
             .expect("the sale is sent again");
 
         for at in [0, 2] {
-            assert_eq!(stock_of(&cluster.hosts[at].store, b"k").left(), 2);
-            assert_eq!(cluster.hosts[at].call("GET k:sold"), super::bulk("0"));
+            assert_eq!(stock_of(&cluster.sites[at].store, b"k").left(), 2);
+            assert_eq!(cluster.sites[at].call("GET k:sold"), super::bulk("0"));
         }
     }
 }
@@ -151,7 +151,7 @@ fn a_strong_stock_outlives_its_leader() {
 fn units_follow_every_sequence_of_modes_and_homes() {
     for sequence in 0..8 {
         let mut cluster = Cluster::with_mode(Mode::Decisions, true);
-        cluster.hosts[2].call("QUIPU.STOCK ADD k 9");
+        cluster.sites[2].call("QUIPU.STOCK ADD k 9");
         let (mut is_strong, mut is_elected) = (false, true);
 
         for step in 0..4 {
@@ -194,21 +194,21 @@ fn a_blocking_command_runs_once_if_its_mode_changes_on_its_way_to_the_home() {
                 let mut cluster = Cluster::with_mode(Mode::Strong, is_elected);
                 cluster.decide(0, fill);
                 if home_knows_first {
-                    cluster.hosts[0].store.set_mode(b"", Some(mode));
+                    cluster.sites[0].store.set_mode(b"", Some(mode));
                 }
 
                 let request = cluster.send_blocking(line);
                 cluster.run_requests();
-                cluster.hosts[changer].store.set_mode(b"", Some(mode));
+                cluster.sites[changer].store.set_mode(b"", Some(mode));
                 cluster.step(1, Input::Tick);
                 cluster.run(5000);
 
                 let case = format!("{line}, {is_elected}, {changer}, {home_knows_first}");
                 let reply = cluster.reply(request);
                 assert!(matches!(reply, Some(Integer(_) | Array(_))), "{case}");
-                let left = match cluster.hosts[2].call("LLEN k") {
+                let left = match cluster.sites[2].call("LLEN k") {
                     Integer(length) => length,
-                    _ => stock_of(&cluster.hosts[2].store, b"k").left(),
+                    _ => stock_of(&cluster.sites[2].store, b"k").left(),
                 };
                 assert_eq!(left, 2, "{case}");
             }
@@ -220,9 +220,9 @@ fn a_blocking_command_runs_once_if_its_mode_changes_on_its_way_to_the_home() {
 fn a_request_runs_once_if_its_key_loses_its_home_on_the_way() {
     let mut cluster = Cluster::with_mode(Mode::Strong, false);
     let request = cluster.ask(1, task("INCR n"));
-    let in_transit = cluster.hosts[1].step_and_save(Input::Writable("paris".into(), 1 << 20));
+    let in_transit = cluster.sites[1].step_and_save(Input::Writable("paris".into(), 1 << 20));
 
-    cluster.hosts[0].call("QUIPU.HOME * NONE");
+    cluster.sites[0].call("QUIPU.HOME * NONE");
     cluster.step(0, Input::Writable("tokyo".into(), 1 << 20));
     for effect in in_transit {
         if let Effect::Send(_, message) = effect {
@@ -232,7 +232,7 @@ fn a_request_runs_once_if_its_key_loses_its_home_on_the_way() {
     cluster.run(2000);
 
     assert_eq!(cluster.reply(request), Some(Integer(1)));
-    assert_eq!(cluster.hosts[2].call("GET n"), super::bulk("1"));
+    assert_eq!(cluster.sites[2].call("GET n"), super::bulk("1"));
 }
 
 #[test]
@@ -240,12 +240,12 @@ fn a_sale_at_a_home_that_is_cut_off_has_an_unknown_outcome() {
     for escape in ["QUIPU.HOME * tokyo FORCE", "QUIPU.CONSISTENCY * DECISIONS"] {
         let mut cluster = Cluster::with_mode(Mode::Strong, false);
         cluster.decide(0, "QUIPU.STOCK ADD k 3");
-        cluster.hosts[1].call("QUIPU.STOCK ADD k 3");
+        cluster.sites[1].call("QUIPU.STOCK ADD k 3");
         let request = cluster.send_blocking("QUIPU.STOCK TAKE k 1");
         cluster.run_requests();
 
         cluster.isolated.push(0);
-        cluster.hosts[1].call(escape);
+        cluster.sites[1].call(escape);
         cluster.run(11_000);
         assert_eq!(
             cluster.outcome(request),
@@ -260,10 +260,10 @@ fn the_units_of_a_group_that_is_ended_by_force_are_lost() {
     let mut cluster = Cluster::with_mode(Mode::Strong, true);
     cluster.decide(0, "QUIPU.STOCK ADD k 3");
     cluster.isolated.push(2);
-    cluster.hosts[2].call("QUIPU.HOME * oslo FORCE");
+    cluster.sites[2].call("QUIPU.HOME * oslo FORCE");
 
     assert_eq!(cluster.take(1, "3"), "0");
-    let stock = stock_of(&cluster.hosts[2].store, b"k");
+    let stock = stock_of(&cluster.sites[2].store, b"k");
     assert_eq!((stock.left(), stock.lost), (0, 3));
 }
 
@@ -282,7 +282,7 @@ fn run_samples(samples: &[String], mode: Mode, is_elected: bool) -> (Vec<Reply>,
 
     cluster.run(500);
     let replies = requests.into_iter().map(|it| cluster.reply(it).unwrap());
-    (replies.collect(), cluster.hosts[1].call("INCRBY runs 0"))
+    (replies.collect(), cluster.sites[1].call("INCRBY runs 0"))
 }
 
 #[test]
@@ -323,13 +323,13 @@ fn a_transaction_whose_key_has_got_another_home_is_refused_whole() {
 
     let reply = cluster.transact(&["INCR runs", "INCR jp:orders"]);
     assert!(matches!(reply, Error(error) if error.starts_with("CROSSSLOT")));
-    assert_eq!(cluster.hosts[1].call("EXISTS runs"), Integer(0));
+    assert_eq!(cluster.sites[1].call("EXISTS runs"), Integer(0));
 }
 
 #[test]
 fn a_retry_that_overtakes_the_last_sale_succeeds() {
     let mut cluster = Cluster::with_mode(Mode::Decisions, false);
-    cluster.hosts[0].call("QUIPU.STOCK ADD k 1");
+    cluster.sites[0].call("QUIPU.STOCK ADD k 1");
     cluster.run(200);
 
     assert_eq!([0, 1].map(|at| cluster.take(at, "1 ID ann")), ["0", "0"]);

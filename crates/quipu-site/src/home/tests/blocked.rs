@@ -19,7 +19,7 @@ fn cost_beside(clients: usize) -> (u64, usize) {
     }
     pair.run_for(200);
     assert_eq!(pair.sites[PARIS].blocked_clients(), 7 * clients);
-    (pair.traffic, _) = (0, WORK.replace(0));
+    (pair.model.traffic, _) = (0, WORK.replace(0));
     for at in [PARIS, TOKYO, PARIS, TOKYO] {
         for line in ["SET k v", "RPUSH jobs a", "XADD s * a b", "SET quiet text"] {
             pair.call(at, line);
@@ -28,8 +28,8 @@ fn cost_beside(clients: usize) -> (u64, usize) {
         assert_eq!(pair.submit_and_wait(task("LPOP none")), "null");
     }
     pair.run_for(30_000);
-    assert_eq!(pair.answers.len(), 8);
-    (WORK.get(), pair.traffic)
+    assert_eq!(pair.model.answers.len(), 8);
+    (WORK.get(), pair.model.traffic)
 }
 
 #[test]
@@ -57,9 +57,9 @@ fn a_large_request_is_not_repeated_while_it_can_be_on_its_way() {
     let mut pair = Pair::new();
     pair.submit(task(&format!("SETNX k {}", "x".repeat(100_000))));
     drop(pair.send(TOKYO));
-    pair.traffic = 0;
+    pair.model.traffic = 0;
     pair.run_for(5000);
-    assert!(pair.traffic < 100_000, "{}", pair.traffic);
+    assert!(pair.model.traffic < 100_000, "{}", pair.model.traffic);
 }
 
 /// The home moves away and back, and drops its blocked clients in between. The other site sees both moves at once.
@@ -70,7 +70,7 @@ fn blocked_clients_ask_again_at_once_after_the_home_was_away() {
     pair.exchange();
     for home in ["oslo", "paris"] {
         pair.sites[PARIS].store.set_home(b"", home, true);
-        pair.step(PARIS, Input::Tick);
+        pair.input(PARIS, Input::Tick);
     }
     pair.call(PARIS, "RPUSH jobs a");
     pair.run_for(200);
@@ -152,7 +152,7 @@ fn clients_stay_in_their_database_and_their_order_after_a_swap() {
             .unwrap()
             .starts_with("NOGROUP ")
     );
-    assert!(pair.answers.is_empty());
+    assert!(pair.model.answers.is_empty());
     for (element, at, number) in [("a", PARIS, first), ("b", TOKYO, second)] {
         pair.call(PARIS, &format!("RPUSH jobs {element}"));
         pair.exchange();
@@ -177,8 +177,8 @@ fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     pair.sites[PARIS].mark_behind();
     pair.call(PARIS, "XADD s 1-0 a b");
     pair.call(PARIS, "RPUSH jobs a");
-    assert!(pair.answer(PARIS, reader).is_some() && pair.answers.is_empty());
-    pair.step(PARIS, Input::Tick);
+    assert!(pair.answer(PARIS, reader).is_some() && pair.model.answers.is_empty());
+    pair.input(PARIS, Input::Tick);
     assert_eq!(pair.answer(PARIS, worker).as_deref(), Some("[jobs a]"));
 }
 
@@ -212,7 +212,7 @@ fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     let answers = [served, pop, recalled, unsent]
         .map(|number| pair.answer(TOKYO, number).unwrap_or_default());
     assert_eq!(
-        (answers, pair.answers.len()),
+        (answers, pair.model.answers.len()),
         (["[jobs a]", "c", "", ""].map(String::from), 0)
     );
     pair.exchange();
@@ -229,7 +229,7 @@ fn a_home_that_is_about_to_stop_takes_nothing_for_others() {
     let pop = pair.submit(task("RPOP jobs"));
     pair.exchange();
     assert_eq!(
-        (pair.call(PARIS, "LLEN jobs"), pair.answers.len()),
+        (pair.call(PARIS, "LLEN jobs"), pair.model.answers.len()),
         ("2".to_owned(), 0)
     );
     pair.sites[PARIS].store.set_home(b"", "tokyo", false);

@@ -14,7 +14,7 @@ fn limited() -> Pair {
     }
     pair.call(PARIS, &format!("SET k {}", "x".repeat(4000)));
     pair.run_for(200);
-    pair.traffic = 0;
+    pair.model.traffic = 0;
     pair
 }
 
@@ -40,7 +40,7 @@ fn a_reply_beyond_the_limit_becomes_an_error() {
         ),
         (2, 48)
     );
-    assert!(pair.traffic < 30_000, "{}", pair.traffic);
+    assert!(pair.model.traffic < 30_000, "{}", pair.model.traffic);
     pair.call(PARIS, "SETRANGE k 19999 x");
     assert_eq!(pair.submit_and_wait(task("GET k")), "<20000>");
 }
@@ -78,9 +78,14 @@ fn a_site_gets_further_results_once_it_has_confirmed_the_earlier_ones() {
     pair.call(PARIS, &format!("XADD s * a {}", "x".repeat(4000)));
     for round in 1..=7 {
         pair.exchange();
-        assert_eq!(pair.answers.len(), (3 * round).min(20));
+        assert_eq!(pair.model.answers.len(), (3 * round).min(20));
     }
-    assert!(pair.answers.values().all(|reply| reply.contains("<4000>")));
+    assert!(
+        pair.model
+            .answers
+            .values()
+            .all(|reply| reply.contains("<4000>"))
+    );
 }
 
 #[test]
@@ -98,5 +103,5 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
         Ok(rejection)
     );
     pair.exchange();
-    assert!(pair.sites[TOKYO].has_room_for(&large) && pair.answers.len() == 2);
+    assert!(pair.sites[TOKYO].has_room_for(&large) && pair.model.answers.len() == 2);
 }

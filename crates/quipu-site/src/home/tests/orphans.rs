@@ -6,7 +6,7 @@ use crate::wal;
 
 /// Replaces tokyo by its next incarnation, which has the same WAL and adopts the saved orphans.
 fn restart_tokyo(pair: &mut Pair, orphans: &[u8]) {
-    let [paris, tokyo] = &mut pair.sites;
+    let [paris, tokyo] = pair.sites.get_disjoint_mut([PARIS, TOKYO]).unwrap();
     let mut frames = Vec::new();
     wal::scan(&mut tokyo.wal, WalOffset::ZERO, |frame| {
         frames.push(frame.clone());

@@ -30,7 +30,7 @@ fn requests_keep_their_order_if_the_home_moves_away_and_back() {
     pair.sites[PARIS].store.set_home(b"", "oslo", false);
     pair.receive(PARIS, &early);
     pair.sites[PARIS].store.set_home(b"", "paris", true);
-    pair.step(PARIS, Input::Tick);
+    pair.input(PARIS, Input::Tick);
     pair.receive(PARIS, &late);
     pair.run_for(500);
     assert_eq!(
@@ -63,8 +63,8 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
         for _ in 0..40 {
             pair.now.monotonic += 100;
             pair.now.wall += 100;
-            pair.step(TOKYO, Input::Tick);
-            pair.step(PARIS, Input::Tick);
+            pair.input(TOKYO, Input::Tick);
+            pair.input(PARIS, Input::Tick);
             pair.deliver(PARIS);
         }
         pair.receive(PARIS, &messages);
@@ -82,10 +82,10 @@ fn a_script_crosses_a_link_once_and_outlasts_a_flush_at_the_home() {
     let mut pair = Pair::new();
     let call = call_of_script(&mut pair);
     assert_eq!(pair.submit_and_wait(call.clone()), "7");
-    let before = pair.traffic;
+    let before = pair.model.traffic;
     Script::forget_all(&mut pair.sites[PARIS].store);
     assert_eq!(pair.submit_and_wait(call.clone()), "7");
-    assert!(pair.traffic - before < 1000);
+    assert!(pair.model.traffic - before < 1000);
     for site in &mut pair.sites {
         Script::forget_all(&mut site.store);
     }
@@ -98,9 +98,9 @@ fn a_new_link_gets_a_script_again() {
     let call = call_of_script(&mut pair);
     assert_eq!(pair.submit_and_wait(call.clone()), "7");
     Script::forget_all(&mut pair.sites[PARIS].store);
-    pair.step(PARIS, Input::Unlinked("tokyo".into()));
-    pair.step(TOKYO, Input::Unlinked("paris".into()));
-    let [paris, tokyo] = &mut pair.sites;
+    pair.input(PARIS, Input::Unlinked("tokyo".into()));
+    pair.input(TOKYO, Input::Unlinked("paris".into()));
+    let [paris, tokyo] = pair.sites.get_disjoint_mut([PARIS, TOKYO]).unwrap();
     paris.connect(tokyo);
     pair.run_for(300);
     assert_eq!(pair.submit_and_wait(call), "7");
@@ -115,8 +115,8 @@ fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
         stalled.extend(pair.send(TOKYO));
         pair.now.monotonic += 100;
         pair.now.wall += 100;
-        pair.step(TOKYO, Input::Tick);
-        pair.step(PARIS, Input::Tick);
+        pair.input(TOKYO, Input::Tick);
+        pair.input(PARIS, Input::Tick);
     }
     assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("Unknown"));
     pair.call(TOKYO, "SET k new");

@@ -116,7 +116,7 @@ fn a_site_that_becomes_the_home_compares_its_own_keys() {
         pair.call(PARIS, line);
         pair.sites[PARIS].store.set_home(b"", "tokyo", true);
         pair.deliver(PARIS);
-        pair.step(TOKYO, Input::Tick);
+        pair.input(TOKYO, Input::Tick);
         assert_eq!(pair.answer(TOKYO, number).as_deref(), Some(reply));
     }
 }

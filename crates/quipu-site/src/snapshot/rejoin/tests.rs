@@ -10,50 +10,16 @@ const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
 /// A partition: only the sites whose indexes have the same parity are linked.
 const HALVES: fn(usize, usize) -> bool = |one, other| one % 2 == other % 2;
 
+/// Chooses the site that runs next.
+struct Schedule(fastrand::Rng);
+
 /// Sites whose WALs keep only what their members need.
-struct Cluster {
-    sites: Vec<TestSite>,
-    rng: fastrand::Rng,
-    now: u64,
-    merges: usize,
-}
+type Cluster = crate::testing::Cluster<Schedule>;
 
 impl Cluster {
     fn new(count: usize, seed: u64) -> Self {
         let sites = NAMES[..count].iter().copied().map(TestSite::new).collect();
-        Self {
-            sites,
-            rng: fastrand::Rng::with_seed(seed),
-            now: 1,
-            merges: 0,
-        }
-    }
-
-    fn step(&mut self, at: usize, input: Input<'_>) {
-        let index = |name: NodeName| {
-            NAMES
-                .iter()
-                .position(|other| *other == name.as_str())
-                .unwrap()
-        };
-        for effect in self.sites[at].at(self.now).step_and_save(input) {
-            match effect {
-                Effect::Send(to, bytes) => {
-                    self.step(index(to), Input::Received(NAMES[at].into(), &bytes));
-                }
-                Effect::Unlink(name, reason) => {
-                    assert!(!reason.is_for_both, "{}", reason.text);
-                    self.unlink(at, index(name));
-                }
-                Effect::LinkState(_, text) => self.merges += usize::from(text == MERGING),
-                _ => {}
-            }
-        }
-    }
-
-    fn unlink(&mut self, one: usize, other: usize) {
-        self.step(one, Input::Unlinked(NAMES[other].into()));
-        self.step(other, Input::Unlinked(NAMES[one].into()));
+        Self::of(sites, 1, Schedule(fastrand::Rng::with_seed(seed)))
     }
 
     /// Runs `rounds` ticks per site, each at a random site. `are_linked` chooses the links by the indexes of their
@@ -63,25 +29,26 @@ impl Cluster {
         let count = self.sites.len();
         let mut increments = 0;
         for _ in 0..rounds * count {
-            self.now += 50;
-            let at = self.rng.usize(..count);
+            self.advance(50);
+            let at = self.model.0.usize(..count);
             if writes && !self.sites[at].is_loading() {
                 self.sites[at].call("INCR n");
                 increments += 1;
             }
+            let now = self.now.wall.0;
+            self.sites[at].at(now);
             self.step(at, Input::Tick);
             for other in (0..count).filter(|other| *other != at) {
                 if !are_linked(at, other) {
                     self.unlink(at, other);
                     continue;
                 }
-                let [here, there] = self.sites.get_disjoint_mut([at, other]).unwrap();
-                if !here.peers.is_linked(there.name()) {
-                    here.connect(there);
-                }
-                self.step(at, Input::Writable(NAMES[other].into(), 500));
+                self.link(at, other);
+                self.fill_link(at, other, 500);
             }
         }
+        let has_ended = |(_, effect): &(usize, Effect)| matches!(effect, Effect::Unlink(..));
+        assert!(!self.effects.iter().any(has_ended));
         increments
     }
 }
@@ -118,7 +85,7 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
         }
         increments += cluster.run(150, |_, _| true, true);
         cluster.run(100, |_, _| true, false);
-        assert_eq!(cluster.merges, 1, "seed {seed}");
+        assert_eq!(cluster.count_link_states(MERGING), 1, "seed {seed}");
         for site in &mut cluster.sites {
             assert_eq!(
                 (site.is_loading(), site.members().len()),
@@ -162,7 +129,7 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
             .eq(["oslo".into()])
     );
     cluster.run(50, |_, _| true, false);
-    assert_eq!(cluster.merges, 0);
+    assert_eq!(cluster.count_link_states(MERGING), 0);
     for site in &mut cluster.sites {
         assert_eq!(
             site.call("GET n"),

@@ -3,10 +3,10 @@
 //! Here an *open* frame is one that the draft has sealed, and that is not committed: the leader has not applied it.
 
 use quipu_crdt::text::Offset;
-use quipu_crdt::{NodeName, ReplicaId, Text, wire};
+use quipu_crdt::{ReplicaId, Text, wire};
 
 use crate::store::raft_group::continue_raft_group;
-use crate::testing::{frames_of, id, ok, restored, say, store_at};
+use crate::testing::{frames_of, id, ok, say, store_at};
 use crate::types::raft_group::Term;
 use crate::{CommandSpec, Frame, Receipt, Replies, Reply, Store, Voter, draft};
 
@@ -15,10 +15,9 @@ pub(super) const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 /// The time at which tests begin, in 2027.
 pub(super) const START: u64 = 1_800_000_000_000;
 
-pub(super) struct Cluster {
-    pub(super) sites: [Store; 3],
-    /// The frames of each site, in the order in which it has applied them.
-    wals: [Vec<Frame>; 3],
+pub(super) type Cluster = crate::testing::Cluster<Leadership>;
+
+pub(super) struct Leadership {
     pub(super) leader: usize,
     pub(super) draft: Store,
     term: u64,
@@ -31,10 +30,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Returns a cluster in which paris leads, and has committed its first entry.
     pub(super) fn new() -> Self {
-        let site = |name| store_at(name, 1, START);
-        let mut cluster = Self {
-            sites: NAMES.map(site),
-            wals: Default::default(),
+        let leadership = Leadership {
             leader: 0,
             draft: store_at("nobody", 1, 0),
             term: 0,
@@ -42,6 +38,7 @@ impl Cluster {
             skews: [0; 3],
         };
 
+        let mut cluster = Self::of(&NAMES, START, leadership);
         let paris = &mut cluster.sites[0];
         for name in NAMES {
             paris.write_reserved(name.as_bytes(), b"there");
@@ -58,43 +55,45 @@ impl Cluster {
         );
         assert_eq!(say(paris, "QUIPU.HOME * AUTO"), ok());
 
-        cluster.sync();
+        cluster.heal();
         cluster.elect(0, 0, 0);
         cluster.commit_all();
         cluster
     }
 
     pub(super) fn raft_group(&self) -> ReplicaId {
-        self.sites[self.leader]
+        self.sites[self.model.leader]
             .homes
             .raft_group()
-            .map_or_else(|| self.draft.id(), |group| group.id)
+            .map_or_else(|| self.model.draft.id(), |group| group.id)
     }
 
     /// Makes a site the leader. It keeps the first `kept` open frames, and its clock lag is `lag` milliseconds.
     pub(super) fn elect(&mut self, site: usize, kept: usize, lag: u64) {
         let open: Vec<Frame> = self.open().into_iter().take(kept).collect();
-        self.deliver(self.leader, site, usize::MAX);
+        self.pass(self.model.leader, site, usize::MAX);
         let group = self.raft_group();
-        let old = std::mem::replace(&mut self.draft, store_at("nobody", 1, 0));
-        draft::end(old, &mut self.sites[self.leader]);
+        let old = std::mem::replace(&mut self.model.draft, store_at("nobody", 1, 0));
+        draft::end(old, &mut self.sites[self.model.leader]);
 
-        self.leader = site;
-        self.term += 1;
-        self.draft = draft::new(&mut self.sites[site], group, &open, self.term).unwrap();
-        self.draft.set_lag(lag);
-        self.draft.set_time(self.wall(site));
-        let term = self.term;
+        self.model.leader = site;
+        self.model.term += 1;
+        self.model.draft =
+            draft::new(&mut self.sites[site], group, &open, self.model.term).unwrap();
+        self.model.draft.set_lag(lag);
+        let wall = self.wall(site);
+        self.model.draft.set_time(wall);
+        let term = self.model.term;
         self.decide(|draft, _| continue_raft_group(draft, Term(term), None));
     }
 
     /// Calls `batch` with the draft and the leader's store, and seals the draft's frame.
     pub(super) fn decide<T>(&mut self, batch: impl FnOnce(&mut Store, &mut Store) -> T) -> T {
-        let source = &mut self.sites[self.leader];
-        draft::enter(&mut self.draft, source);
-        let result = batch(&mut self.draft, source);
-        frames_of(&mut self.draft);
-        draft::leave(&mut self.draft, source);
+        let source = &mut self.sites[self.model.leader];
+        draft::enter(&mut self.model.draft, source);
+        let result = batch(&mut self.model.draft, source);
+        frames_of(&mut self.model.draft);
+        draft::leave(&mut self.model.draft, source);
         result
     }
 
@@ -113,9 +112,9 @@ impl Cluster {
 
     /// Returns the frames that the leader has not applied yet.
     pub(super) fn open(&mut self) -> Vec<Frame> {
-        frames_of(&mut self.draft);
-        let source = &self.sites[self.leader];
-        let open = draft::open_frames(&self.draft);
+        frames_of(&mut self.model.draft);
+        let source = &self.sites[self.model.leader];
+        let open = draft::open_frames(&self.model.draft);
         open.filter(|frame| !source.knows_change((frame.incarnation, frame.last)))
             .cloned()
             .collect()
@@ -124,51 +123,30 @@ impl Cluster {
     /// Applies at most `max` open frames at the leader.
     pub(super) fn commit(&mut self, max: usize) {
         for frame in self.open().into_iter().take(max) {
-            self.receive(self.leader, frame);
+            assert_eq!(self.receive(self.model.leader, &frame), Receipt::Applied);
         }
     }
 
     pub(super) fn commit_all(&mut self) {
         self.commit(usize::MAX);
-        self.sync();
-    }
-
-    /// Delivers at most `max` frames of the site `from` that the site `to` lacks.
-    pub(super) fn deliver(&mut self, from: usize, to: usize, max: usize) {
-        self.log(from);
-        let is_new = |frame: &&Frame| !self.sites[to].knows_change((frame.incarnation, frame.last));
-        for frame in self.wals[from]
-            .iter()
-            .filter(is_new)
-            .take(max)
-            .cloned()
-            .collect::<Vec<_>>()
-        {
-            self.receive(to, frame);
-        }
-    }
-
-    /// Lets all sites exchange everything, also what they write in response.
-    pub(super) fn sync(&mut self) {
-        for (from, to) in [(1, 0), (2, 0), (0, 1), (0, 2)].repeat(3) {
-            self.deliver(from, to, usize::MAX);
-        }
+        self.heal();
     }
 
     /// Lets time pass, and trims the draft.
     pub(super) fn tick(&mut self, millis: u64) {
-        self.elapsed += millis;
-        for (site, own) in NAMES.into_iter().enumerate() {
-            let wall = self.wall(site);
+        self.model.elapsed += millis;
+        for site in 0..NAMES.len() {
+            let (wall, others) = (self.wall(site), self.others(site));
             self.sites[site].set_time(wall);
-            let others = NAMES
-                .into_iter()
-                .filter(|name| *name != own)
-                .map(NodeName::new);
-            self.sites[site].update_stable(&others.collect::<Vec<_>>());
+            self.sites[site].update_stable(&others);
         }
-        self.draft.set_time(self.wall(self.leader));
-        draft::trim(&mut self.draft, &mut self.sites[self.leader], self.elapsed);
+        let wall = self.wall(self.model.leader);
+        self.model.draft.set_time(wall);
+        draft::trim(
+            &mut self.model.draft,
+            &mut self.sites[self.model.leader],
+            self.model.elapsed,
+        );
     }
 
     /// Commits everything, and ticks until the draft has dropped its small keys.
@@ -187,7 +165,7 @@ impl Cluster {
             .sites
             .iter()
             .map(Store::now)
-            .fold(self.draft.now(), u64::min);
+            .fold(self.model.draft.now(), u64::min);
         for site in &mut self.sites {
             site.remove_expired(0, until, &site.version(), 1000);
         }
@@ -195,31 +173,17 @@ impl Cluster {
 
     /// Replaces the store of a site with one that was loaded from its snapshot.
     pub(super) fn reload(&mut self, site: usize) {
-        self.log(site);
-        let old = &mut self.sites[site];
-        let mut new = restored(old, NAMES[site], old.id().incarnation + 1);
-        new.take_over_from(old);
-        *old = new;
+        let mut old = self.restart(site);
+        self.sites[site].take_over_from(&mut old);
     }
 
     /// Returns the number of keys in the draft.
     pub(super) fn copies(&self) -> usize {
-        draft::memory(&self.draft).0
+        draft::memory(&self.model.draft).0
     }
 
     const fn wall(&self, site: usize) -> u64 {
-        START + self.elapsed + self.skews[site]
-    }
-
-    /// Moves a site's new frames into its WAL.
-    fn log(&mut self, site: usize) {
-        self.wals[site].extend(self.sites[site].take_frames());
-    }
-
-    fn receive(&mut self, site: usize, frame: Frame) {
-        self.log(site);
-        assert_eq!(self.sites[site].receive(&frame.bytes), Ok(Receipt::Applied));
-        self.wals[site].push(frame);
+        START + self.model.elapsed + self.model.skews[site]
     }
 }
 

@@ -171,7 +171,7 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
 
 fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
     let site = rng.usize(..3);
-    let now = cluster.draft.now();
+    let now = cluster.model.draft.now();
     match rng.u8(..100) {
         0..30 => {
             let task: Vec<_> = (0..rng.u8(1..=3)).map(|_| workload.next(now)).collect();
@@ -181,13 +181,16 @@ fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
             let (database, line) = workload.next(now);
             call(&mut cluster.sites[site], database, &line);
         }
-        55..70 => cluster.deliver(site, rng.usize(..3), rng.usize(1..8)),
+        55..70 => cluster.pass(site, rng.usize(..3), rng.usize(1..8)),
         70..82 => cluster.commit(rng.usize(1..5)),
         82..94 => cluster.tick(rng.u64(..400)),
         94..96 => cluster.elect(site, rng.usize(..6), rng.u64(..2) * rng.u64(..3000)),
         96 => cluster.purge(),
         97 if rng.u8(..4) == 0 => cluster.reload(site),
-        97 => draft::release(&mut cluster.draft, &mut cluster.sites[cluster.leader]),
+        97 => draft::release(
+            &mut cluster.model.draft,
+            &mut cluster.sites[cluster.model.leader],
+        ),
         98 if rng.u8(..8) == 0 => cluster.tick(11_000),
         _ => cluster.commit_all(),
     }
@@ -207,7 +210,7 @@ fn converge(cluster: &mut Cluster) {
             .sites
             .iter_mut()
             .for_each(|site| site.write_out(&name));
-        cluster.sync();
+        cluster.heal();
         cluster.sites[0].replace_missing_values(&name);
     }
 
@@ -221,18 +224,22 @@ fn converge(cluster: &mut Cluster) {
     );
 
     let latest = cluster.sites.iter().map(Store::now).max().unwrap();
-    let [paris, tokyo, oslo] = cluster.sites.each_mut().map(|site| {
-        site.set_time(latest);
-        let mut names = site.names();
-        names.sort();
-        (
-            site.version(),
-            names
-                .into_iter()
-                .map(|name| (digest(site, &name), site.ttl(&name), name))
-                .collect::<Vec<_>>(),
-        )
-    });
+    let [paris, tokyo, oslo] = cluster
+        .sites
+        .get_disjoint_mut([0, 1, 2])
+        .unwrap()
+        .map(|site| {
+            site.set_time(latest);
+            let mut names = site.names();
+            names.sort();
+            (
+                site.version(),
+                names
+                    .into_iter()
+                    .map(|name| (digest(site, &name), site.ttl(&name), name))
+                    .collect::<Vec<_>>(),
+            )
+        });
     assert_eq!((&paris, &paris), (&tokyo, &oslo));
 }
 
@@ -258,7 +265,7 @@ fn a_draft_replies_as_a_store_with_all_keys_does() {
         let mut workload = Workload::new(seed.0);
         let mut rng = Rng::with_seed(!seed.0);
         let mut cluster = Cluster::new();
-        cluster.skews = [(); 3].map(|()| rng.u64(..2) * rng.u64(..1000));
+        cluster.model.skews = [(); 3].map(|()| rng.u64(..2) * rng.u64(..1000));
         (0..STEPS).for_each(|_| step(&mut cluster, &mut workload, &mut rng));
         converge(&mut cluster);
     }

@@ -1,12 +1,10 @@
 //! Compact keys must behave like objects. Two pairs of sites take the same random steps, and one of them turns all keys
 //! into objects before each step.
 
-use std::collections::VecDeque;
-
 use fastrand::Rng;
 
-use crate::testing::{frames_of, id, pass, restored, say, say_all, store_at};
-use crate::{FORMAT, Frame, Receipt, Store};
+use crate::Store;
+use crate::testing::{Cluster, frames_of, pass, restored, say, say_all, store_at};
 
 const START: u64 = 1_000_000;
 
@@ -26,38 +24,30 @@ const TYPES: [&str; 9] = [
 const GENERIC: &str =
     "PEXPIRE k #; PEXPIRE k #; PEXPIRE k #0; PERSIST k; DEL k; PTTL k; DBSIZE; SET k 1";
 
-struct TwoSites {
-    stores: [Store; 2],
-    /// The frames on their way to each site.
-    inboxes: [VecDeque<Frame>; 2],
-}
+/// Marks the cluster of these tests.
+struct Compact;
+
+type TwoSites = Cluster<Compact>;
 
 impl TwoSites {
     fn new() -> Self {
-        let stores = ["paris", "tokyo"].map(|name| {
-            let mut store = Store::new(id(name, 1), 7);
-            store.upgrade_format(FORMAT);
-            store.expect_others(true);
-            store.set_time(START);
-            store
-        });
-        let inboxes = Default::default();
-        Self { stores, inboxes }
+        let mut cluster = Self::of(&["paris", "tokyo"], START, Compact);
+        cluster
+            .sites
+            .iter_mut()
+            .for_each(|store| store.expect_others(true));
+        cluster
     }
 
     /// Takes a random step at one site, and describes its result.
     fn step(&mut self, commands: &[&str], rng: &mut Rng) -> String {
         let site = rng.usize(..2);
-        let store = &mut self.stores[site];
+        let store = &mut self.sites[site];
         let mut result = String::new();
         match rng.u8(..16) {
             0..2 => store.set_time(store.now() + rng.u64(..300)),
-            2..5 => self.inboxes[1 - site].extend(store.take_frames()),
-            5..9 => {
-                if let Some(frame) = self.inboxes[site].pop_front() {
-                    assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
-                }
-            }
+            2..5 => self.log(site),
+            5..9 => self.pass(1 - site, site, 1),
             9 => {
                 let absent_since = if rng.bool() { 0 } else { START + 200 };
                 store.remove_expired(absent_since, store.now(), &store.version(), 10);
@@ -70,6 +60,7 @@ impl TwoSites {
             }
         }
 
+        let store = &self.sites[site];
         let counts = (
             store.last_number(),
             store.keys_in(0),
@@ -90,7 +81,7 @@ fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
         let commands: Vec<_> = lines.split("; ").collect();
         let [mut compact, mut objects] = [TwoSites::new(), TwoSites::new()];
         for step in 0..80 {
-            for store in &mut objects.stores {
+            for store in &mut objects.sites {
                 store.keys.expand_to_objects();
             }
             let expected = objects.step(&commands, &mut rng.clone());
@@ -100,12 +91,12 @@ fn compact_keys_have_the_replies_states_and_snapshots_of_objects() {
                 "seed {seed}, step {step}"
             );
 
-            let keys = &compact.stores[0].keys;
+            let keys = &compact.sites[0].keys;
             compact_with_ttl[kind] +=
                 usize::from(keys.expiring() > 0 && keys.object(b"k").is_none());
         }
 
-        for (compact, objects) in compact.stores.iter_mut().zip(&mut objects.stores) {
+        for (compact, objects) in compact.sites.iter_mut().zip(&mut objects.sites) {
             assert_eq!(frames_of(compact).len(), frames_of(objects).len());
             objects.keys.expand_to_objects();
             let [copy, expected] =

@@ -14,12 +14,12 @@ struct Command {
     seen: Version,
 }
 
-struct Editors {
-    stores: [Store; 3],
-    frames: Vec<Frame>,
+struct Edits {
     commands: Vec<Command>,
     rng: fastrand::Rng,
 }
+
+type Editors = crate::testing::Cluster<Edits>;
 
 impl Command {
     fn is_edit(&self) -> bool {
@@ -33,19 +33,21 @@ impl Command {
 
 impl Editors {
     fn new(seed: u64) -> Self {
-        let stores = NAMES.map(|name| store_at(name, 1, 10_000));
-        Self {
-            stores,
-            frames: Vec::new(),
-            commands: Vec::new(),
-            rng: fastrand::Rng::with_seed(seed),
-        }
+        let rng = fastrand::Rng::with_seed(seed);
+        Self::of(
+            &NAMES,
+            10_000,
+            Edits {
+                commands: Vec::new(),
+                rng,
+            },
+        )
     }
 
     fn random_line(&mut self) -> String {
-        let [at, number] = [self.rng.u8(..4), self.rng.u8(1..200)];
-        let overflow = ["WRAP", "SAT"][self.rng.usize(..2)];
-        match self.rng.u8(..12) {
+        let [at, number] = [self.model.rng.u8(..4), self.model.rng.u8(1..200)];
+        let overflow = ["WRAP", "SAT"][self.model.rng.usize(..2)];
+        match self.model.rng.u8(..12) {
             0 => "DEL k".to_owned(),
             1 => format!("SET k v{number}"),
             2..5 => format!("APPEND k +{number}"),
@@ -61,14 +63,14 @@ impl Editors {
 
     /// Advances a site's clock at random, and runs a command there. Records it for the model if it has made a change.
     fn run(&mut self, site: usize, line: String) {
-        let store = &mut self.stores[site];
-        store.set_time(store.now() + self.rng.u64(..3) * 150);
+        let store = &mut self.sites[site];
+        store.set_time(store.now() + self.model.rng.u64(..3) * 150);
         let seen = store.version();
         let now = store.now();
         let before = store.last_number();
         say(store, &line);
-        self.frames.extend(store.take_frames());
-        let number = store.last_number();
+        self.log(site);
+        let number = self.sites[site].last_number();
 
         let mut command = Command {
             line,
@@ -85,53 +87,34 @@ impl Editors {
             command.rank.0 = now.max(time + u64::from(by != site));
         }
         if number > before {
-            self.commands.push(command);
+            self.model.commands.push(command);
         }
     }
 
-    /// Offers a site all frames so far, but leaves out each with a probability of 1/8.
+    /// Passes a site some frames of each other one.
     fn deliver(&mut self, site: usize) {
-        let some: Vec<_> = self
-            .frames
-            .iter()
-            .filter(|_| self.rng.u8(..8) > 0)
-            .cloned()
-            .collect();
-        receive_all(&mut self.stores[site], &some);
-    }
-
-    fn heal(&mut self) {
-        self.frames
-            .extend(self.stores.iter_mut().flat_map(frames_of));
-        self.stores
-            .iter_mut()
-            .for_each(|store| receive_all(store, &self.frames));
+        for from in 0..NAMES.len() {
+            let max = self.model.rng.usize(..8);
+            self.pass(from, site, max);
+        }
     }
 
     /// Lets a site receive the heartbeats of all, with the frames before them, and fold what is stable.
     fn fold_stable(&mut self, site: usize) {
-        let versions = self.stores.each_ref().map(Store::version);
-        let mut all = CommonProgress {
+        let all = CommonProgress {
+            version: self.known_by_all(),
             time: u64::MAX,
-            ..CommonProgress::default()
         };
-        for name in NAMES {
-            let common = versions
-                .iter()
-                .map(|version| version.of(id(name, 1)))
-                .min()
-                .unwrap();
-            all.version.raise(id(name, 1), common);
-        }
-        receive_all(&mut self.stores[site], &self.frames);
-        assert_eq!(fold(&mut self.stores[site], &all), Vec::<Vec<u8>>::new());
+        (0..NAMES.len()).for_each(|from| self.pass(from, site, usize::MAX));
+        assert_eq!(fold(&mut self.sites[site], &all), Vec::<Vec<u8>>::new());
     }
 
     /// Returns the commands of a version that no `SET` or `DEL` in it had seen. The edits come last, and each group is
     /// sorted by rank.
     fn alive(&self, version: &Version) -> Vec<&Command> {
         let known = || {
-            self.commands
+            self.model
+                .commands
                 .iter()
                 .filter(|command| command.is_in(version))
         };
@@ -186,40 +169,40 @@ fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
 #[ignore = "slow: many seeds"]
 fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
     for seed in 0..400 {
-        let mut sites = Editors::new(seed);
-        for _ in 0..sites.rng.usize(5..40) {
-            let site = sites.rng.usize(..3);
-            match sites.rng.u8(..10) {
-                0..3 => sites.deliver(site),
-                3 | 4 => sites.fold_stable(site),
+        let mut editors = Editors::new(seed);
+        for _ in 0..editors.model.rng.usize(5..40) {
+            let site = editors.model.rng.usize(..3);
+            match editors.model.rng.u8(..10) {
+                0..3 => editors.deliver(site),
+                3 | 4 => editors.fold_stable(site),
                 _ => {
-                    let line = sites.random_line();
-                    sites.run(site, line);
+                    let line = editors.random_line();
+                    editors.run(site, line);
                 }
             }
-            let version = sites.stores[site].version();
-            sites.check(
-                &mut restored(&sites.stores[site], "copy", 1),
+            let version = editors.sites[site].version();
+            editors.check(
+                &mut restored(&editors.sites[site], "copy", 1),
                 &version,
                 seed,
             );
         }
 
-        let mut merged = restored(&sites.stores[0], "copy", 1);
-        merged.merge(sites.stores[1].snapshot()).unwrap();
+        let mut merged = restored(&editors.sites[0], "copy", 1);
+        merged.merge(editors.sites[1].snapshot()).unwrap();
         let version = merged.version();
-        sites.check(&mut merged, &version, seed);
+        editors.check(&mut merged, &version, seed);
 
-        sites.heal();
-        (0..3).for_each(|site| sites.fold_stable(site));
+        editors.heal();
+        (0..3).for_each(|site| editors.fold_stable(site));
         assert!(
-            sites.stores.iter().all(|store| !store.keys.has_edits()),
+            editors.sites.iter().all(|store| !store.keys.has_edits()),
             "seed {seed}"
         );
-        let version = sites.stores[0].version();
+        let version = editors.sites[0].version();
         (0..3).for_each(|site| {
-            sites.check(
-                &mut restored(&sites.stores[site], "copy", 1),
+            editors.check(
+                &mut restored(&editors.sites[site], "copy", 1),
                 &version,
                 seed,
             );
@@ -231,22 +214,22 @@ fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
 #[ignore = "slow: many seeds"]
 fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
-        let mut sites = Editors::new(seed);
-        let mut copy = Store::restore(id("copy", 1), 7, &sites.stores[0].snapshot_head()).unwrap();
+        let mut editors = Editors::new(seed);
+        let mut copy = Store::restore(id("copy", 1), 7, &editors.sites[0].snapshot_head()).unwrap();
         for step in 0..20 {
-            let site = sites.rng.usize(..3);
-            let line = sites.random_line();
-            sites.run(site, line);
-            sites.deliver(step % 3);
-            sites.fold_stable(0);
+            let site = editors.model.rng.usize(..3);
+            let line = editors.random_line();
+            editors.run(site, line);
+            editors.deliver(step % 3);
+            editors.fold_stable(0);
         }
-        sites.stores[0]
+        editors.sites[0]
             .chunks(1000)
             .for_each(|chunk| copy.add_chunk(&chunk).unwrap());
 
-        receive_all(&mut copy, &sites.frames);
+        receive_all(&mut copy, &editors.frames());
 
-        sites.check(&mut copy, &sites.stores[0].version(), seed);
+        editors.check(&mut copy, &editors.sites[0].version(), seed);
         assert_eq!(fold_all(&mut copy), Vec::<Vec<u8>>::new(), "seed {seed}");
     }
 }
@@ -256,37 +239,38 @@ fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
 fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
     let mut reported = 0;
     for seed in 0..400 {
-        let mut sites = Editors::new(seed);
+        let mut editors = Editors::new(seed);
         let mut increments = 0;
-        for _ in 0..sites.rng.usize(5..40) {
-            let site = sites.rng.usize(..3);
-            match sites.rng.u8(..10) {
-                0..3 => sites.deliver(site),
-                3 | 4 => _ = fold_all(&mut sites.stores[site]),
+        for _ in 0..editors.model.rng.usize(5..40) {
+            let site = editors.model.rng.usize(..3);
+            match editors.model.rng.u8(..10) {
+                0..3 => editors.deliver(site),
+                3 | 4 => _ = fold_all(&mut editors.sites[site]),
                 5 | 6 => {
                     increments += 1;
-                    sites.run(site, "BITFIELD n INCRBY u8 3 1".to_owned());
-                    sites.commands.pop();
+                    editors.run(site, "BITFIELD n INCRBY u8 3 1".to_owned());
+                    editors.model.commands.pop();
                 }
                 _ => {
-                    let line = sites.random_line();
-                    sites.run(site, line);
+                    let line = editors.random_line();
+                    editors.run(site, line);
                 }
             }
         }
 
-        sites.heal();
-        for store in &mut sites.stores {
+        editors.heal();
+        for store in &mut editors.sites {
             for key in fold_all(store) {
                 rewrite_string(store, &key);
             }
             reported += store.races.found.total(RaceKind::Edit);
         }
-        sites.heal();
+        editors.heal();
 
-        let shown = sites
-            .stores
-            .each_mut()
+        let shown = editors
+            .sites
+            .get_disjoint_mut([0, 1, 2])
+            .unwrap()
             .map(|store| (say(store, "GET k"), say(store, "BITFIELD n GET u8 3")));
         let wanted = (
             shown[0].0.clone(),
@@ -297,8 +281,8 @@ fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
             "seed {seed}: {shown:?}"
         );
         assert!(
-            sites
-                .stores
+            editors
+                .sites
                 .iter_mut()
                 .all(|store| fold_all(store).is_empty()),
             "seed {seed}"

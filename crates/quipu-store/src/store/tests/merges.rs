@@ -8,13 +8,13 @@ use crate::types::hll::tests::add_to_share;
 fn a_merge_gives_the_same_content_as_the_frames() {
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
-        let mut trace: Vec<String> = (0..cluster.rng.usize(5..60))
+        let mut trace: Vec<String> = (0..cluster.model.rng.usize(5..60))
             .map(|_| cluster.step())
             .collect();
         (0..30).for_each(|turn| trace.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.collect_frames(site));
 
-        let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
+        let [one, other] = [0, 1].map(|site| &cluster.sites[site]);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
         merged.merge(other.snapshot()).unwrap();
         assert!(merged.knows(&one.version()) && merged.knows(&other.version()));

@@ -1,51 +1,33 @@
 //! HLLs under concurrent additions, removals and folds.
 
 use fastrand::Rng;
-use quipu_crdt::NodeName;
 
 use super::registers::{pack, unpack};
 use super::*;
-use crate::testing::{frames_of, id, in_format, receive_all, restored, say, store_at};
+use crate::testing::{id, receive_all, restored, say, store_at};
 use crate::types::{AnyChange, Change};
 use crate::{FORMAT, Frame, Reply, Store, Version};
 
 const NAMES: [&str; 3] = ["oslo", "paris", "tokyo"];
 const START: u64 = 1_000_000;
 
+/// The number of elements that were added so far.
+struct Elements(usize);
+
 /// Three sites that write to the key `k`.
-struct Cluster {
-    sites: [Store; 3],
-    frames: Vec<Frame>,
-    /// The number of elements so far.
-    elements: usize,
-    /// The format of the additions and their frames.
-    format: u8,
-}
+type Cluster = crate::testing::Cluster<Elements>;
 
 impl Cluster {
     fn new(format: u8) -> Self {
-        let sites = NAMES.map(|name| {
-            let mut store = Store::new(id(name, 1), 7);
-            store.upgrade_format(FORMAT);
-            store.set_time(START);
-            store
-        });
         Self {
-            sites,
-            frames: Vec::new(),
-            elements: 0,
             format,
+            ..Self::of(&NAMES, START, Elements(0))
         }
-    }
-
-    fn commit(&mut self, at: usize) {
-        self.frames
-            .extend(in_format(self.format, frames_of(&mut self.sites[at])));
     }
 
     fn say(&mut self, at: usize, line: &str) -> Reply {
         let reply = say(&mut self.sites[at], line);
-        self.commit(at);
+        self.log(at);
         reply
     }
 
@@ -58,53 +40,41 @@ impl Cluster {
 
     /// Adds new elements, and returns the command.
     fn add(&mut self, at: usize, count: usize) -> String {
-        let elements: Vec<_> = (self.elements..)
+        let elements: Vec<_> = (self.model.0..)
             .take(count)
             .map(|number| number.to_string())
             .collect();
-        self.elements += count;
+        self.model.0 += count;
         let line = format!("PFADD k {}", elements.join(" "));
         if self.format < 9 {
             add_to_share(&mut self.sites[at], b"k", &elements, self.format);
-            self.commit(at);
+            self.log(at);
         } else {
             self.say(at, &line);
         }
         line
     }
 
-    /// Gives a site the changes of a version.
-    fn deliver(&mut self, to: usize, version: &Version) {
-        catch_up(&mut self.sites[to], &self.frames, version);
-        self.commit(to);
-    }
-
-    fn sync(&mut self) {
-        for at in (0..9).map(|turn| turn % 3) {
-            self.deliver(at, &self.sites[(at + 2) % 3].version());
-        }
-    }
-
-    fn known_by_all(&self) -> Version {
-        let [a, b, c] = self.sites.each_ref().map(Store::version);
-        a.intersection(&b).intersection(&c)
+    /// Gives a site the changes of another one.
+    fn deliver(&mut self, from: usize, to: usize) {
+        self.pass(from, to, usize::MAX);
     }
 
     /// Lets each site search for folds, as its host does.
     fn sweep(&mut self) {
         let stable = self.known_by_all();
-        for (at, name) in NAMES.into_iter().enumerate() {
-            let others = NAMES.into_iter().filter(|other| *other != name);
-            self.sites[at].fold_hlls(&others.map(NodeName::new).collect::<Vec<_>>(), &stable);
-            self.commit(at);
+        for at in 0..NAMES.len() {
+            let others = self.others(at);
+            self.sites[at].fold_hlls(&others, &stable);
+            self.log(at);
         }
     }
 
     fn settle(&mut self) {
-        self.sync();
+        self.heal();
         for _ in 0..2 {
             self.sweep();
-            self.sync();
+            self.heal();
         }
     }
 
@@ -122,13 +92,8 @@ impl Cluster {
             key: Bytes::new(b"k"),
             change,
         });
-        self.commit(at);
+        self.log(at);
         Some(())
-    }
-
-    fn restart(&mut self, at: usize) {
-        let old = &self.sites[at];
-        self.sites[at] = restored(old, NAMES[at], old.id().incarnation + 1);
     }
 
     fn upgrade(&mut self) {
@@ -251,7 +216,7 @@ fn a_reset_removes_what_it_had_seen_despite_concurrent_additions_and_folds() {
         for at in 0..3 {
             let other = (at + 1) % 3;
             cluster.add(other, 200);
-            cluster.sync();
+            cluster.heal();
 
             cluster.say(at, reset);
             cluster.sweep();
@@ -273,7 +238,7 @@ fn a_reset_removes_what_it_had_seen_despite_concurrent_additions_and_folds() {
 fn memory_depends_on_neither_writers_nor_restarts() {
     let mut cluster = Cluster::new(FORMAT);
     (0..30).for_each(|turn| _ = cluster.add(turn % 3, 1));
-    cluster.sync();
+    cluster.heal();
     assert!(cluster.number(0, "MEMORY USAGE k") <= 300);
 
     for at in (0..18).map(|turn| turn % 3) {
@@ -296,23 +261,24 @@ fn shares_of_earlier_formats_become_one_sketch_with_the_same_elements() {
         let mut cluster = Cluster::new(format);
         let lines = [0, 1, 2].map(|at| cluster.add(at, 10));
         add_to_share(&mut cluster.sites[0], b"removed", &["a"], format);
-        cluster.commit(0);
+        cluster.log(0);
 
         // The new release reads the frames of the old one.
-        cluster.sites = NAMES.map(|name| store_at(name, 2, START));
+        let frames = cluster.frames();
+        cluster.sites = NAMES.map(|name| store_at(name, 2, START)).into();
         cluster
             .sites
             .iter_mut()
-            .for_each(|site| receive_all(site, &cluster.frames));
+            .for_each(|site| receive_all(site, &frames));
         cluster.upgrade();
         cluster.say(0, "DEL removed");
-        cluster.sync();
+        cluster.heal();
         let before = cluster.say(0, "GET k");
 
         // The first pass only makes sure that all sites have switched.
         cluster.sweep();
         cluster.sweep();
-        cluster.sync();
+        cluster.heal();
         assert!(cluster.number(0, "MEMORY USAGE k") > 3000);
 
         cluster.settle();
@@ -327,7 +293,7 @@ fn shares_of_earlier_formats_become_one_sketch_with_the_same_elements() {
 fn the_share_of_a_forgotten_site_is_not_folded_while_it_may_return() {
     let mut cluster = Cluster::new(8);
     cluster.add(1, 10);
-    cluster.sync();
+    cluster.heal();
     cluster.upgrade();
 
     let store = &mut cluster.sites[0];
@@ -368,14 +334,15 @@ fn run_randomly(seed: u64) {
     let mut head = cluster.sites[0].snapshot_head();
     for _ in 0..rng.usize(10..60) {
         let at = rng.usize(..3);
-        let other = cluster.sites[rng.usize(..3)].version();
+        let from = rng.usize(..3);
+        let other = cluster.sites[from].version();
         match rng.u8(..24) {
             0..6 => add(&mut cluster, at),
-            6..12 => cluster.deliver(at, &other),
+            6..12 => cluster.deliver(from, at),
             12..16 if folds_early => _ = cluster.fold(at, &other),
             12..14 => {
                 let stable = cluster.known_by_all();
-                (0..3).for_each(|from| cluster.deliver(at, &cluster.sites[from].version()));
+                (0..3).for_each(|from| cluster.deliver(from, at));
                 cluster.fold(at, &stable);
             }
             16 => {
@@ -389,7 +356,7 @@ fn run_randomly(seed: u64) {
                 );
                 removed.join(&cluster.sites[at].version());
             }
-            17 => cluster.restart(at),
+            17 => _ = cluster.restart(at),
             18 => head = cluster.sites[0].snapshot_head(),
             19 if has_ttls => _ = cluster.say(at, &format!("PEXPIRE k {}", rng.u64(1..2000))),
             20 if has_ttls => _ = cluster.say(at, "PERSIST k"),
@@ -397,7 +364,7 @@ fn run_randomly(seed: u64) {
                 let store = &mut cluster.sites[at];
                 store.set_time(store.now() + rng.u64(..2000));
                 store.remove_expired(0, store.now(), &other, 10);
-                cluster.commit(at);
+                cluster.log(at);
             }
             _ => {}
         }
@@ -410,11 +377,15 @@ fn run_randomly(seed: u64) {
     let mut merged = restored(&cluster.sites[1], "copy", 2);
     merged.merge(cluster.sites[2].snapshot()).unwrap();
     let mut replayed = restored(&cluster.sites[1], "copy", 3);
-    catch_up(&mut replayed, &cluster.frames, &cluster.sites[2].version());
+    catch_up(
+        &mut replayed,
+        &cluster.frames(),
+        &cluster.sites[2].version(),
+    );
     assert_eq!(merged.dump(), replayed.dump(), "seed {seed}: merge");
 
-    cluster.sync();
-    receive_all(&mut late_snapshot, &cluster.frames);
+    cluster.heal();
+    receive_all(&mut late_snapshot, &cluster.frames());
     for (at, store) in cluster.sites.iter().chain([&late_snapshot]).enumerate() {
         assert_eq!(
             store.dump(),

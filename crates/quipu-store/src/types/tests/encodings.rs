@@ -1,87 +1,53 @@
 //! Small hashes, sets and sorted sets are blocks, and large ones are tables. Windows are series. All must behave the same.
 
 use crate::collections::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
-use crate::testing::{bulk, id, say};
+use crate::testing::{apply, bulk, say, store_at};
 use crate::types::Fields;
-use crate::{FORMAT, Frame, Receipt, Reply, Store};
+use crate::{Reply, Store};
 
 const SITES: usize = 3;
 
-/// Three sites. The test runs the same steps on two clusters, one of which is forced to use tables.
-struct Cluster {
-    stores: Vec<Store>,
-    logs: Vec<Vec<Frame>>,
-    /// `read[to][from]` is the number of frames of the site `from` that the site `to` has applied.
-    read: [[usize; SITES]; SITES],
-    has_tables: bool,
-}
+/// True if the sites are forced to use tables.
+struct HasTables(bool);
 
-fn store(site: usize, incarnation: u64) -> Store {
-    let mut store = Store::new(id(&format!("s{site}"), incarnation), 7);
-    store.upgrade_format(FORMAT);
-    store.set_time(1_000_000);
-    store
-}
+/// Three sites. The test runs the same steps on two clusters, one of which is forced to use tables.
+type Cluster = crate::testing::Cluster<HasTables>;
+
+const START: u64 = 1_000_000;
 
 impl Cluster {
     fn new(has_tables: bool) -> Self {
-        let stores = (0..SITES).map(|site| store(site, 1)).collect();
-        Self {
-            stores,
-            logs: vec![Vec::new(); SITES],
-            read: Default::default(),
-            has_tables,
-        }
+        Self::of(&["s0", "s1", "s2"], START, HasTables(has_tables))
     }
 
     fn call(&mut self, site: usize, line: &str) -> Reply {
-        let reply = say(&mut self.stores[site], line);
+        let reply = say(&mut self.sites[site], line);
         self.collect_frames(site);
         sorted(reply)
     }
 
     /// Appends a site's new frames to its log. First converts its blocks to tables, if the cluster uses those.
     fn collect_frames(&mut self, site: usize) {
-        let store = &mut self.stores[site];
-        if self.has_tables {
-            store.keys.expand();
+        if self.model.0 {
+            self.sites[site].keys.expand();
         }
-        self.logs[site].extend(store.take_frames());
+        self.log(site);
     }
 
     /// Delivers the next frame of `from` to `to`. Returns false if there is none, or if its dependencies are missing.
     fn deliver(&mut self, from: usize, to: usize) -> bool {
-        let Some(frame) = self.logs[from].get(self.read[to][from]) else {
-            return false;
-        };
-        let receipt = self.stores[to].receive(&frame.bytes).unwrap();
-        self.read[to][from] += usize::from(receipt != Receipt::Early);
+        let is_applied = self.pass_own(from, to).is_some();
         self.collect_frames(to);
-        receipt != Receipt::Early
+        is_applied
     }
 
     /// Restarts a site as a new incarnation, by replaying all frames that it had.
-    fn restart(&mut self, site: usize, incarnation: u64) {
-        let old = &self.stores[site];
-        let mut new = store(site, incarnation);
-        new.set_time(old.now());
-
-        let mut rest: Vec<_> = (0..SITES)
-            .flat_map(|from| {
-                let until = if from == site {
-                    self.logs[from].len()
-                } else {
-                    self.read[site][from]
-                };
-                self.logs[from][..until].to_vec()
-            })
-            .collect();
-
-        while !rest.is_empty() {
-            rest.retain(|frame| new.receive(&frame.bytes) == Ok(Receipt::Early));
-        }
+    fn replay(&mut self, site: usize, incarnation: u64) {
+        let old = &self.sites[site];
+        let mut new = store_at(old.id().node.as_str(), incarnation, old.now());
+        apply(&mut new, &self.wals[site]);
         new.fold_previous_incarnations(&new.version());
-        self.stores[site] = new;
+        self.sites[site] = new;
         self.collect_frames(site);
     }
 }
@@ -236,7 +202,7 @@ fn series_behave_like_tables() {
 
 #[test]
 fn a_series_keeps_the_order_of_its_fields_and_returns_after_an_overflow() {
-    let mut store = store(0, 1);
+    let mut store = store_at("s0", 1, START);
     let mut fields: Vec<_> = (0..=MAX_PACKED_ENTRIES)
         .map(|at| format!("17000000{at:02}000"))
         .collect();
@@ -281,15 +247,15 @@ fn compare_with_tables(
                 4 if rng.u8(..4) == 0 => {
                     trace.push(format!("s{site} starts again"));
                     both.each_mut().map(|cluster| {
-                        cluster.restart(site, step + 2);
+                        cluster.replay(site, step + 2);
                         Reply::Null
                     })
                 }
                 5 => {
-                    let time = both[0].stores[site].now() + rng.u64(..3000);
+                    let time = both[0].sites[site].now() + rng.u64(..3000);
                     trace.push(format!("s{site}: it is {time}"));
                     both.each_mut().map(|cluster| {
-                        cluster.stores[site].set_time(time);
+                        cluster.sites[site].set_time(time);
                         cluster.collect_frames(site);
                         Reply::Null
                     })
@@ -305,13 +271,13 @@ fn compare_with_tables(
             assert_eq!(results[0], results[1], "{}", trace());
             let [with_blocks, with_tables] = &both;
             assert_eq!(
-                with_blocks.stores[site].dump(),
-                with_tables.stores[site].dump(),
+                with_blocks.sites[site].dump(),
+                with_tables.sites[site].dump(),
                 "{}",
                 trace()
             );
             let sizes = [with_blocks, with_tables].map(|cluster| {
-                cluster.logs[site]
+                cluster.wals[site]
                     .last()
                     .map(|frame| (frame.last, frame.bytes.len()))
             });
@@ -320,21 +286,21 @@ fn compare_with_tables(
 
         assert!(
             both[1]
-                .stores
+                .sites
                 .iter()
                 .all(|store| store.keys.blocks() == [0; 3])
         );
 
         for cluster in &both {
-            let (snapshot, _) = super::restored(&cluster.stores[0], rng.usize(1..3000));
+            let (snapshot, _) = super::restored(&cluster.sites[0], rng.usize(1..3000));
             assert_eq!(
                 snapshot.dump(),
-                cluster.stores[0].dump(),
+                cluster.sites[0].dump(),
                 "seed {seed}\n{}",
                 trace.join("\n")
             );
         }
-        stores.append(&mut both[0].stores);
+        stores.append(&mut both[0].sites);
     }
     stores
 }

@@ -8,10 +8,10 @@ use serde_bytes::Bytes;
 
 use crate::causal::NEVER;
 use crate::format::FORMAT;
-use crate::testing::{frames_of, id, receive_all, restored, say};
+use crate::testing::{id, receive_all, restored, say};
 use crate::types::string::expiry::UntimedExpiry;
 use crate::types::{Change, Fields};
-use crate::{Frame, Receipt, Reply, Store};
+use crate::{Reply, Store};
 
 const START: u64 = 1_000_000;
 const SITES: [&str; 3] = ["paris", "tokyo", "lima"];
@@ -56,11 +56,8 @@ enum Step {
     Wait(u64),
 }
 
-/// Three sites that use either the key or the field.
-struct Cluster {
-    sites: Vec<Store>,
-    /// The frames that each site has.
-    logs: [Vec<Frame>; 3],
+/// The state of a history.
+struct Run {
     /// The time by which each site's clock is ahead of `now`, in milliseconds.
     skews: [u64; 3],
     now: u64,
@@ -69,24 +66,18 @@ struct Cluster {
     are_old: [bool; 3],
 }
 
+/// Three sites that use either the key or the field.
+type Cluster = crate::testing::Cluster<Run>;
+
 impl Cluster {
     fn new(is_field: bool, format: u8, skews: [u64; 3]) -> Self {
-        let mut sites: Vec<_> = SITES
-            .iter()
-            .map(|name| Store::new(id(name, 1), 7))
-            .collect();
-        for site in &mut sites {
-            site.upgrade_format(FORMAT);
-        }
-
-        let mut cluster = Self {
-            sites,
-            logs: Default::default(),
+        let run = Run {
             skews,
             now: START,
             is_field,
             are_old: [format == 6; 3],
         };
+        let mut cluster = Self::of(&SITES, 0, run);
         cluster.run(&Step::Wait(0));
         cluster
     }
@@ -98,7 +89,7 @@ impl Cluster {
                 command,
                 number,
                 ttl,
-            } if self.are_old[site] => {
+            } if self.model.are_old[site] => {
                 run_in_format_6(&mut self.sites[site], COMMANDS[command].1, number, ttl);
             }
             Step::Command {
@@ -107,7 +98,7 @@ impl Cluster {
                 number,
                 ttl,
             } => {
-                let line = if self.is_field {
+                let line = if self.model.is_field {
                     COMMANDS[command].1
                 } else {
                     COMMANDS[command].0
@@ -119,53 +110,31 @@ impl Cluster {
                         .replace('~', &ttl.to_string()),
                 );
             }
-            Step::Pass { from, to } => self.pass(from, to),
-            Step::Restart(site) => {
-                let old = &self.sites[site];
-                self.sites[site] = restored(old, SITES[site], old.id().incarnation + 1);
+            Step::Pass { from, to } => {
+                self.pass(from, to, usize::MAX);
+                // A frame of the newest format makes its receiver switch.
+                self.model.are_old[to] &= self.model.are_old[from];
             }
+            Step::Restart(site) => _ = self.restart(site),
             Step::Collect(site) => {
                 self.heal();
+                self.model.are_old = [self.model.are_old == [true; 3]; 3];
                 let version = self.sites[site].version();
-                self.sites[site].remove_expired(0, self.now, &version, 100);
+                self.sites[site].remove_expired(0, self.model.now, &version, 100);
             }
-            Step::Upgrade(site) => self.are_old[site] = false,
-            Step::Wait(millis) => self.now += millis,
+            Step::Upgrade(site) => self.model.are_old[site] = false,
+            Step::Wait(millis) => self.model.now += millis,
         }
 
-        for (site, store) in self.sites.iter_mut().enumerate() {
-            self.logs[site].extend(frames_of(store));
-            store.set_time(self.now + self.skews[site]);
-        }
-    }
-
-    fn pass(&mut self, from: usize, to: usize) {
-        for frame in self.logs[from].clone() {
-            if self.sites[to].receive(&frame.bytes) == Ok(Receipt::Applied) {
-                // A frame of the newest format makes its receiver switch.
-                self.are_old[to] &= self.are_old[from];
-                self.logs[to].push(frame);
-                self.logs[to].extend(frames_of(&mut self.sites[to]));
-            }
-        }
-    }
-
-    /// Exchanges frames until all sites have the same. Receiving one can make a site remove its leftovers.
-    fn heal(&mut self) {
-        while self
-            .sites
-            .iter()
-            .any(|site| site.version() != self.sites[0].version())
-        {
-            for from in 0..3 {
-                self.pass(from, (from + 1) % 3);
-            }
+        for site in 0..SITES.len() {
+            self.log(site);
+            self.sites[site].set_time(self.model.now + self.model.skews[site]);
         }
     }
 
     /// Returns the value and the expiry that each site shows.
     fn read_all(&mut self) -> Vec<(Reply, Reply)> {
-        let is_field = self.is_field;
+        let is_field = self.model.is_field;
         let read = |site: &mut Store| {
             if !is_field {
                 return (
@@ -350,8 +319,8 @@ fn sites_agree_on_fields_across_the_upgrade_from_format_6() {
         );
 
         cluster.heal();
-        cluster.now += skews.iter().max().unwrap();
-        cluster.skews = [0; 3];
+        cluster.model.now += skews.iter().max().unwrap();
+        cluster.model.skews = [0; 3];
         cluster.run(&Step::Wait(0));
         for _ in 0..4 {
             let shown = cluster.read_all();
@@ -382,7 +351,7 @@ fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
         for chunk in cluster.sites[0].chunks(1000) {
             copy.add_chunk(&chunk).unwrap();
         }
-        receive_all(&mut copy, &cluster.logs[0]);
+        receive_all(&mut copy, &cluster.wals[0]);
         copy.set_time(cluster.sites[0].now());
 
         cluster.sites[1] = copy;

@@ -42,32 +42,18 @@ fn ids_read(streams: Reply) -> Vec<String> {
         .collect()
 }
 
-struct Site {
-    store: Store,
-    /// The frames in the order in which they were applied.
-    log: Vec<Vec<u8>>,
-    /// The number of frames of each site that this one has applied.
-    received: [usize; 3],
+/// What a site does beside replicating.
+#[derive(Default)]
+struct SiteWork {
     /// The ids that a reader at this site has read.
     read: Vec<String>,
-    /// A snapshot in progress: its head and chunks so far, the length of the log at its start, and the cursor of
+    /// A snapshot in progress: its head and chunks so far, the length of the WAL at its start, and the cursor of
     /// its next chunk, which is `None` once it is complete.
     snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
-    incarnations: u64,
 }
 
-impl Site {
-    /// Lets the reader continue after its last id.
-    fn read(&mut self, count: usize) {
-        let last = self.read.last().map_or("0", String::as_str);
-        self.read.extend(read(&mut self.store, last, count));
-    }
-}
-
-struct Cluster {
-    sites: Vec<Site>,
-    /// The frames that each site has made.
-    made: [Vec<Vec<u8>>; 3],
+struct Readers {
+    work: [SiteWork; 3],
     /// The site that delivers entries to the consumers of the group.
     home: usize,
     /// The ids that the homes have delivered.
@@ -77,118 +63,89 @@ struct Cluster {
     rng: fastrand::Rng,
 }
 
+type Cluster = crate::testing::Cluster<Readers>;
+
 impl Cluster {
     fn new(seed: u64) -> Self {
-        let site = |name| Site {
-            store: store(name, 1),
-            log: Vec::new(),
-            received: [0; 3],
-            read: Vec::new(),
-            snapshot: None,
-            incarnations: 1,
-        };
-        let mut cluster = Self {
-            sites: ["a", "b", "c"].map(site).into(),
-            made: Default::default(),
+        let readers = Readers {
+            work: Default::default(),
             home: 0,
             delivered: Vec::new(),
             is_forced: false,
             rng: fastrand::Rng::with_seed(seed),
         };
+        let mut cluster = Self::of(&["a", "b", "c"], 0, readers);
         let start = if seed.is_multiple_of(2) { "0" } else { "$" };
         say(
-            &mut cluster.sites[0].store,
+            &mut cluster.sites[0],
             &format!("XGROUP CREATE x g {start} MKSTREAM"),
         );
-        cluster.receive_all();
+        cluster.heal();
         cluster
     }
 
-    fn receive_all(&mut self) {
-        while (0..9).any(|pair| self.receive(pair / 3, pair % 3)) {}
+    /// Lets the reader at a site continue after its last id.
+    fn read(&mut self, at: usize, count: usize) {
+        let ids = &mut self.model.work[at].read;
+        let more = read(
+            &mut self.sites[at],
+            ids.last().map_or("0", String::as_str),
+            count,
+        );
+        ids.extend(more);
     }
 
     /// Delivers entries to a consumer at the home.
     fn deliver(&mut self, count: usize) {
-        let store = &mut self.sites[self.home].store;
+        let store = &mut self.sites[self.model.home];
         let reply = say(
             store,
             &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"),
         );
-        self.delivered.extend(ids_read(reply));
+        self.model.delivered.extend(ids_read(reply));
     }
 
     /// Makes `to` the home if it can catch up with the old one, or regardless of that if `is_forced`.
     fn move_home(&mut self, to: usize, is_forced: bool) {
         // A move is a change of the old home, so it arrives after everything that this one knew.
-        say(&mut self.sites[self.home].store, "INCR moves");
-        while !is_forced && self.receive(to, self.home) {}
-        self.seal(self.home);
-        let has_all =
-            self.home == to || self.sites[to].received[self.home] == self.made[self.home].len();
+        say(&mut self.sites[self.model.home], "INCR moves");
+        while !is_forced && self.pass_own(self.model.home, to).is_some() {}
+        self.log(self.model.home);
+        let has_all = self.sites[to].knows(&self.sites[self.model.home].version());
         if has_all || is_forced {
-            self.is_forced |= !has_all;
-            self.home = to;
+            self.model.is_forced |= !has_all;
+            self.model.home = to;
         }
     }
 
     /// Acknowledges a pending entry. At the home, it may claim entries or delete a consumer instead.
     fn settle_pending(&mut self, at: usize) {
-        let store = &mut self.sites[at].store;
+        let store = &mut self.sites[at];
         let Some(id) = ids(say(store, "XPENDING x g - + 3")).pop() else {
             return;
         };
-        let command = match self.rng.u8(..4) {
-            0 if at == self.home => format!("XCLAIM x g other 0 {id}"),
-            1 if at == self.home => "XAUTOCLAIM x g c1 0 0 COUNT 2".to_owned(),
-            2 if at == self.home => "XGROUP DELCONSUMER x g c1".to_owned(),
+        let command = match self.model.rng.u8(..4) {
+            0 if at == self.model.home => format!("XCLAIM x g other 0 {id}"),
+            1 if at == self.model.home => "XAUTOCLAIM x g c1 0 0 COUNT 2".to_owned(),
+            2 if at == self.model.home => "XGROUP DELCONSUMER x g c1".to_owned(),
             _ => format!("XACK x g {id}"),
         };
         say(store, &command);
     }
 
-    /// Moves a site's new frames into its log.
-    fn seal(&mut self, at: usize) {
-        let site = &mut self.sites[at];
-        for frame in site.store.take_frames() {
-            self.made[at].push(frame.bytes.to_vec());
-            site.log.push(frame.bytes.into_vec());
-        }
-    }
-
-    /// Passes the next frame of `from` to `at`. Returns true if there was one that could be applied.
-    fn receive(&mut self, at: usize, from: usize) -> bool {
-        self.seal(from);
-        self.seal(at);
-        if at == from {
-            return false;
-        }
-
-        let site = &mut self.sites[at];
-        let Some(frame) = self.made[from].get(site.received[from]) else {
-            return false;
-        };
-        if site.store.receive(frame).unwrap() == Receipt::Early {
-            return false;
-        }
-        site.log.push(frame.clone());
-        site.received[from] += 1;
-        true
-    }
-
     /// Makes the next chunk of a snapshot.
     fn snapshot(&mut self, at: usize) {
-        self.seal(at);
-        let site = &mut self.sites[at];
-        let (snapshot, _, next) = site.snapshot.get_or_insert_with(|| {
+        self.log(at);
+        let site = &self.sites[at];
+        let (snapshot, _, next) = self.model.work[at].snapshot.get_or_insert_with(|| {
             (
-                vec![site.store.snapshot_head()],
-                site.log.len(),
+                vec![site.snapshot_head()],
+                self.wals[at].len(),
                 Some(Cursor::default()),
             )
         });
         if let Some(from) = *next {
-            let (chunk, after) = site.store.snapshot_chunk(from, 1);
+            let (chunk, after) = site.snapshot_chunk(from, 1);
             snapshot.push(chunk.into_vec());
             *next = after;
         }
@@ -196,54 +153,53 @@ impl Cluster {
 
     /// Restarts a site from its snapshot and the log after the snapshot's head. If the snapshot is incomplete, only
     /// discards it.
-    fn restart(&mut self, at: usize) {
-        self.seal(at);
+    fn recover(&mut self, at: usize) {
+        self.log(at);
         let site = &mut self.sites[at];
-        let Some((snapshot, begin, None)) = site.snapshot.take() else {
+        let Some((snapshot, begin, None)) = self.model.work[at].snapshot.take() else {
             return;
         };
 
-        site.incarnations += 1;
-        let me = ReplicaId::new(site.store.id().node, site.incarnations);
+        let me = ReplicaId::new(site.id().node, site.id().incarnation + 1);
         let mut new = Store::restore(me, 7, &snapshot[0]).unwrap();
         for chunk in &snapshot[1..] {
             new.add_chunk(chunk).unwrap();
         }
-        for frame in &site.log[begin..] {
-            assert_eq!(new.receive(frame), Ok(Receipt::Applied));
+        for frame in &self.wals[at][begin..] {
+            assert_eq!(new.receive(&frame.bytes), Ok(Receipt::Applied));
         }
 
-        assert_eq!(new.dump(), site.store.dump());
+        assert_eq!(new.dump(), site.dump());
         assert_eq!(
             read(&mut new, "0", 1000),
-            read(&mut site.store, "0", 1000),
+            read(site, "0", 1000),
             "the order of arrival"
         );
-        new.set_time(site.store.now());
-        site.store = new;
+        new.set_time(site.now());
+        *site = new;
     }
 
     fn step(&mut self) {
-        let at = self.rng.usize(..3);
-        let count = self.rng.usize(1..4);
-        let time = 1_000_000 + self.rng.u64(..50);
-        match self.rng.u8(..17) {
+        let at = self.model.rng.usize(..3);
+        let count = self.model.rng.usize(1..4);
+        let time = 1_000_000 + self.model.rng.u64(..50);
+        match self.model.rng.u8(..17) {
             12 | 13 => self.deliver(count),
             14 | 15 => self.settle_pending(at),
             16 => {
-                let is_forced = self.rng.u8(..4) == 0;
+                let is_forced = self.model.rng.u8(..4) == 0;
                 self.move_home(at, is_forced);
             }
-            0..=3 => _ = self.receive(at, count - 1),
+            0..=3 => _ = self.pass_own(count - 1, at),
             4..=6 => {
-                let store = &mut self.sites[at].store;
+                let store = &mut self.sites[at];
                 store.set_time(store.now().max(time));
                 say(store, &format!("XADD x * field {time}"));
                 say(store, "INCR n");
             }
-            7 | 8 => self.sites[at].read(count),
+            7 | 8 => self.read(at, count),
             9 | 10 => self.snapshot(at),
-            _ => self.restart(at),
+            _ => self.recover(at),
         }
     }
 }
@@ -257,41 +213,38 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
         for _ in 0..steps {
             cluster.step();
         }
-        cluster.receive_all();
+        cluster.heal();
         cluster.deliver(10_000);
-        cluster.receive_all();
+        cluster.heal();
 
-        let all = ids(say(&mut cluster.sites[0].store, "XRANGE x - +"));
-        for site in &mut cluster.sites {
-            site.read(10_000);
+        let all = ids(say(&mut cluster.sites[0], "XRANGE x - +"));
+        for at in 0..3 {
+            cluster.read(at, 10_000);
+            let (site, ids_read) = (&mut cluster.sites[at], &cluster.model.work[at].read);
+            assert_eq!(ids(say(site, "XRANGE x - +")), all, "seed {seed}");
+            let read: BTreeSet<_> = ids_read.iter().collect();
             assert_eq!(
-                ids(say(&mut site.store, "XRANGE x - +")),
-                all,
-                "seed {seed}"
-            );
-            let read: BTreeSet<_> = site.read.iter().collect();
-            assert_eq!(
-                (read.len(), site.read.len()),
+                (read.len(), ids_read.len()),
                 (all.len(), all.len()),
                 "seed {seed}"
             );
         }
 
-        let dumps = [0, 1, 2].map(|at| cluster.sites[at].store.dump());
+        let dumps = [0, 1, 2].map(|at| cluster.sites[at].dump());
         assert!(
             dumps[0] == dumps[1] && dumps[1] == dumps[2],
             "seed {seed}: {dumps:#?}"
         );
 
-        let delivered: BTreeSet<_> = cluster.delivered.iter().cloned().collect();
+        let delivered: BTreeSet<_> = cluster.model.delivered.iter().cloned().collect();
         assert_eq!(
             delivered,
             all.iter().cloned().collect(),
             "seed {seed}: the group gets every entry"
         );
-        let is_delivered_once = delivered.len() == cluster.delivered.len();
+        let is_delivered_once = delivered.len() == cluster.model.delivered.len();
         assert!(
-            cluster.is_forced || is_delivered_once,
+            cluster.model.is_forced || is_delivered_once,
             "seed {seed}: an entry was given twice"
         );
     }
