@@ -24,8 +24,8 @@
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
 /// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
 ///
-/// Format 8 is released. Format 9 takes all changes to stored or sent data until the next release.
-pub const FORMAT: u8 = 9;
+/// Format 9 is released. Format 10 takes all changes to stored or sent data until the next release.
+pub const FORMAT: u8 = 10;
 
 /// The oldest format that this program reads and writes.
 pub const OLDEST: u8 = 4;
