@@ -27,7 +27,7 @@ use crate::store::Store;
 use crate::types::expiries::Expiry;
 use crate::types::list::ListChange;
 use crate::types::raft_group::ELECTED;
-use crate::types::stock::is_stock;
+use crate::types::stock::is_share;
 use crate::types::string::edit::Edit;
 use crate::types::string::expiry::FieldChange;
 use crate::types::string::field::{BitField, FieldAction};
@@ -410,8 +410,7 @@ impl<'a> Unseen<'a> {
         self.check_addition(key, field, || scalar.is_none())
             .or_else(|| {
                 let (_, own) = scalar.as_ref()?.write_by(|dot| self.is_unseen(dot))?;
-                (own != value && !fields.is_some_and(is_stock))
-                    .then_some((RaceKind::Overwrite, Some(field)))
+                (own != value && !is_share(field)).then_some((RaceKind::Overwrite, Some(field)))
             })
     }
 
@@ -503,8 +502,8 @@ impl<'a> Unseen<'a> {
         }
 
         let own = content.own_increments(at, self.me)?;
-        // The fields of a stock are its bookkeeping, and no reply shows them.
-        let is_race = self.is_unseen(own.last) && !content.part::<Fields>().is_some_and(is_stock);
+        // The shares of a stock are its bookkeeping, and no reply shows them.
+        let is_race = self.is_unseen(own.last) && !at.field.is_some_and(|field| is_share(field));
         is_race.then_some((RaceKind::Increment, at.field.map(|field| &field[..])))
     }
 

@@ -26,6 +26,19 @@ const RACES: &[(&str, &str, &str, RaceKind)] = &[
     ("", "INCR k", "INCRBY k 5", Increment),
     ("SET k 1 EX 100", "INCR k", "INCRBYFLOAT k .5", Increment),
     ("", "HINCRBY k a 1", "HINCRBY k a 1", Increment),
+    // Only the written field is examined, and not the one that looks like the share of a stock.
+    (
+        "HINCRBY k s:0000000000000001 1",
+        "HINCRBY k a 1",
+        "HINCRBY k a 1",
+        Increment,
+    ),
+    (
+        "HINCRBY k s:0000000000000001 1; HSET k a 0",
+        "HSET k a 1",
+        "HSET k a 2",
+        Overwrite,
+    ),
     ("", "ZINCRBY k 1 a", "ZINCRBY k 1 a", Increment),
     ("", "RPUSH k a", "LPUSH k b", Push),
     ("SET k 0", "SET k 1", "SET k 2 EX 100", Overwrite),
