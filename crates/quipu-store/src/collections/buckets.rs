@@ -122,6 +122,11 @@ impl CellBuckets {
         self.len as usize >= self.buckets.len() * Self::CELLS_PER_BUCKET
     }
 
+    /// Returns true if the cells would also fit into a much smaller set.
+    pub(super) const fn is_sparse(&self) -> bool {
+        8 * (self.len as usize) < self.buckets.len() * Self::CELLS_PER_BUCKET
+    }
+
     pub(super) const fn memory(&self) -> usize {
         size_of_val(&*self.buckets)
     }

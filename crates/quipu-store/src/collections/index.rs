@@ -139,6 +139,13 @@ impl Index {
         }
     }
 
+    /// Frees memory after the removal of a hash, if its shard has become sparse. `hashes_of` is as in [`Self::insert`].
+    pub(crate) fn shrink(&mut self, hash: u64, hashes_of: &dyn Fn(&[u32]) -> Vec<u64>) {
+        while let Some(cells) = self.merge(hash).or_else(|| self.halve()) {
+            self.reinsert(&cells, hashes_of);
+        }
+    }
+
     /// Makes the shards copy-on-write, so that the following clones are cheap.
     pub(crate) fn share(&mut self) {
         for shard in &mut self.shards {
@@ -158,7 +165,64 @@ impl Index {
         } else {
             self.split(hash)
         };
+        self.reinsert(&cells, hashes_of);
+    }
 
+    /// Undoes the split that has made the shard of a hash, if both halves are sparse. Returns the cells that must be
+    /// inserted again.
+    fn merge(&mut self, hash: u64) -> Option<Vec<u32>> {
+        let at = self.shard(hash);
+        let shard = self.shards.get(at)?;
+        let bits = shard.bits;
+        if bits == 0 || !shard.cells.is_sparse() {
+            return None;
+        }
+        let other = self.directory[(first_bits(hash, bits) ^ 1) << (self.bits - bits)] as usize;
+        if self.shards[other].bits != bits || !self.shards[other].cells.is_sparse() {
+            return None;
+        }
+
+        let (kept, removed) = (at.min(other), at.max(other));
+        let mut cells = self.shards[kept].cells.cells();
+        cells.extend(self.shards.swap_remove(removed).cells.cells());
+        let buckets = (2 * cells.len()).div_ceil(CellBuckets::CELLS_PER_BUCKET);
+        self.shards[kept] = IndexShard {
+            cells: CopyOnWrite::Owned(CellBuckets::new(
+                buckets.next_power_of_two().max(SHARD_BUCKETS),
+            )),
+            bits: bits - 1,
+        };
+
+        // The last shard has taken the place of the removed one.
+        let [kept, removed, last] = [kept, removed, self.shards.len()]
+            .map(|at| u32::try_from(at).expect("there are fewer shards than cells"));
+        for shard in &mut self.directory {
+            if *shard == removed {
+                *shard = kept;
+            } else if *shard == last {
+                *shard = removed;
+            }
+        }
+        self.shards.shrink_to(2 * self.shards.len());
+        Some(cells)
+    }
+
+    /// Halves the only shard, if it is sparse. Returns the cells that must be inserted again.
+    fn halve(&mut self) -> Option<Vec<u32>> {
+        let [shard] = &mut self.shards[..] else {
+            return None;
+        };
+        let buckets = shard.cells.bucket_count();
+        if buckets < 2 || !shard.cells.is_sparse() {
+            return None;
+        }
+
+        (self.directory, self.bits) = Default::default();
+        let smaller = CopyOnWrite::Owned(CellBuckets::new(buckets / 2));
+        Some(std::mem::replace(&mut shard.cells, smaller).cells())
+    }
+
+    fn reinsert(&mut self, cells: &[u32], hashes_of: &dyn Fn(&[u32]) -> Vec<u64>) {
         for batch in cells.chunks(REHASHED) {
             for (hash, cell) in hashes_of(batch).into_iter().zip(batch) {
                 let at = self.shard(hash);
@@ -280,6 +344,27 @@ mod tests {
         }
         assert!(wrong_guesses < cells.len() / 20, "{wrong_guesses}");
         rehashed.get()
+    }
+
+    #[test]
+    fn an_index_shrinks_and_grows_again_without_losing_a_cell() {
+        const CELLS: u32 = 30_000;
+        let hashes_of = |cells: &[u32]| cells.iter().copied().map(hash_of).collect();
+        let mut index = Index::default();
+        index.insert(hash_of(CELLS), CELLS, &hashes_of);
+
+        for _ in 0..2 {
+            for cell in 0..CELLS {
+                index.insert(hash_of(cell), cell, &hashes_of);
+            }
+            for cell in 0..CELLS {
+                assert_eq!(index.find(hash_of(cell), |other| other == cell), Some(cell));
+                index.remove(hash_of(cell), cell);
+                index.shrink(hash_of(cell), &hashes_of);
+            }
+            assert_eq!(index.find(hash_of(CELLS), |_| true), Some(CELLS));
+            assert!(index.memory() < 200, "{}", index.memory());
+        }
     }
 
     #[test]

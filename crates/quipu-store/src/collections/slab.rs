@@ -26,15 +26,17 @@ pub(crate) struct Slab<T, const BLOCK: usize = LARGE_BLOCK> {
     blocks: Vec<CopyOnWrite<Vec<T>>>,
     /// Free cells below the end.
     free: Vec<u32>,
+    /// The number of blocks that [`Slab::shrink`] has freed. Their cells are not in `free`.
+    vacant: usize,
 }
 
 impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
     /// Returns the number of cells in use.
     pub(crate) fn len(&self) -> usize {
-        self.end() - self.free.len()
+        self.end() - self.free.len() - self.vacant * BLOCK
     }
 
-    /// Returns an exclusive upper bound of the cells in use. It falls only when the slab becomes empty.
+    /// Returns an exclusive upper bound of the cells in use. It falls only when the slab becomes empty or shrinks.
     pub(crate) fn end(&self) -> usize {
         self.blocks
             .last()
@@ -44,7 +46,8 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
     /// Returns the memory of the allocated cells that hold no value, in bytes.
     pub(crate) fn spare(&self) -> usize {
         let last = self.blocks.last().map_or(0, |last| last.capacity());
-        (self.blocks.len().saturating_sub(1) * BLOCK + last - self.len()) * size_of::<T>()
+        let full = self.blocks.len().saturating_sub(1) - self.vacant;
+        (full * BLOCK + last - self.len()) * size_of::<T>()
     }
 
     /// Returns the memory of all allocated cells, in bytes.
@@ -53,7 +56,8 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         self.len() * size_of::<T>() + self.spare() + lists
     }
 
-    /// Returns the value at a cell, which is the default for a free one. Returns `None` from [`Self::end`] on.
+    /// Returns the value at a cell, which is the default for a free one. Returns `None` from [`Self::end`] on, and
+    /// in a block that was freed.
     #[inline]
     pub(crate) fn get(&self, cell: u32) -> Option<&T> {
         let cell = cell as usize;
@@ -74,6 +78,9 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
 
     /// Inserts a value and returns its cell. Reuses a free cell if there is one.
     pub(crate) fn insert(&mut self, value: T) -> u32 {
+        if self.vacant > 0 && self.free.is_empty() {
+            self.reopen_block();
+        }
         if let Some(cell) = self.free.pop()
             && let Some(free) = self.get_mut(cell)
         {
@@ -126,6 +133,44 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
             *self = Self::default();
         }
         value
+    }
+
+    /// Frees the blocks without a value, if many cells are free. New values then take the lowest cells, so that the
+    /// remaining blocks empty too. Takes time in proportion to the free cells.
+    pub(crate) fn shrink(&mut self) {
+        if self.free.len() < BLOCK.max(self.len() / 4) {
+            return;
+        }
+
+        let mut free = std::mem::take(&mut self.free);
+        // Cells are mostly freed in order, which a stable sort exploits.
+        free.sort_by(|one, other| other.cmp(one));
+        for cells in free.chunk_by(|one, other| *one as usize / BLOCK == *other as usize / BLOCK) {
+            let block = &mut self.blocks[cells[0] as usize / BLOCK];
+            if cells.len() == block.len() {
+                *block = CopyOnWrite::default();
+                self.vacant += 1;
+            } else {
+                self.free.extend(cells);
+            }
+        }
+
+        while self.blocks.pop_if(|block| block.is_empty()).is_some() {
+            self.vacant -= 1;
+        }
+        self.blocks.shrink_to_fit();
+    }
+
+    /// Allocates the lowest block that was freed.
+    #[cold]
+    fn reopen_block(&mut self) {
+        let mut blocks = (0_u32..).step_by(BLOCK).zip(&mut self.blocks);
+        if let Some((first, block)) = blocks.find(|(_, block)| block.is_empty()) {
+            *block = CopyOnWrite::Owned(vec![T::default(); BLOCK]);
+            self.free.extend((first..).take(BLOCK));
+            self.free.reverse();
+            self.vacant -= 1;
+        }
     }
 
     /// Makes the blocks copy-on-write, so that the following clones are cheap.

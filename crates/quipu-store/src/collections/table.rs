@@ -262,6 +262,27 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         Some(entry)
     }
 
+    /// Like [`Self::remove`], and also frees the memory that the index no longer needs.
+    pub(crate) fn remove_and_shrink(&mut self, cell: u32) {
+        let Some(hash) = self.at(cell).map(|(name, _)| self.hasher.hash_one(name)) else {
+            return;
+        };
+        self.remove(cell);
+
+        let hash_at = |cell: &u32| {
+            let entry = self.entries.get(*cell).and_then(Option::as_ref);
+            let name = entry.map_or(&[][..], |entry| self.long.get(entry.name()));
+            self.hasher.hash_one(name)
+        };
+        self.index
+            .shrink(hash, &|cells| cells.iter().map(hash_at).collect());
+    }
+
+    /// Frees the blocks of cells without an entry: see [`Slab::shrink`].
+    pub(crate) fn shrink(&mut self) {
+        self.entries.shrink();
+    }
+
     /// Sizes the index of an empty table for this many entries. Does nothing if the table has entries.
     pub(crate) fn reserve(&mut self, entries: usize) {
         if self.is_empty() {
@@ -342,6 +363,31 @@ mod tests {
             .map(|(name, value)| (name.to_vec(), *value))
             .collect();
         assert_eq!(all, map);
+    }
+
+    #[test]
+    fn a_table_frees_its_empty_blocks_and_fills_them_again() {
+        let mut table: Table<u32> = Table::new(7);
+        let fill = |table: &mut Table<u32>| {
+            for number in 0..5000_u32 {
+                table.find_or_insert(&number.to_be_bytes(), || number);
+            }
+            let values: Vec<_> = (0..5000_u32)
+                .filter_map(|it| table.get(&it.to_be_bytes()).copied())
+                .collect();
+            assert_eq!(values, Vec::from_iter(0..5000));
+            assert_eq!((table.len(), table.end()), (5000, 5000));
+            table.memory(0, |_| 0)
+        };
+
+        let full = fill(&mut table);
+        for cell in (0..5000).filter(|cell| *cell != 2000) {
+            table.remove_and_shrink(cell);
+        }
+        table.shrink();
+        assert_eq!((table.len(), table.end()), (1, 2048));
+        assert!(table.memory(0, |_| 0) < full / 8);
+        fill(&mut table);
     }
 
     #[test]

@@ -495,6 +495,33 @@ fn ids_age_while_their_site_keeps_writing_and_another_restarts() {
 }
 
 #[test]
+fn forgotten_ids_return_their_memory_although_a_later_one_stays() {
+    let counts: [fn(&mut Store, usize); 2] = [
+        |store, id| _ = transact(store, &format!("QUIPU.ONCE ids {id}; INCR n")),
+        |store, id| _ = say(store, &format!("QUIPU.INCRBY n 1 ID {id}")),
+    ];
+    for count in counts {
+        let mut paris = store_at("paris", 1, START);
+        paris.set_id_retention(2000);
+        let mut memory_after = |ids: std::ops::Range<usize>, time| {
+            paris.set_time(time);
+            ids.for_each(|id| count(&mut paris, id));
+            frames_of(&mut paris);
+            for _ in 0..3 {
+                paris.forget_ids(&[], &paris.version());
+            }
+            paris.keys.memory_of_cells(0..paris.keys.end())
+        };
+
+        let peak = memory_after(0..5000, START);
+        let left = memory_after(5000..5001, START + 3000);
+        assert!(left < peak / 8, "{left} of {peak} bytes");
+        count(&mut paris, 5000);
+        assert_eq!(say(&mut paris, "GET n"), bulk("5001"));
+    }
+}
+
+#[test]
 fn ids_are_freed_as_fast_as_they_arrive() {
     const PER_TICK: usize = 4000;
     let mut paris = store_at("paris", 1, START);

@@ -174,11 +174,12 @@ impl Ids {
                 && increments.iter().all(|one| is_over(one.dot))
             {
                 budget.spend(IdBudget::CHANGE);
-                self.table.remove(cell);
+                self.table.remove_and_shrink(cell);
                 self.duplicates.remove(&cell);
             }
         }
 
+        self.table.shrink();
         self.coalesce_excluded(is_over, sum_of);
         None
     }

@@ -158,6 +158,7 @@ impl TransactionIds {
                 self.table.remove(cell);
             }
         }
+        self.table.shrink();
         None
     }
 

@@ -83,13 +83,7 @@ impl IdTable {
         let record = NO_RECORD;
         let cell = self.entries.insert(Some(IdEntry { id, record, first }));
 
-        let hashes_of = |cells: &[u32]| {
-            self.entries.prefetch_all(cells.iter().copied());
-            let entries = cells.iter().map(|cell| *self.entries.get(*cell)?);
-            entries
-                .map(|entry| entry.map_or(0, |it| self.hasher.hash_one(it.id)))
-                .collect()
-        };
+        let hashes_of = |cells: &[u32]| hashes_of(&self.entries, &self.hasher, cells);
         self.index
             .insert(self.hasher.hash_one(id), cell, &hashes_of);
         cell
@@ -119,9 +113,18 @@ impl IdTable {
     pub(super) fn remove(&mut self, cell: u32) {
         if let Some(IdEntry { id, first, .. }) = self.entry(cell) {
             self.change(cell, |record| *record = IdRecord::settled(first));
-            self.index.remove(self.hasher.hash_one(id), cell);
+            let hash = self.hasher.hash_one(id);
+            self.index.remove(hash, cell);
             self.entries.take(cell);
+            self.index
+                .shrink(hash, &|cells| hashes_of(&self.entries, &self.hasher, cells));
         }
+    }
+
+    /// Frees the blocks of cells without an id.
+    pub(super) fn shrink(&mut self) {
+        self.entries.shrink();
+        self.records.shrink();
     }
 
     /// Makes the table copy-on-write, so that the following clones are cheap.
@@ -134,4 +137,16 @@ impl IdTable {
     fn entry(&self, cell: u32) -> Option<IdEntry> {
         *self.entries.get(cell)?
     }
+}
+
+fn hashes_of(
+    entries: &Slab<Option<IdEntry>, BLOCK>,
+    hasher: &FixedState,
+    cells: &[u32],
+) -> Vec<u64> {
+    entries.prefetch_all(cells.iter().copied());
+    let entries = cells.iter().map(|cell| *entries.get(*cell)?);
+    entries
+        .map(|entry| entry.map_or(0, |it| hasher.hash_one(it.id)))
+        .collect()
 }
