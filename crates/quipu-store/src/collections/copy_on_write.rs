@@ -7,14 +7,14 @@ use std::sync::Arc;
 ///
 /// A plain `Arc` would cost every write an atomic operation. Here only the first write after `share` pays.
 #[derive(Clone)]
-pub(super) enum CopyOnWrite<T> {
+pub(crate) enum CopyOnWrite<T> {
     Owned(T),
     Shared(Arc<T>),
 }
 
 impl<T: Default> CopyOnWrite<T> {
     /// Makes the next clones take constant time.
-    pub(super) fn share(&mut self) {
+    pub(crate) fn share(&mut self) {
         if let Self::Owned(value) = self {
             *self = Self::Shared(Arc::new(std::mem::take(value)));
         }
@@ -23,7 +23,7 @@ impl<T: Default> CopyOnWrite<T> {
 
 impl<T: Clone + Default> CopyOnWrite<T> {
     /// Returns the value. Clones it only if another clone still shares it.
-    pub(super) fn into_owned(self) -> T {
+    pub(crate) fn into_owned(self) -> T {
         match self {
             Self::Owned(value) => value,
             Self::Shared(value) => Arc::unwrap_or_clone(value),

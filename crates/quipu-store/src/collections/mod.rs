@@ -38,6 +38,7 @@ pub(crate) use block::{
 pub(crate) use cells::Cells;
 pub(crate) use chunk::{Element, SimplePosition, Write};
 pub(crate) use container::Container;
+pub(crate) use copy_on_write::CopyOnWrite;
 pub(crate) use either::Either;
 pub(crate) use index::{Index, PendingLookup};
 pub use lazy_free::LazyFree;

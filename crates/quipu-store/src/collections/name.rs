@@ -88,7 +88,7 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
 
 impl Name {
     /// Returns the memory that a name takes outside of its entry, in bytes.
-    pub(super) const fn memory(name: &[u8]) -> usize {
+    pub(crate) const fn memory(name: &[u8]) -> usize {
         if name.len() > MAX_INLINE {
             size_of::<Box<[u8]>>() + name.len()
         } else {

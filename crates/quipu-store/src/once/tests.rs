@@ -472,6 +472,43 @@ fn a_settled_id_takes_less_than_40_bytes_of_memory_and_of_frames() {
     );
 }
 
+#[test]
+fn a_view_takes_less_than_60_bytes_while_a_site_is_away_and_can_still_be_corrected() {
+    const VIEWS: usize = 5000;
+    let view = |id: usize| {
+        let video = format!("a-video-with-a-long-name-{}", id % 10);
+        format!(
+            "QUIPU.ONCE ids {id}; INCR total:{video}; QUIPU.WINDOW ADD recent:{video} 1; ZINCRBY top 1 {video}"
+        )
+    };
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+    paris.set_home(b"", "paris", false);
+    for id in 0..VIEWS {
+        transact(&mut paris, &view(id));
+    }
+    frames_of(&mut paris);
+
+    let mut paris = restored(&paris, "paris", 2);
+    paris.set_time(START + 48 * HOUR);
+    paris.forget_ids(&["tokyo".into()], &Version::default());
+    let memory = paris.keys.memory_of_cells(0..paris.keys.end());
+    assert!(memory < 60 * VIEWS, "{memory} bytes");
+
+    // Tokyo has billed its run, so the one of Paris must be subtracted.
+    transact(&mut tokyo, &view(2003));
+    say(&mut tokyo, "DEL top");
+    pass(&mut tokyo, &mut paris);
+    correct_duplicates(&mut paris, false);
+    assert_eq!(
+        say(&mut paris, "ZSCORE top a-video-with-a-long-name-3"),
+        bulk("499")
+    );
+    assert_eq!(
+        say(&mut paris, "GET total:a-video-with-a-long-name-3"),
+        bulk("500")
+    );
+}
+
 /// A store keeps the times of changes for only ten minutes.
 #[test]
 fn ids_age_while_their_site_keeps_writing_and_another_restarts() {

@@ -666,7 +666,6 @@ impl Store {
             now: self.now,
             time: self.id_retention,
             last_old,
-            is_known_by_members: &is_known,
             is_stable: &|dot| !others_may_return && is_known(dot) || history.stable().has(dot),
         });
     }

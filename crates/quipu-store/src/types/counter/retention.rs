@@ -9,9 +9,7 @@ pub(crate) struct IdRetention<'a> {
     pub(crate) time: u64,
     /// The number of each incarnation's latest change that is older than the retention time.
     pub(crate) last_old: Vec<u64>,
-    /// True for a change if no concurrent one can still arrive from a member.
-    pub(crate) is_known_by_members: &'a dyn Fn(Dot) -> bool,
-    /// True for a change if none can arrive from a forgotten site either.
+    /// True for a change if no concurrent one can still arrive, from a member or from a forgotten site.
     pub(crate) is_stable: &'a dyn Fn(Dot) -> bool,
 }
 

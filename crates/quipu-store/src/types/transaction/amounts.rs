@@ -20,6 +20,17 @@ pub(crate) enum CounterKind {
     Score = 2,
 }
 
+impl CounterKind {
+    pub(super) fn of(number: u8) -> Option<Self> {
+        let kinds = [Self::String, Self::Field, Self::Score];
+        kinds.get(usize::from(number)).copied()
+    }
+
+    pub(super) const fn has_member(self) -> bool {
+        !matches!(self, Self::String)
+    }
+}
+
 /// The value to which an increment adds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CounterName<'a> {
@@ -56,13 +67,29 @@ impl Amounts {
             _ => return,
         };
 
+        let key = change.key();
+        self.push(&RunAmount {
+            number,
+            counter: CounterName { kind, key, member },
+            by: by.clone(),
+        });
+    }
+
+    pub(super) fn push(
+        &mut self,
+        RunAmount {
+            number,
+            counter,
+            by,
+        }: &RunAmount<'_>,
+    ) {
         let bytes = &mut self.0;
         if bytes.is_empty() {
             bytes.reserve(USUAL_SIZE);
         }
-        varint::write(bytes, number);
-        bytes.push(kind as u8);
-        for name in [change.key(), member] {
+        varint::write(bytes, *number);
+        bytes.push(counter.kind as u8);
+        for name in [counter.key, counter.member] {
             varint::write(bytes, name.len() as u64);
             bytes.extend_from_slice(name);
         }
@@ -74,9 +101,8 @@ impl Amounts {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
             let number = varint::read(&mut rest)?;
-            let kinds = [CounterKind::String, CounterKind::Field, CounterKind::Score];
             let counter = CounterName {
-                kind: *kinds.get(usize::from(*rest.split_off_first()?))?,
+                kind: CounterKind::of(*rest.split_off_first()?)?,
                 key: take_name(&mut rest)?,
                 member: take_name(&mut rest)?,
             };

@@ -13,16 +13,18 @@
 //! Readers never see the ids, and only a flush removes them.
 //!
 //! - `record.rs`: the state of one id. `amounts.rs`: the increments of a run. `table.rs`: the ids of a key.
+//! - `open.rs`: the packed increments of the open counts.
 //! - `commands.rs`: `QUIPU.ONCE`. `writes.rs`: corrections. `store/transaction.rs` records the running transaction.
 
 mod amounts;
 pub(crate) mod commands;
+mod open;
 mod record;
 mod table;
 pub(crate) mod writes;
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -35,9 +37,6 @@ use crate::collections::{Container, OVERHEAD, memory};
 pub(crate) use amounts::{Amounts, CounterKind, CounterName};
 pub(crate) use record::{CountRun, IdHash, IdRecord, StoredOutcome};
 use table::IdTable;
-
-/// The number of a key's latest counts that stay open only because a forgotten site may return.
-const MAX_OPEN_FOR_FORMER_MEMBERS: usize = 100_000;
 
 /// A change of a transaction's id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -83,8 +82,6 @@ pub(crate) fn derive_amounts(mut changes: &mut [Change<'_>], first: u64) {
 #[derive(Clone)]
 pub(crate) struct TransactionIds {
     table: IdTable,
-    /// The cells of the open counts, in the order of their arrival. Some may be in another state by now.
-    open: VecDeque<u32>,
     /// The time and the cell of the decisions with their own retention time. Some may be replaced by now.
     deadlines: BTreeSet<(u64, u32)>,
     /// The ids that were contested before or after their latest change, until the keyspace takes them.
@@ -103,28 +100,12 @@ impl TransactionIds {
 
     /// Returns true if [`Self::settle`] has work, now or later.
     pub(crate) fn is_unsettled(&self) -> bool {
-        !self.open.is_empty() || !self.deadlines.is_empty()
+        self.table.has_open() || !self.deadlines.is_empty()
     }
 
     /// Settles the open counts that are stable, and forgets the decisions whose own retention time is over.
     pub(crate) fn settle(&mut self, retention: &IdRetention<'_>, budget: &mut IdBudget) {
-        while let Some(&cell) = self.open.front()
-            && budget.spend(IdBudget::CHANGE)
-        {
-            if let Some((_, record)) = self.table.at(cell)
-                && !record.is_contested()
-            {
-                let is_stable = (retention.is_stable)(record.first)
-                    || self.open.len() > MAX_OPEN_FOR_FORMER_MEMBERS
-                        && (retention.is_known_by_members)(record.first);
-                if !is_stable {
-                    break;
-                }
-                self.table.change(cell, |record| record.runs.clear());
-            }
-            self.open.pop_front();
-        }
-        self.open.shrink_to(4 * self.open.len());
+        self.table.settle(retention.is_stable, budget);
 
         while let Some(&(until, cell)) = self.deadlines.first()
             && until <= retention.now
@@ -146,14 +127,17 @@ impl TransactionIds {
         retention: &IdRetention<'_>,
         budget: &mut IdBudget,
     ) -> Option<u32> {
-        let is_over = |it: &IdRecord| {
-            retention.is_over(it.first) && it.runs.is_empty() && it.deadline().is_none()
-        };
+        let is_over = |it: &IdRecord| it.runs.is_empty() && it.deadline().is_none();
         for cell in from..self.table.end() {
             if !budget.spend(IdBudget::READ) {
                 return Some(cell);
             }
-            if self.table.at(cell).is_some_and(|(_, it)| is_over(&it)) {
+            if self
+                .table
+                .first_at(cell)
+                .is_some_and(|first| retention.is_over(first))
+                && self.table.at(cell).is_some_and(|(_, it)| is_over(&it))
+            {
                 budget.spend(IdBudget::CHANGE);
                 self.table.remove(cell);
             }
@@ -172,9 +156,6 @@ impl TransactionIds {
 
             if was_contested || record.is_contested() {
                 self.contested.push(id);
-            }
-            if !record.runs.is_empty() && !record.is_contested() {
-                self.open.push_back(cell);
             }
             self.deadlines
                 .extend(record.deadline().map(|until| (until, cell)));
@@ -252,9 +233,7 @@ impl Part for TransactionIds {
     }
 
     fn memory(&self, _: usize) -> usize {
-        self.table.memory()
-            + self.open.capacity() * size_of::<u32>()
-            + memory::of_btree::<(u64, u32)>(self.deadlines.len())
+        self.table.memory() + memory::of_btree::<(u64, u32)>(self.deadlines.len())
     }
 
     /// Leaves out the runs, which sites settle at different times.
@@ -273,7 +252,6 @@ impl Container for TransactionIds {
     fn new(seed: u64) -> Self {
         Self {
             table: IdTable::new(seed),
-            open: VecDeque::new(),
             deadlines: BTreeSet::new(),
             contested: Vec::new(),
         }
@@ -327,8 +305,10 @@ impl Container for TransactionIds {
 
     fn size_at(&self, cell: u32) -> usize {
         match self.table.at(cell) {
-            Some((_, Cow::Borrowed(record))) => record.memory(),
-            Some(_) => OVERHEAD + size_of::<IdHash>(),
+            Some((_, record)) if record.runs.is_empty() && record.outcome.is_none() => {
+                OVERHEAD + size_of::<IdHash>()
+            }
+            Some((_, record)) => record.memory(),
             None => 0,
         }
     }

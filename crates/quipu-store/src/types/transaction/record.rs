@@ -19,6 +19,17 @@ pub(crate) struct CountRun {
     pub(crate) amounts: Amounts,
 }
 
+impl CountRun {
+    /// Returns a run that is no correction.
+    pub(super) const fn original(dot: Dot, amounts: Amounts) -> Self {
+        Self {
+            dot,
+            is_correction: false,
+            amounts,
+        }
+    }
+}
+
 /// The result of a decision, which its retries get.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredOutcome {

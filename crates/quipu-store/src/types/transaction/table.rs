@@ -1,24 +1,27 @@
-//! A hash table of transaction ids. A settled count takes 24 bytes, and about 9 in the index.
+//! A hash table of transaction ids. A count takes 24 bytes, and about 9 in the index. An open one also has its
+//! [packed amounts](super::open).
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 
-use super::record::{IdHash, IdRecord};
+use super::open::OpenRuns;
+use super::record::{CountRun, IdHash, IdRecord};
 use crate::causal::Dot;
 use crate::collections::{Index, Slab};
+use crate::types::counter::retention::IdBudget;
 
 /// The number of cells that are allocated together. Changing a shared table copies that many.
 const BLOCK: usize = 512;
 
-/// The value of [`IdEntry::record`] for a settled count.
+/// The value of [`IdEntry::record`] for a count that is not contested.
 const NO_RECORD: u32 = u32::MAX;
 
 #[derive(Clone, Copy)]
 struct IdEntry {
     id: IdHash,
-    /// The cell of the whole record, if that has more than `first`.
+    /// The cell of the whole record, if that is contested or has an outcome.
     record: u32,
     first: Dot,
 }
@@ -33,6 +36,8 @@ pub(super) struct IdTable {
     records: Slab<Option<Box<IdRecord>>, BLOCK>,
     /// The memory of the boxed records, in bytes.
     record_bytes: usize,
+    /// The only run of each record that has one, and is not contested.
+    open: OpenRuns,
     index: Index,
     hasher: FixedState,
 }
@@ -43,6 +48,7 @@ impl IdTable {
             entries: Slab::default(),
             records: Slab::default(),
             record_bytes: 0,
+            open: OpenRuns::new(seed),
             index: Index::default(),
             hasher: FixedState::with_seed(seed),
         }
@@ -58,7 +64,23 @@ impl IdTable {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.entries.memory() + self.records.memory() + self.record_bytes + self.index.memory()
+        let records = self.records.memory() + self.record_bytes + self.open.memory();
+        self.entries.memory() + records + self.index.memory()
+    }
+
+    /// Returns true if some count is open.
+    pub(super) const fn has_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    /// Settles open counts that are stable.
+    pub(super) fn settle(&mut self, is_stable: &dyn Fn(Dot) -> bool, budget: &mut IdBudget) {
+        self.open.settle(is_stable, budget);
+    }
+
+    /// Returns the first run of the id at a cell. This is faster than [`Self::at`].
+    pub(super) fn first_at(&self, cell: u32) -> Option<Dot> {
+        Some(self.entry(cell)?.first)
     }
 
     pub(super) fn find(&self, id: IdHash) -> Option<u32> {
@@ -68,10 +90,16 @@ impl IdTable {
 
     pub(super) fn at(&self, cell: u32) -> Option<(IdHash, Cow<'_, IdRecord>)> {
         let entry = self.entry(cell)?;
-        let record = match entry.record {
+        let mut record = match entry.record {
             NO_RECORD => Cow::Owned(IdRecord::settled(entry.first)),
             at => Cow::Borrowed(self.records.get(at)?.as_deref()?),
         };
+        if let Some(amounts) = self.open.get(entry.first) {
+            record
+                .to_mut()
+                .runs
+                .push(CountRun::original(entry.first, amounts));
+        }
         Some((entry.id, record))
     }
 
@@ -101,9 +129,17 @@ impl IdTable {
         self.record_bytes -= stored.as_ref().map_or(0, |record| record.memory());
 
         let mut record = stored.map_or_else(|| IdRecord::settled(entry.first), |record| *record);
+        if let Some(amounts) = self.open.remove(entry.first) {
+            record.runs.push(CountRun::original(entry.first, amounts));
+        }
         change(&mut record);
 
         entry.first = record.first;
+        if !record.is_contested()
+            && let Some(run) = std::mem::take(&mut record.runs).first()
+        {
+            self.open.insert(run.dot, &run.amounts);
+        }
         if !record.runs.is_empty() || record.outcome.is_some() {
             self.record_bytes += record.memory();
             entry.record = self.records.insert(Some(Box::new(record)));
@@ -131,6 +167,7 @@ impl IdTable {
     pub(super) fn share(&mut self) {
         self.entries.share();
         self.records.share();
+        self.open.share();
         self.index.share();
     }
 
