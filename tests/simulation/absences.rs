@@ -253,6 +253,62 @@ fn no_metadata_waits_for_a_site_that_has_left_in_order() {
 }
 
 #[test]
+fn ids_do_not_wait_for_a_site_that_was_stopped_and_forgotten_and_it_can_return() {
+    let scenario = |cluster: &mut Cluster| {
+        count(cluster)?;
+        stop(cluster)?;
+        forget(cluster)?;
+        assert!(!keeps_an_old_id(cluster)?);
+
+        cluster.call_and_commit(0, "DEL n");
+        cluster.start(ABSENT);
+        cluster.await_links()?;
+        cluster.call_and_commit(ABSENT, "INCR n");
+        expect(cluster, &[("GET n", "1")])?;
+        await_standing(cluster, None)
+    };
+    search(
+        2,
+        &[LINKS, SHARED_LOG].map(|profile| Profile {
+            scenario,
+            ..profile
+        }),
+    );
+}
+
+#[test]
+fn ids_wait_for_a_site_that_has_crashed_after_an_earlier_stop_until_it_is_expelled() {
+    let scenario = |cluster: &mut Cluster| {
+        count(cluster)?;
+        stop(cluster)?;
+        cluster.start(ABSENT);
+        cluster.await_links()?;
+        cluster.converge()?;
+
+        cluster.disconnect(&[ABSENT]);
+        cluster.run(3000)?;
+        forget(cluster)?;
+        if cluster.rng.bool() {
+            reuse_name(cluster)?;
+        }
+        assert!(keeps_an_old_id(cluster)?);
+
+        assert_eq!(
+            [(); 2].map(|()| cluster.site(0).expel(NAME)),
+            [Ok(true), Ok(false)]
+        );
+        cluster.run(15_000)?;
+        assert!(!keeps_an_old_id(cluster)?);
+
+        let empty = cluster.empty_disk();
+        swap_disk(cluster, empty);
+        cluster.heal();
+        cluster.await_links()
+    };
+    search(4, &[Profile { scenario, ..LINKS }]);
+}
+
+#[test]
 #[ignore = "slow: long simulation"]
 fn a_minority_that_cannot_merge_exactly_refuses_writes_and_loses_none() {
     let profile = Profile {
@@ -397,6 +453,20 @@ fn diverge(cluster: &mut Cluster) -> Result<(), String> {
         })?;
     }
     cluster.run(3000)
+}
+
+fn stop(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.begin_stop(ABSENT, None);
+    cluster.run(3000)
+}
+
+/// Counts with an ID, and returns true if that is still known two days later.
+fn keeps_an_old_id(cluster: &mut Cluster) -> Result<bool, String> {
+    cluster.call_and_commit(0, "QUIPU.INCRBY views 1 ID x");
+    cluster.run(2000)?;
+    cluster.skipped += 48 * HOUR;
+    cluster.run(5000)?;
+    Ok(cluster.site(0).inspect().keys.has_ids())
 }
 
 fn forget(cluster: &mut Cluster) -> Result<(), String> {

@@ -174,3 +174,6 @@ pub(crate) const CANCELLED_SALES: u8 = 9;
 
 /// The first format in which the additions to an HLL keep their dots until they are folded.
 pub(crate) const HLL_ADDITIONS: u8 = 9;
+
+/// The first format whose reserved key records that a site has stopped in order.
+pub(crate) const ORDERLY_STOPS: u8 = 10;

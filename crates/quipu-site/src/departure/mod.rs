@@ -431,6 +431,9 @@ impl Departure {
         } else {
             // The site may still be a home, and could not replicate further results.
             host.site_mut().close_to_requests();
+            if !self.has_skipped && !host.wal().has_error() {
+                host.site_mut().record_stop();
+            }
             Barrier::Replicated { sites: usize::MAX }
         };
 

@@ -54,8 +54,8 @@ pub(crate) fn collect_garbage(
 
     if others.iter().all(|name| peers.get(*name).is_some()) {
         // A site may have flushed before it was removed from the cluster, and may rejoin.
-        let has_change =
-            |author, number| peers.versions().all(|version| version.of(author) >= number);
+        let versions = peers.awaited_versions(cx.store);
+        let has_change = |author, number| versions.iter().all(|it| it.of(author) >= number);
         cx.store
             .recent
             .forget(has_change, peers.versions().next().is_none());
@@ -212,6 +212,24 @@ mod tests {
 
         paris.at(JOIN_TIMEOUT + 2000).step(Input::Tick);
         assert!(!paris.store.keys.has_edits() && !merges_edits(&paris.store));
+    }
+
+    #[test]
+    fn no_recent_frames_are_kept_for_a_retired_site() {
+        use quipu_store::Standing::{Forgotten, Retired};
+
+        for (standing, is_kept) in [(Forgotten(0), true), (Retired(0), false)] {
+            let mut paris = TestSite::new("paris");
+            paris.store.upgrade_format(FORMAT);
+            paris.link_to("tokyo", 1);
+            paris.step(Input::Unlinked("tokyo".into()));
+            paris.store.set_standing("tokyo".into(), Some(standing));
+            paris.call(&format!("SET k {}", "v".repeat(5000)));
+            paris.cx().commit();
+
+            paris.step(Input::Tick);
+            assert_eq!(paris.store.snapshot_head().len() > 5000, is_kept);
+        }
     }
 
     /// Otherwise the others may no longer remember what the site lacks, and could not apply the change.

@@ -268,7 +268,10 @@ mod tests {
     fn a_site_that_forgets_the_majority_in_format_9_drops_its_frames() {
         let mut paris = without_majority(TOMBSTONES);
         assert!(!retains(&mut paris, 0));
-        assert_eq!(paris.expel("oslo"), Ok(false));
+        assert_eq!(
+            ["oslo", "oslo", "paris", "lima"].map(|name| paris.expel(name)),
+            [true, false, false, false].map(Ok)
+        );
     }
 
     #[test]

@@ -47,8 +47,11 @@ impl Standings {
         }
 
         // A drained server stops after it has left its last range.
-        let is_leaving =
-            peers.intents.own().is_departure() && cx.store.standing(me) == Some(Standing::Leaving);
+        let is_leaving = peers.intents.own().is_departure()
+            && matches!(
+                cx.store.standing(me),
+                Some(Standing::Leaving | Standing::Stopped)
+            );
         if !is_leaving {
             cx.store.set_standing(me, None);
         }

@@ -193,7 +193,7 @@ pub(crate) fn remove(store: &mut Store, name: &str) {
     store.remove_reserved(name.as_bytes());
     store.remove_reserved(&[FORGOTTEN_EARLY, name.as_bytes()].concat());
     configured_modes::forget(store, name);
-    store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
+    store.record_removal(NodeName::new(name));
 }
 
 /// Records a forgotten site whose snapshots can be merged, but lack the tombstones that make a merge exact.

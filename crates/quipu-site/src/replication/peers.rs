@@ -556,6 +556,22 @@ impl Peers {
             .chain(self.forgotten.values())
     }
 
+    /// Like [`Self::versions`], without the sites that have handed everything over before their removal, or are expelled.
+    pub(crate) fn awaited_versions(&self, store: &Store) -> Vec<&Version> {
+        let is_gone = |name| {
+            matches!(
+                store.standing(name),
+                Some(Standing::Retired(_) | Standing::Expelled)
+            )
+        };
+        let known = self.all.iter().map(|(name, peer)| (name, &peer.version));
+        known
+            .chain(&self.forgotten)
+            .filter(|(name, _)| self.is_linked(**name) || !is_gone(**name))
+            .map(|(_, version)| version)
+            .collect()
+    }
+
     /// Returns the latest version that a running incarnation has reported, of which all changes are known here.
     pub(crate) fn version_of(&self, incarnation: ReplicaId) -> Option<&Version> {
         let peer = self.get(incarnation.node)?;

@@ -60,11 +60,14 @@ pub enum ExpelError {
     Linked,
     /// Some member runs a release that would accept the site.
     OldFormat,
+    /// This site is a read replica.
+    ReadOnly,
 }
 
 impl fmt::Display for ExpelError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::ReadOnly => "a read replica cannot expel a site: send the command to a member",
             Self::Linked => "the site has returned, and is about to be a member again",
             Self::OldFormat => "some members run an older release: upgrade them first",
         })

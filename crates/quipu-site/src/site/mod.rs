@@ -352,15 +352,33 @@ impl Site {
         members::forgotten_early(&self.store)
     }
 
-    /// Refuses the return of a site that was [forgotten early](Site::forgotten_early), without waiting for 30 days.
-    /// Returns false if there is no such site.
+    /// Records that this site stops, and has made its last write. If it is then forgotten, no ID waits for it.
+    pub(crate) fn record_stop(&mut self) {
+        let is_heard = self.peers.linked_names().next().is_some();
+        let crash_loop = self.replica.crash_loop();
+        if is_heard
+            && self.replica.may_write()
+            && self.replica.admission.check(&self.store).is_ok()
+            && !self.is_witness()
+            && !crash_loop.is_some_and(|it| it.avoids_writes(&self.store))
+        {
+            self.store.record_stop();
+        }
+    }
+
+    /// Refuses the return of a forgotten site, without waiting for 30 days. If a new site has taken its name, that one
+    /// stays. Returns false if there is no such site.
     ///
     /// # Errors
     /// [`ExpelError`] if this site cannot do that now.
     pub fn expel(&mut self, name: &str) -> Result<bool, ExpelError> {
         let name = NodeName::new(name);
-        if !self.forgotten_early().contains(&name) {
-            return Ok(false);
+        if self.is_read_replica() {
+            return Err(ExpelError::ReadOnly);
+        }
+        let has_predecessor = self.store.refuse_predecessors(name);
+        if !self.store.can_expel(name, &members::others(&self.store)) {
+            return Ok(has_predecessor);
         }
         if self.peers.is_linked(name) {
             return Err(ExpelError::Linked);

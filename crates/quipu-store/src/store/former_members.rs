@@ -5,14 +5,18 @@
 //! former member:
 //!
 //! ```text
-//! member ──▶ Leaving ──▶ Left                     a move or a drain
-//! member ──▶ Forgotten ──▶ Refused ──▶ Expelled   `quipu forget`, and 30 days
+//! member ──▶ Leaving ──▶ Left                                 a move or a drain
+//! member ──────────────▶ Forgotten ──▶ Refused ──▶ Expelled   `quipu forget`, and 30 days or `QUIPU.EXPEL`
+//! member ──▶ Stopped ──▶ Retired ────▶ Refused ──▶ Expelled   the same after a clean stop
 //! ```
+//!
+//! A retired site has handed over all its counts, so no ID waits for it. It keeps its directory, and can take writes as
+//! soon as it starts again. The metadata for those stays. Unlike the IDs, it does not grow with each event.
 //!
 //! A site that was forgotten before format 9 has no standing, and neither has a Raft group that was ended by force.
 //! Their 30 days begin with their latest change. If a new site takes the name, the standing moves to `predecessors.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
@@ -20,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use super::Store;
 use crate::causal::{Dot, Incarnation, Version};
 use crate::database::RESERVED;
-use crate::format::STANDINGS;
+use crate::format::{ORDERLY_STOPS, STANDINGS};
 use crate::types::Fields;
 use crate::types::raft_group::ELECTED;
 
@@ -43,11 +47,25 @@ pub enum Standing {
     Refused,
     /// All members refuse the site.
     Expelled,
+    /// The site is still a member, and has stopped with no changes after this one. Since format 10.
+    Stopped,
+    /// The site was removed at this time, after such a stop. It may return. Since format 10.
+    Retired(u64),
 }
 
 impl Standing {
     pub(super) const fn is_refused(self) -> bool {
         matches!(self, Self::Refused | Self::Expelled)
+    }
+
+    /// Returns the standing after an operator has ended the time to return. Returns `None` if that changes nothing.
+    pub(super) const fn expelled(self) -> Option<Self> {
+        match self {
+            Self::Left | Self::Refused | Self::Expelled => None,
+            Self::Leaving | Self::Stopped | Self::Forgotten(_) | Self::Retired(_) => {
+                Some(Self::Refused)
+            }
+        }
     }
 }
 
@@ -68,6 +86,44 @@ impl Store {
         };
         let value = postcard::to_extend(&standing, Vec::new()).expect("a vector has room");
         self.write_reserved(&field_of(site), &value);
+    }
+
+    /// Records that this site stops, and takes no further writes. Does nothing before format 10.
+    pub fn record_stop(&mut self) {
+        let me = self.id().node;
+        if self.format >= ORDERLY_STOPS && self.standing(me).is_none() {
+            self.set_standing(me, Some(Standing::Stopped));
+        }
+    }
+
+    /// Records that a member is removed, and may return.
+    pub fn record_removal(&mut self, site: NodeName) {
+        // A later start clears the standing, but its first writes can precede that.
+        let has_started_after = |stop: Dot| {
+            let mut starts = (0..).zip(self.history.ids());
+            starts.any(|(at, id)| {
+                id.node == site && at != stop.incarnation() && self.history.has_seen(*id, stop)
+            })
+        };
+        let is_stopped = self.standing(site) == Some(Standing::Stopped)
+            && self
+                .change_of_standing(site)
+                .is_some_and(|stop| !has_started_after(stop));
+
+        let standing = if is_stopped {
+            Standing::Retired
+        } else {
+            Standing::Forgotten
+        };
+        self.set_standing(site, Some(standing(self.now)));
+    }
+
+    /// Returns true if a site is a former member that may return, and is not refused yet. `others` are the other members.
+    pub fn can_expel(&self, site: NodeName, others: &[NodeName]) -> bool {
+        let latest = self.former_members(others).remove(&site);
+        site.as_str() != ELECTED
+            && latest.is_some_and(|latest| self.history.known(latest) > 0)
+            && self.standing(site).is_none_or(|it| it.expelled().is_some())
     }
 
     /// Returns true if the time in which a site could return with its data is over.
@@ -97,8 +153,10 @@ impl Store {
                     continue;
                 }
                 Some(Standing::Left | Standing::Refused | Standing::Expelled) => continue,
-                Some(Standing::Forgotten(since)) => since.max(self.history.clock(latest)),
-                Some(Standing::Leaving) | None => self.history.clock(latest),
+                Some(Standing::Forgotten(since) | Standing::Retired(since)) => {
+                    since.max(self.history.clock(latest))
+                }
+                Some(Standing::Leaving | Standing::Stopped) | None => self.history.clock(latest),
             };
             if time.saturating_sub(since) >= RETURN_WINDOW_MS {
                 self.set_standing(site, Some(Standing::Refused));
@@ -109,6 +167,17 @@ impl Store {
     /// Returns true if a forgotten site can still return with concurrent changes. `others` are the other members.
     pub fn former_members_may_return(&self, others: &[NodeName]) -> bool {
         !self.returning_sites(others).is_empty() || !self.returning_predecessors().is_empty()
+    }
+
+    /// Returns the forgotten sites that may return with counts which the cluster lacks. Ids wait for them. `others` are the
+    /// other members.
+    pub fn sites_with_unknown_counts(&self, others: &[NodeName]) -> BTreeSet<NodeName> {
+        let is_retired = |site| matches!(self.standing(site), Some(Standing::Retired(_)));
+        let sites = self.returning_sites(others).into_keys();
+        sites
+            .filter(|site| !is_retired(*site))
+            .chain(self.predecessors_with_unknown_counts())
+            .collect()
     }
 
     /// Returns the part of a version that every forgotten site which may return is known to have.
@@ -136,8 +205,8 @@ impl Store {
         let mut sites = self.former_members(others);
         sites.retain(|site, latest| match self.standing(*site) {
             Some(Standing::Left | Standing::Expelled) => false,
-            Some(Standing::Forgotten(_) | Standing::Refused) => true,
-            Some(Standing::Leaving) | None => {
+            Some(Standing::Forgotten(_) | Standing::Retired(_) | Standing::Refused) => true,
+            Some(Standing::Leaving | Standing::Stopped) | None => {
                 self.now.saturating_sub(self.history.clock(*latest)) < RETURN_WINDOW_MS
             }
         });

@@ -646,7 +646,7 @@ impl Store {
 
     /// Forgets some of the ids whose retention time is over. `others` are the other members. `known_by_all`
     /// must be causally stable: every member has these changes, and this store has every change that the members had
-    /// at that point. While a forgotten site may return, an id stays until that site has reported seeing it.
+    /// at that point. While a forgotten site may return with further counts, an id stays unless that site has seen it.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &Version) {
         let known = self.history.all_known().to_vec();
         let last_old = self
@@ -656,7 +656,7 @@ impl Store {
 
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
-        let others_may_return = self.former_members_may_return(others);
+        let others_may_return = !self.sites_with_unknown_counts(others).is_empty();
 
         let is_known = |dot: Dot| {
             dot.number() <= known_by_all.of(history.id(dot.incarnation()))

@@ -49,6 +49,17 @@ impl Store {
         })
     }
 
+    /// Ends the time in which the predecessors of a site can return. Returns false if none of them could.
+    pub fn refuse_predecessors(&mut self, site: NodeName) -> bool {
+        let before = self.predecessors(site);
+        let mut all = before.clone();
+        for Predecessor { standing, .. } in &mut all {
+            *standing = standing.expelled().unwrap_or(*standing);
+        }
+        self.set_predecessors(site, &all);
+        all != before
+    }
+
     /// Drops all predecessors, at a site that has left its cluster.
     pub fn clear_predecessors(&mut self) {
         for site in self.names_with_field(FIELD) {
@@ -64,7 +75,7 @@ impl Store {
 
             for Predecessor { standing, .. } in &mut all {
                 match *standing {
-                    Standing::Forgotten(since)
+                    Standing::Forgotten(since) | Standing::Retired(since)
                         if time.saturating_sub(since) >= RETURN_WINDOW_MS =>
                     {
                         *standing = Standing::Refused;
@@ -85,6 +96,13 @@ impl Store {
             .collect()
     }
 
+    /// Returns the names of the predecessors that may return with counts which the cluster lacks.
+    pub(super) fn predecessors_with_unknown_counts(&self) -> impl Iterator<Item = NodeName> {
+        self.all_predecessors()
+            .filter(|it| !matches!(it.standing, Standing::Expelled | Standing::Retired(_)))
+            .map(|it| it.latest.node)
+    }
+
     pub(super) fn has_refused_predecessors(&self) -> bool {
         self.all_predecessors().any(|it| it.standing.is_refused())
     }
@@ -92,7 +110,10 @@ impl Store {
     /// Describes the forgotten site of a name, if there is one.
     fn as_predecessor(&self, site: NodeName) -> Option<Predecessor> {
         let standing = self.standing(site)?;
-        if matches!(standing, Standing::Leaving | Standing::Left) {
+        if matches!(
+            standing,
+            Standing::Leaving | Standing::Stopped | Standing::Left
+        ) {
             return None;
         }
 

@@ -91,8 +91,8 @@ pub(super) fn forget(
     Ok(left.len().into())
 }
 
-/// Refuses the return of a site that was forgotten before format 9, and stops keeping the WAL for it. Replies with the
-/// number of shards that kept it.
+/// Refuses the return of a forgotten site, so that nothing is kept for it. Replies with the number of shards to which it
+/// could return.
 pub(super) fn expel(
     server: &mut Server,
     session: &mut Session,

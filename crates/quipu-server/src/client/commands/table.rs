@@ -359,7 +359,7 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.lost", 1, OPERATOR | ANY_STATE | NO_SCRIPT).doc("", "Lists the lost units of stocks"), InRange(stocks::lost)),
     (Spec::new("quipu.reclaim", -1, ADMIN | ANY_STATE | NO_MULTI | NO_SCRIPT).also_in(&["write"]).doc("[DISCARD] [KEYS key...]", "Takes over the lost units of stocks"), InRange(stocks::reclaim)),
     (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), InRange(sites::forget)),
-    (Spec::new("quipu.expel", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Refuses the return of a site that was forgotten before format 9"), InRange(sites::expel)),
+    (Spec::new("quipu.expel", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Refuses the return of a forgotten site"), InRange(sites::expel)),
     (Spec::new("quipu.successor", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range address", "Names the server that takes over a range"), OnServer(sites::successor)),
     (Spec::new("quipu.hold", 3, OPERATOR | CONTROL).doc("expected ranges", "Changes the ranges of a server unless they have changed"), OnServer(config::replace_hold)),
     (Spec::new("quipu.rangesize", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range cursor", "Measures a range before a move"), OnServer(preflight::range_size)),
