@@ -258,6 +258,22 @@ tests:
               description: Enlarge the disk, or delete keys or other files.
   - interval: 1m
     input_series:
+      - { series: 'quipu_memory_limit_bytes{instance="paris"}', values: "100x30" }
+      - { series: 'quipu_memory_bytes{instance="paris"}', values: "60x30" }
+      - { series: 'quipu_ids_bytes{instance="paris"}', values: "45x9 35x9 45x10" }
+      - { series: 'quipu_ids_kept_for_sites{instance="paris"}', values: "0x9 1x20" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: QuipuIdsGrowing }
+      - { eval_time: 19m, alertname: QuipuIdsGrowing }
+      - eval_time: 27m
+        alertname: QuipuIdsGrowing
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The IDs at paris wait for an absent site, and have no room to double
+              description: Memory grows with every count that has an ID. Bring back the sites that quipu doctor names, or raise --maxmemory. If one will not return, run quipu forget and send QUIPU.EXPEL.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_log_retention_limit_bytes{instance="paris"}', values: "200x20" }
       - { series: 'quipu_peer_lag_bytes{instance="paris", site="tokyo"}', values: "0+10x20" }
       - { series: 'quipu_peer_up{instance="paris", site="tokyo"}', values: "0x20" }

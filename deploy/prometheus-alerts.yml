@@ -212,6 +212,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses more than 90% of its memory limit"
           description: At the limit, commands that allocate memory fail with OOM. Raise --maxmemory, or set --maxmemory-policy.
+      - alert: QuipuIdsGrowing
+        expr: quipu_memory_bytes + quipu_ids_bytes > quipu_memory_limit_bytes and quipu_memory_limit_bytes > 0 and quipu_ids_kept_for_sites > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The IDs at {{ $labels.instance }} wait for an absent site, and have no room to double
+          description: Memory grows with every count that has an ID. Bring back the sites that quipu doctor names, or raise --maxmemory. If one will not return, run quipu forget and send QUIPU.EXPEL.
       - alert: QuipuBusy
         expr: rate(quipu_main_thread_seconds_total[5m]) > 0.9
         for: 10m

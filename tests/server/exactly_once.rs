@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
 
-use crate::run_then_stop;
+use crate::{run_quipu_at, run_then_stop};
 
 /// Starts two sites whose link the proxies can cut.
 fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
@@ -46,6 +46,22 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
     for client in &mut clients {
         client.until("GET likes", |reply| reply == "\"8\"");
     }
+}
+
+#[test]
+fn the_memory_of_ids_is_reported_with_the_site_for_which_they_wait() {
+    let ([paris, mut tokyo], _proxies) = start_proxied_sites();
+    let mut client = paris.client();
+    client.until("QUIPU.MEMBERS", |reply| reply.contains("linked"));
+    client.expect(&[("QUIPU.INCRBY likes 5 ID a", ":5")]);
+    assert_eq!(paris.info("used_memory_ids"), 32);
+    assert_eq!(paris.metric("quipu_ids_bytes"), 32);
+
+    tokyo.kill();
+    client.until("INFO memory", |info| info.contains("ids_kept_for:tokyo"));
+    client.until("QUIPU.FORGET tokyo", |reply| reply == ":1");
+    assert_eq!(paris.metric("quipu_ids_kept_for_sites"), 1);
+    assert!(run_quipu_at(&paris, "doctor").1.contains("QUIPU.EXPEL"));
 }
 
 /// Sends commands as a transaction, and returns the reply to `EXEC`.

@@ -39,6 +39,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         findings.extend(low_disk_space(site));
         findings.extend(shared_log_problem(site));
         findings.extend(low_memory(site));
+        findings.extend(growing_ids(site));
         findings.extend(loading(site));
     }
 
@@ -366,6 +367,31 @@ fn low_memory(site: &SiteStatus) -> Option<Finding> {
     let detail =
         "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
     Some(Finding::new(Warning, "memory", summary, detail))
+}
+
+/// Reports a site whose IDs wait for other sites. That is a warning once its memory has no room for them to double.
+fn growing_ids(site: &SiteStatus) -> Option<Finding> {
+    let awaited = Some(site.text("ids_kept_for")).filter(|names| !names.is_empty())?;
+    let ids = site.number("used_memory_ids");
+    let limit = match site.number("maxmemory") {
+        0 => site.number("total_system_memory"),
+        limit => limit,
+    };
+    let is_urgent = limit > 0 && site.number("used_memory") + ids > limit;
+
+    let summary = format!(
+        "{} keeps {} of IDs, and new ones wait for {awaited}",
+        site.name(),
+        format_size(ids)
+    );
+    let detail = "Memory grows with every count that has an ID, until writes fail with OOM. Bring these sites back, or \
+                  raise --maxmemory. If one will not return, run `quipu forget`, and send `QUIPU.EXPEL site`.";
+    Some(Finding::new(
+        if is_urgent { Warning } else { Note },
+        "ids",
+        summary,
+        detail,
+    ))
 }
 
 /// Reports a site that cannot order the messages of Pub/Sub channels in strong mode.

@@ -132,6 +132,16 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "note format, note race-sample",
         ),
         ("", "forgotten_before_format_9:oslo", "note forgotten"),
+        (
+            "maxmemory:100 used_memory:60 used_memory_ids:41 ids_kept_for:oslo",
+            "maxmemory:100 used_memory:60 used_memory_ids:41",
+            "warning ids",
+        ),
+        (
+            "",
+            "maxmemory:100 used_memory:60 used_memory_ids:40 ids_kept_for:oslo",
+            "note ids",
+        ),
         ("disk_status:ok", "disk_status:low", "warning disk"),
         ("disk_status:full log_problem:full", "", "warning disk"),
         (

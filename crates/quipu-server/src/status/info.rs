@@ -285,6 +285,12 @@ fn memory(server: &Server, info: &mut Info) {
         memory.used - memory.startup,
     );
 
+    info.add("used_memory_ids", super::id_bytes(&server.shards));
+    info.add(
+        "ids_kept_for",
+        Vec::from_iter(super::ids_kept_for(&server.shards)).join(","),
+    );
+
     info.add("allocator_allocated", memory.allocated);
     info.add("allocator_resident", memory.resident);
     info.add("mem_allocator", "mimalloc");

@@ -165,3 +165,16 @@ fn unserved_ranges(server: &Server) -> Option<(RangeSet, usize)> {
     let slots = ranges.slots_in(&unserved);
     Some((unserved, slots))
 }
+
+/// Returns the memory of the IDs of increments and transactions, in bytes.
+fn id_bytes(shards: &Shards) -> u64 {
+    shards.sum(|shard| shard.host.site().keyspace_stats().id_bytes as u64)
+}
+
+/// Returns the sites that keep the IDs of any shard from expiring.
+fn ids_kept_for(shards: &Shards) -> std::collections::BTreeSet<String> {
+    let sites = shards
+        .iter()
+        .flat_map(|shard| shard.host.site().ids_kept_for());
+    sites.map(|name| name.to_string()).collect()
+}

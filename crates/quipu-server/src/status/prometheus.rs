@@ -170,6 +170,16 @@ fn totals(server: &Server, page: &mut Page) {
             global.config.max_memory,
         ),
         (
+            "quipu_ids_bytes",
+            "Memory of the IDs of increments and transactions",
+            super::id_bytes(shards),
+        ),
+        (
+            "quipu_ids_kept_for_sites",
+            "Unreachable or forgotten sites that keep IDs from expiring",
+            super::ids_kept_for(shards).len() as u64,
+        ),
+        (
             "quipu_keys_found_total",
             "Keyspace hits of read commands",
             lookups(shards, |counts| counts.found),

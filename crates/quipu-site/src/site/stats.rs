@@ -20,6 +20,8 @@ pub struct KeyspaceStats {
     pub lookups: Lookups,
     /// The number of times that any site has started, in the cluster's whole history.
     pub starts: usize,
+    /// The memory of the IDs of increments and transactions, in bytes.
+    pub id_bytes: usize,
 }
 
 /// Statistics of one database.
@@ -61,7 +63,23 @@ impl Site {
             tracked_keys: self.store.tracking.count_keys(),
             lookups: self.store.lookups(),
             starts: self.store.starts(),
+            id_bytes: self.store.keys.id_bytes(),
         }
+    }
+
+    /// Returns the sites that keep new IDs from expiring: the unreachable members, and the forgotten sites that may return
+    /// with further counts. Returns none if there are no IDs.
+    pub fn ids_kept_for(&self) -> Vec<NodeName> {
+        if !self.store.keys.has_ids() {
+            return Vec::new();
+        }
+        let others = members::others(&self.store);
+        let mut sites = self.store.sites_with_unknown_counts(&others);
+        // A read replica has no links.
+        let is_away =
+            |name: &NodeName| !self.is_read_replica() && !self.is_reachable(name.as_str());
+        sites.extend(others.into_iter().filter(is_away));
+        sites.into_iter().collect()
     }
 
     /// Returns the statistics of the database with a number. They are 0 if there is no such database.

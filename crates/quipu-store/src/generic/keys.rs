@@ -183,7 +183,8 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         _ => return Err(ErrorReply::SYNTAX),
     };
 
-    let Some(content) = store.get(key) else {
+    let with_ids = || store.keys.content(key).filter(|content| content.has_ids());
+    let Some(content) = store.get(key).or_else(with_ids) else {
         return reply(out, Null);
     };
     reply(out, Keyspace::memory_of(key, content, samples))

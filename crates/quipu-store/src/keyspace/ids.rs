@@ -14,10 +14,10 @@ use crate::causal::{Dot, History};
 use crate::collections::Cells;
 use crate::frame::Increment;
 use crate::number::parse_integer;
-use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::counter::ids::{BYTES_PER_FEW_ID, Digest, IdChange};
 use crate::types::counter::retention::{IdBudget, IdRetention};
 use crate::types::{
-    AnyChange, Change, CounterWithIds, Fields, Ids, Scalar, TransactionIds, Typed, Visible,
+    AnyChange, Change, CounterWithIds, Fields, Ids, Part, Scalar, TransactionIds, Typed, Visible,
 };
 
 /// Maximum number of passes over all ids within their retention time.
@@ -36,6 +36,8 @@ pub(super) struct KeysWithIds {
     next_unsettled: u32,
     /// The number of ids that have arrived since [`Keyspace::forget_ids`].
     new_ids: usize,
+    /// The memory of all ids, in bytes.
+    bytes: usize,
     pub(super) contested: ContestedIds,
 }
 
@@ -48,13 +50,15 @@ struct PassCursor {
 }
 
 impl KeysWithIds {
-    /// Updates the indexes after a change of an object.
+    /// Updates the indexes after a change of an object, whose ids took this many bytes before.
     #[inline]
-    pub(super) fn record(&mut self, cell: u32, object: &mut Object) {
+    pub(super) fn record(&mut self, cell: u32, object: &mut Object, bytes_before: usize) {
+        self.release(bytes_before);
         if !Content::from(&*object).has_ids() {
             return;
         }
 
+        self.bytes += Content::from(&*object).id_bytes();
         self.cells.insert(cell);
         object.change_transaction_ids(|ids| {
             if ids.is_unsettled() {
@@ -66,6 +70,12 @@ impl KeysWithIds {
                     .update(ContestedId { cell, id }, is_contested);
             }
         });
+    }
+
+    /// Records that ids of this many bytes are gone.
+    #[inline]
+    pub(super) const fn release(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_sub(bytes);
     }
 
     /// Counts a change if it has an id.
@@ -85,6 +95,11 @@ impl Keyspace {
     /// Returns true if some keys remember ids.
     pub const fn has_ids(&self) -> bool {
         self.with_ids.cells.len() > 0
+    }
+
+    /// Returns the memory of the ids of all increments and transactions, in bytes.
+    pub const fn id_bytes(&self) -> usize {
+        self.with_ids.bytes
     }
 
     /// Settles transactions, and forgets old ids. The work is proportional to the number of ids since the last call.
@@ -127,6 +142,7 @@ impl Keyspace {
             counter.add(change, dot);
         }
         self.with_ids.new_ids += 1;
+        self.with_ids.bytes += BYTES_PER_FEW_ID;
         Some(())
     }
 
@@ -192,6 +208,19 @@ impl Content<'_> {
         match self.view {
             View::Object(object) => object.ids().is_some() || object.transaction_ids().is_some(),
             view => matches!(view, View::CounterWithIds(_)),
+        }
+    }
+
+    /// Returns the memory of the key's ids, in bytes. It is the same in each encoding, and takes constant time.
+    #[inline]
+    pub(super) fn id_bytes(self) -> usize {
+        match self.view {
+            View::Object(object) => {
+                object.ids().map_or(0, Ids::bytes)
+                    + object.transaction_ids().map_or(0, |ids| ids.memory(0))
+            }
+            View::CounterWithIds(counter) => BYTES_PER_FEW_ID * counter.dots().len(),
+            _ => 0,
         }
     }
 

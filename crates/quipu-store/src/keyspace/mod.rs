@@ -508,6 +508,7 @@ impl Keyspace {
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
         let backlog = object.edit_backlog();
+        let id_bytes = Content::from(&*object).id_bytes();
 
         change(object);
         self.edited.update(cell, backlog, object.edit_backlog());
@@ -534,7 +535,7 @@ impl Keyspace {
                 self.cleanups.insert((new_cleanup_time, cell));
             }
         }
-        self.with_ids.record(cell, object);
+        self.with_ids.record(cell, object, id_bytes);
 
         let after = (object.kind().is_some(), object.expiry());
         if after.1 == NEVER {
@@ -668,6 +669,7 @@ impl Keyspace {
             )
         {
             let before = (true, content.expiry());
+            self.with_ids.release(content.id_bytes());
             self.recount(cell, namespace_of(key), before, (false, NEVER));
             return self.remove(cell);
         }

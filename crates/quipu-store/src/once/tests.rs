@@ -559,6 +559,39 @@ fn forgotten_ids_return_their_memory_although_a_later_one_stays() {
 }
 
 #[test]
+fn the_memory_of_ids_is_reported_in_every_encoding() {
+    let mut paris = store_at("paris", 1, START);
+    for id in 0..200 {
+        say(
+            &mut paris,
+            &format!("QUIPU.INCRBY few:{} 1 ID {id}", id % 50),
+        );
+    }
+    assert_eq!(paris.keys.id_bytes(), 200 * 32);
+
+    for id in 0..200 {
+        say(&mut paris, &format!("QUIPU.INCRBY many 1 ID {id}"));
+        transact(&mut paris, &format!("QUIPU.ONCE ids {id}; INCR n"));
+    }
+    say(&mut paris, "DEL few:1 many");
+    frames_of(&mut paris);
+    assert!(paris.keys.id_bytes() > 600 * 32);
+    assert!(matches!(
+        say(&mut paris, "MEMORY USAGE ids"),
+        Reply::Integer(6400..)
+    ));
+
+    let mut copy = restored(&paris, "paris", 2);
+    assert!(copy.keys.id_bytes() > 600 * 32);
+    for store in [&mut paris, &mut copy] {
+        store.set_time(START + 25 * HOUR);
+        store.forget_ids(&[], &store.version());
+        assert_eq!(store.keys.id_bytes(), 0);
+        assert_eq!(say(store, "MEMORY USAGE ids"), Reply::Null);
+    }
+}
+
+#[test]
 fn ids_are_freed_as_fast_as_they_arrive() {
     const PER_TICK: usize = 4000;
     let mut paris = store_at("paris", 1, START);

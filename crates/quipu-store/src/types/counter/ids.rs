@@ -33,6 +33,9 @@ use crate::types::{ApplyContext, Part};
 /// Maximum number of ids in the [compact encoding](super::few_ids), which is searched linearly.
 pub(super) const MAX_FEW_IDS: usize = 64;
 
+/// The memory of an id in that encoding, in bytes.
+pub(crate) const BYTES_PER_FEW_ID: usize = size_of::<(Digest, Counted)>();
+
 /// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
 
@@ -115,6 +118,15 @@ impl Ids {
                 .iter()
                 .filter_map(|(id, increments)| Some((id.try_into().ok()?, *increments.first()?)))
         })
+    }
+
+    /// Returns the memory of the ids, in bytes. A few ids count as in the compact encoding.
+    pub(crate) fn bytes(&self) -> usize {
+        if self.table.end() <= MAX_FEW_IDS {
+            BYTES_PER_FEW_ID * self.table.len()
+        } else {
+            self.memory(0)
+        }
     }
 
     /// Returns the amount that was counted with an id, or `None` if the id is unknown.
