@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 
 use crate::command::key_spec::KeyRange;
 use crate::command::{CommandSpec, PoppedKeys};
+use crate::database::Database;
 use crate::protocol::is;
 use crate::store::Store;
 use crate::store::transaction::OnceStage;
 use crate::types::transaction::IdHash;
 use crate::types::transaction::commands::id_hash;
+use crate::types::transaction::writes::correct_before_reset;
 pub use crate::types::transaction::writes::{
     correct_all_duplicates, correct_duplicates, review_duplicates,
 };
@@ -28,7 +30,7 @@ const COMMAND: &str = "quipu.once";
 const SESSION_READS: [&str; 5] = ["ping", "echo", "time", "quipu.token", "quipu.read-after"];
 
 /// The idempotent writes that replace a value.
-const OVERWRITES: [&str; 5] = ["set", "setex", "psetex", "hset", "hmset"];
+const OVERWRITES: [&str; 7] = ["set", "setex", "psetex", "mset", "hset", "hmset", "zadd"];
 
 /// A time that has passed at every site, in milliseconds. The real time could give a retry another kind.
 const PAST: u64 = 1_700_000_000_000;
@@ -67,7 +69,7 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
     });
     let bytes: usize = queue.iter().flat_map(|(_, call)| call).map(Vec::len).sum();
 
-    let is_count = can_repeat && !reads_and_resets(&queue[1..=last_write]);
+    let is_count = can_repeat && read_and_reset(&queue[1..=last_write]).is_empty();
     if is_count && first.len() == PLAIN_CALL && bytes <= MAX_COUNT_BYTES {
         Some(OnceKind::Count { last_write })
     } else {
@@ -75,21 +77,40 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
     }
 }
 
-/// Returns true if commands read a key, and then overwrite it or let it expire at once. Only their reply has the old
-/// value, so a retry needs that reply.
-fn reads_and_resets(commands: &[(&CommandSpec, Vec<Vec<u8>>)]) -> bool {
+/// Returns the keys that commands read, and then overwrite or remove. Only their reply has the old value.
+fn read_and_reset<'a>(commands: &'a [(&CommandSpec, Vec<Vec<u8>>)]) -> Vec<&'a [u8]> {
     let mut read: BTreeSet<&[u8]> = BTreeSet::new();
+    let mut reset = Vec::new();
     let mut popped = PoppedKeys::default();
     for (command, call) in commands.iter().skip_while(|(command, _)| command.writes) {
         let call: Vec<&[u8]> = call.iter().map(Vec::as_slice).collect();
         if !command.writes {
             read.extend(command.keys_of(&call));
-        } else if OVERWRITES.contains(&command.name) && read.contains(&call[1]) {
-            return true;
+        } else if OVERWRITES.contains(&command.name) {
+            reset.extend(
+                command
+                    .keys_of(&call)
+                    .into_iter()
+                    .filter(|key| read.contains(key)),
+            );
         }
         popped.add(command, &call[1..], PAST);
     }
-    popped.into_keys().next().is_some()
+    reset.extend(popped.into_keys());
+    reset
+}
+
+/// Subtracts the duplicates in the keys that a transaction reads and resets. Call it before any transaction runs.
+pub fn correct_reset_keys(
+    store: &mut Store,
+    database: Database,
+    queue: &[(&CommandSpec, Vec<Vec<u8>>)],
+) {
+    if store.keys.has_contested_ids() {
+        for key in read_and_reset(queue) {
+            correct_before_reset(store, &database.name_of(key));
+        }
+    }
 }
 
 /// Prepares a transaction with these calls. Returns false, and does nothing, if it has no id.

@@ -77,6 +77,13 @@ impl Site {
 
 /// Transactions with an id. See [`once`].
 impl Site {
+    /// Subtracts the duplicates in the keys that a transaction reads and resets. Call it before one that writes runs here.
+    pub fn correct_reset_keys(&mut self, database: usize, queue: &[(&CommandSpec, Vec<Vec<u8>>)]) {
+        if let Ok(database) = self.store.database(database) {
+            once::correct_reset_keys(&mut self.store, database, queue);
+        }
+    }
+
     /// Prepares a count. The runtime then runs its commands up to the last write, and calls [`Site::end_count`].
     pub fn begin_count(&mut self) {
         once::begin_count(&mut self.store);

@@ -1,13 +1,14 @@
 //! Calls the handler of a command: checks the arguments, translates keys to stored names, and writes errors.
 
 use super::flag;
-use super::key_spec::KeyRange;
+use super::key_spec::{DELETE, EXPOSES, KeyRange};
 use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
 use crate::protocol::{Args, ErrorReply, Output, Result};
 use crate::store::transaction::OnceStage;
 use crate::store::{Store, raise_expired};
+use crate::types::transaction::writes::correct_before_reset;
 
 /// A command's function. The arguments follow the (sub)command's name, and keys have their stored names.
 #[derive(Clone, Copy)]
@@ -82,6 +83,10 @@ impl CommandSpec {
             return out.error(error.as_str());
         }
 
+        if store.keys.has_contested_ids() && self.writes {
+            self.correct_taken_keys(store, args);
+        }
+
         let rest = &args[self.subcommand_args()..];
         let result = match self.handler() {
             _ if matches!(store.once, OnceStage::RepeatedCount) && self.writes => {
@@ -97,6 +102,17 @@ impl CommandSpec {
         }
         if let Err(error) = result {
             self.write_error(&error, args, out);
+        }
+    }
+
+    /// Subtracts the duplicates in the keys whose content the command hands out or moves.
+    #[cold]
+    fn correct_taken_keys(&self, store: &mut Store, args: Args<'_>) {
+        let hands_out = self.hands_out(args);
+        for (at, access) in self.accesses(args) {
+            if hands_out || access & EXPOSES != 0 && access & DELETE != 0 {
+                correct_before_reset(store, args[at]);
+            }
         }
     }
 

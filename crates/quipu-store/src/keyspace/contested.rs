@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::Keyspace;
 use crate::types::transaction::{IdHash, IdRecord};
 
@@ -15,28 +17,55 @@ pub(crate) struct ContestedId {
 /// The revision of the map of homes, and whether this site leads the elected home.
 type HomeRole = (u64, bool);
 
+/// The state of one contested id.
+struct Contest {
+    /// The time since which the id has waited to be corrected or settled.
+    since: Option<u64>,
+    /// The hashes of the keys to which its runs add.
+    keys: BTreeSet<u64>,
+}
+
 /// The contested ids of all keys.
 #[derive(Default)]
 pub(crate) struct ContestedIds {
-    /// Each id, with the time since which it has waited to be corrected or settled.
-    all: BTreeMap<ContestedId, Option<u64>>,
+    all: BTreeMap<ContestedId, Contest>,
     /// The ids that have changed since this site has checked them in its `role`.
     unchecked: BTreeSet<ContestedId>,
     role: HomeRole,
+    /// The ids that have changed since this site has last reset one of their keys, by the hash of that key.
+    by_key: BTreeSet<(u64, ContestedId)>,
     /// The id at which the next batch begins.
     next: ContestedId,
 }
 
 impl ContestedIds {
-    /// Records that an id has changed.
-    pub(super) fn update(&mut self, id: ContestedId, is_contested: bool) {
-        if is_contested {
-            self.all.insert(id, None);
-            self.unchecked.insert(id);
-        } else {
-            self.all.remove(&id);
-            self.unchecked.remove(&id);
+    /// Records that an id has changed, and now has this record.
+    pub(super) fn update(&mut self, id: ContestedId, record: Option<&IdRecord>) {
+        self.unchecked.remove(&id);
+        for key in self.all.remove(&id).into_iter().flat_map(|it| it.keys) {
+            self.by_key.remove(&(key, id));
         }
+
+        if let Some(record) = record.filter(|it| it.is_contested()) {
+            let amounts = record.runs.iter().flat_map(|run| run.amounts.iter());
+            let keys: BTreeSet<_> = amounts.map(|it| xxh3_64(it.counter.key)).collect();
+            self.by_key.extend(keys.iter().map(|key| (*key, id)));
+            self.all.insert(id, Contest { since: None, keys });
+            self.unchecked.insert(id);
+        }
+    }
+
+    /// Takes the ids that add to a key, and have changed since the last call for that key.
+    pub(crate) fn take_changed_in(&mut self, key: &[u8]) -> Vec<ContestedId> {
+        let key = xxh3_64(key);
+        let from = self.by_key.range((key, ContestedId::default())..);
+        let ids: Vec<_> = from
+            .map_while(|(of, id)| (*of == key).then_some(*id))
+            .collect();
+        for id in &ids {
+            self.by_key.remove(&(key, *id));
+        }
+        ids
     }
 
     /// Takes the ids that have changed since the last call, or all if the site's role has changed.
@@ -61,7 +90,7 @@ impl ContestedIds {
 
     /// Records whether an id waits for some site's work, and returns for how many milliseconds it has done so.
     pub(crate) fn wait(&mut self, id: ContestedId, is_waiting: bool, now: u64) -> u64 {
-        let Some(since) = self.all.get_mut(&id) else {
+        let Some(Contest { since, .. }) = self.all.get_mut(&id) else {
             return 0;
         };
         *since = is_waiting.then(|| since.map_or(now, |since| since.min(now)));
@@ -97,7 +126,7 @@ impl Keyspace {
                 .then(|| (key.to_vec(), record.into_owned()))
         });
         if found.is_none() {
-            self.contested_mut().update(contested, false);
+            self.contested_mut().update(contested, None);
         }
         found
     }

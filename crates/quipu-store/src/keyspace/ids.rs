@@ -65,9 +65,8 @@ impl KeysWithIds {
                 self.unsettled.insert(cell);
             }
             for id in ids.take_contested() {
-                let is_contested = ids.get(id).is_some_and(|record| record.is_contested());
                 self.contested
-                    .update(ContestedId { cell, id }, is_contested);
+                    .update(ContestedId { cell, id }, ids.get(id).as_deref());
             }
         });
     }

@@ -339,6 +339,53 @@ fn a_retry_under_the_key_of_another_day_is_flushed_once() {
     }
 }
 
+fn queue_of(lines: &str) -> Vec<(&'static CommandSpec, Vec<Vec<u8>>)> {
+    let queued = |call: Vec<&[u8]>| {
+        (
+            CommandSpec::find(&call).unwrap(),
+            call.into_iter().map(Vec::from).collect(),
+        )
+    };
+    calls(lines).into_iter().map(queued).collect()
+}
+
+#[test]
+fn a_flusher_away_from_the_home_gets_each_event_once() {
+    for (increment, flush) in [
+        ("INCR n", "GETSET n 0"),
+        ("INCR n", "SET n 0 GET"),
+        ("INCR n", "GETDEL n"),
+        ("INCR n", "GET n; SET n 0"),
+        ("HINCRBY n f 1", "HGET n f; DEL n"),
+        ("ZINCRBY n 1 m", "ZSCORE n m; ZADD n 0 m"),
+    ] {
+        let [mut paris, mut tokyo] = pair();
+        paris.set_home(b"", "paris", false);
+        for site in [&mut paris, &mut tokyo] {
+            transact(site, &format!("QUIPU.ONCE ids x; {increment}"));
+        }
+
+        // The home's corrections cross the flushes.
+        let billed = [(); 5].map(|()| {
+            let from_paris = frames_of(&mut paris);
+            pass(&mut tokyo, &mut paris);
+            correct_duplicates(&mut paris, false);
+            receive_all(&mut tokyo, &from_paris);
+
+            correct_reset_keys(&mut tokyo, Database::STORED, &queue_of(flush));
+            let replies: Vec<_> = flush
+                .split("; ")
+                .map(|line| say(&mut tokyo, line))
+                .collect();
+            match &replies[0] {
+                Reply::Bulk(text) => crate::parse_integer(text).unwrap(),
+                _ => 0,
+            }
+        });
+        assert_eq!(billed, [1, 0, 0, 0, 0], "{flush}");
+    }
+}
+
 #[test]
 fn an_expired_run_is_not_subtracted_from_later_increments() {
     for (increment, expire, read) in [
@@ -434,13 +481,7 @@ fn only_increments_reads_and_idempotent_writes_make_a_count() {
         ("DBSIZE; INCR a", None),
     ] {
         let lines = format!("QUIPU.ONCE ids x; {lines}");
-        let queued = |call: Vec<&[u8]>| {
-            (
-                CommandSpec::find(&call).unwrap(),
-                call.into_iter().map(Vec::from).collect(),
-            )
-        };
-        let queue: Vec<_> = calls(&lines).into_iter().map(queued).collect();
+        let queue = queue_of(&lines);
 
         let kind = last_write.map_or(OnceKind::Decision, |last_write| OnceKind::Count {
             last_write,

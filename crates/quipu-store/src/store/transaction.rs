@@ -40,7 +40,7 @@ pub(crate) struct RunningId {
 
 impl OnceStage {
     /// Returns true while the open frame must not be sealed.
-    pub(super) const fn is_writing(&self) -> bool {
+    pub(crate) const fn is_writing(&self) -> bool {
         matches!(self, Self::Count(..) | Self::Decision(..))
     }
 }

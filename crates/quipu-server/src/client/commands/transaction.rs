@@ -123,6 +123,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             for name in session.transaction().watched() {
                 site.announce_watched(name);
             }
+            site.correct_reset_keys(session.database(), &queue);
         }
         match once::classify(&queue) {
             None => run_queue(server, session, range, queue, grows)?,

@@ -6,7 +6,8 @@
 //! that a concurrent removal has made unnecessary.
 //!
 //! The home of a counter corrects it before it runs another command, so no decision sees a surplus. The other sites
-//! take over one after the other if it does not.
+//! take over one after the other if it does not. Any site corrects a key before it reads and resets that key, because the
+//! client bills what it has read.
 //!
 //! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
 //! because a folded sum does not show which runs it contains.
@@ -48,6 +49,23 @@ pub fn correct_duplicates(store: &mut Store, is_leader: bool) {
             subtract(store, &key, contested, &surplus);
         }
     }
+}
+
+/// Corrects the counters under a key, whatever their home. Call it before a command that returns and removes them.
+pub(crate) fn correct_before_reset(store: &mut Store, name: &[u8]) {
+    if store.once.is_writing() {
+        return;
+    }
+
+    let stage = std::mem::take(&mut store.once);
+    for contested in store.keys.contested_mut().take_changed_in(name) {
+        if let Some((key, record)) = store.keys.contested_record(contested) {
+            let mut surplus = surplus(store, &record);
+            surplus.retain(|counter, _| counter.key == name);
+            subtract(store, &key, contested, &surplus);
+        }
+    }
+    store.once = stage;
 }
 
 /// Corrects all counters whatever their homes, for a cluster that is stopped. Returns true if that has changed any.
