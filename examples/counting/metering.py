@@ -2,7 +2,7 @@ import json
 import sqlite3
 from decimal import Decimal
 
-from sites import Site, server_of
+from sites import Site, count_once, server_of
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS batches (number INTEGER PRIMARY KEY);
@@ -21,10 +21,7 @@ return batch
 
 
 def record(site: Site, event_id: str, customer: str, amount: Decimal) -> None:
-    batch = site.pipeline(transaction=True)
-    batch.execute_command("QUIPU.ONCE", "usage:{api}:ids", event_id)
-    batch.execute_command("HINCRBYFLOAT", "usage:{api}:open", customer, str(amount))
-    batch.execute()
+    count_once(site, "usage:{api}:ids", event_id, ["HINCRBYFLOAT", "usage:{api}:open", customer, str(amount)])
 
 
 def flush(site: Site, sql: sqlite3.Connection, other_sites: int) -> None:

@@ -30,6 +30,24 @@ def is_temporary(error: Exception) -> bool:
     return not isinstance(error, exceptions.AuthenticationError | exceptions.DataError)
 
 
+def count_once(site: Site, key: str, event_id: str, *commands: Sequence[str | int]) -> None:
+    """Runs a transaction once for each ID. It needs the home only if you have made its keys strong."""
+
+    def send(*options: str) -> None:
+        batch = site.pipeline(transaction=True)
+        batch.execute_command("QUIPU.ONCE", key, event_id, *options)
+        for command in commands:
+            batch.execute_command(*command)
+        batch.execute()
+
+    try:
+        send("LOCAL")
+    except exceptions.ResponseError as error:
+        if "a strong key" not in str(error):
+            raise
+        send()
+
+
 def server_of(site: Site, key: str) -> Redis:
     """Returns the server that holds a key, for commands that must share a connection."""
     if isinstance(site, Redis):

@@ -1,6 +1,6 @@
 import zlib
 
-from sites import Site
+from sites import Site, count_once
 
 # The keys of a transaction share a hash tag. Several tags spread the videos over the shards.
 GROUPS = [f"views:{{{number}}}" for number in range(16)]
@@ -12,13 +12,15 @@ def group_of(video: str) -> str:
 
 def count_view(site: Site, view_id: str, video: str, user: str, period: str) -> None:
     group = group_of(video)
-    batch = site.pipeline(transaction=True)
-    batch.execute_command("QUIPU.ONCE", f"{group}:ids", view_id)
-    batch.incr(f"{group}:total:{video}")
-    batch.execute_command("QUIPU.WINDOW", "ADD", f"{group}:recent:{video}", 1)
-    batch.zincrby(f"{group}:top", 1, video)
-    batch.pfadd(f"{group}:viewers:{video}:{period}", user)
-    batch.execute()
+    count_once(
+        site,
+        f"{group}:ids",
+        view_id,
+        ["INCR", f"{group}:total:{video}"],
+        ["QUIPU.WINDOW", "ADD", f"{group}:recent:{video}", 1],
+        ["ZINCRBY", f"{group}:top", 1, video],
+        ["PFADD", f"{group}:viewers:{video}:{period}", user],
+    )
 
 
 def read_views(site: Site, video: str, period: str, seconds: int = 3600) -> tuple[int, int, int]:

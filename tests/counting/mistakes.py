@@ -19,12 +19,15 @@ MISTAKES = {
         "{user: time.time()}) if is_liked else batch.zrem(key, user)",
         "last click|own like",
     ),
-    "a view has no ID": Mistake("views", '"QUIPU.ONCE", f"{group}:ids",', '"ECHO",', "views"),
+    "a view has no ID": Mistake("views", "        view_id,", "        __import__('uuid').uuid4().hex,", "views"),
     "the leaderboard is outside the transaction": Mistake(
-        "views", "batch.zincrby", "site.zincrby", "leaderboard|views"
+        "views",
+        '["ZINCRBY", f"{group}:top", 1, video]',
+        '["ECHO", site.zincrby(f"{group}:top", 1, video)]',
+        "leaderboard|views",
     ),
     "all periods share a key": Mistake("views", ":{period}", "", "viewers"),
-    "usage has no ID": Mistake("metering", '"QUIPU.ONCE", "usage:{api}:ids",', '"ECHO",', "billed"),
+    "usage has no ID": Mistake("metering", "event_id, [", "__import__('uuid').uuid4().hex, [", "billed"),
     "a batch is not kept": Mistake("metering", "redis.call('SET', KEYS[2], batch)", "", "billed"),
     "two flushers store one batch": Mistake("metering", "return  # Another", "pass  # Another", "billed"),
     "amounts are doubles": Mistake("metering", "Decimal(amount)", "Decimal(float(amount))", "billed"),

@@ -104,6 +104,38 @@ fn a_transaction_counts_once_across_a_partition_and_is_flushed_once() {
 }
 
 #[test]
+fn a_local_transaction_counts_in_a_partition_or_is_refused_at_every_site() {
+    const VIEW: &str = "QUIPU.ONCE ids a LOCAL; INCR views; ZADD history 5 cats";
+    let ([paris, tokyo], proxies) = start_proxied_sites();
+    let mut clients = [paris.client(), tokyo.client()];
+    clients[0].expect(&[("QUIPU.CONSISTENCY bank: strong", "+OK")]);
+    decide(&mut clients[1], "QUIPU.ONCE ids joined DECIDE");
+
+    proxies.iter().for_each(Proxy::cut);
+    for client in &mut clients {
+        assert!(transact(client, VIEW).starts_with('*'));
+        for (line, reason) in [("LPUSH list e", "LPUSH"), ("INCR bank:ann", "a strong key")] {
+            let reply = transact(
+                client,
+                &format!("QUIPU.ONCE ids b LOCAL; INCR views; {line}"),
+            );
+            assert!(
+                reply.starts_with("-ERR") && reply.contains(reason),
+                "{reply}"
+            );
+        }
+        client.call("WATCH views");
+        assert!(transact(client, "QUIPU.ONCE ids b LOCAL; INCR views").contains("WATCH"));
+    }
+
+    proxies.iter().for_each(Proxy::heal);
+    decide(&mut clients[1], "QUIPU.ONCE ids healed DECIDE");
+    for client in &mut clients {
+        client.until("GET views", |reply| reply == "\"1\"");
+    }
+}
+
+#[test]
 fn a_transaction_with_an_invalid_id_runs_nothing() {
     let site = Site::start("paris", "");
     let mut client = site.client();

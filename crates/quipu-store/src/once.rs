@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use crate::command::key_spec::KeyRange;
 use crate::command::{CommandSpec, PoppedKeys};
 use crate::database::Database;
-use crate::protocol::is;
+use crate::protocol::{ErrorReply, is};
 use crate::store::Store;
 use crate::store::transaction::OnceStage;
 use crate::types::transaction::IdHash;
-use crate::types::transaction::commands::id_hash;
+use crate::types::transaction::commands::{self, id_hash};
 use crate::types::transaction::writes::correct_before_reset;
 pub use crate::types::transaction::writes::{
     correct_all_duplicates, correct_duplicates, review_duplicates,
@@ -49,6 +49,37 @@ pub enum OnceKind {
     },
     /// It runs at the home of the id's key.
     Decision,
+    /// It would be a decision, but has the option `LOCAL`. It does not run.
+    Refused(NeedsHome),
+}
+
+/// The reason why a transaction cannot be a count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NeedsHome {
+    /// The command with this name cannot run at two sites.
+    Command(&'static str),
+    /// The transaction reads a key and then resets it, so a retry needs the first reply.
+    Reset,
+    /// The arguments are too large.
+    Size,
+    /// A key is strong.
+    StrongKey,
+    /// The transaction relies on the order of the home, as after `WATCH`.
+    Order,
+}
+
+impl From<NeedsHome> for ErrorReply {
+    fn from(reason: NeedsHome) -> Self {
+        let reason = match reason {
+            NeedsHome::Command(name) => &format!("this call of {}", name.to_uppercase()),
+            NeedsHome::Reset => "a key that is read and then reset",
+            NeedsHome::Size => "more than 16 MB of arguments",
+            NeedsHome::StrongKey => "a strong key",
+            NeedsHome::Order => "WATCH, or a command that the home must order",
+        };
+        format!("ERR a transaction with {reason} needs the home, so QUIPU.ONCE cannot be LOCAL")
+            .into()
+    }
 }
 
 /// Returns the kind of a transaction, or `None` if it has no id. The kind depends only on the commands, so it is the
@@ -57,23 +88,50 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
     let (_, first) = queue
         .first()
         .filter(|(command, _)| command.name == COMMAND)?;
-    let last_write = queue.iter().rposition(|(command, _)| command.writes)?;
+    if commands::is_decision(&first[1..]) {
+        return Some(OnceKind::Decision);
+    }
 
-    let can_repeat = queue[1..=last_write].iter().all(|(command, call)| {
-        if command.writes {
-            command.repetition(&call[1..]).is_some()
+    let last_write = queue.iter().rposition(|(command, _)| command.writes)?;
+    let is_local = is_local(queue);
+    Some(match check_count(queue, last_write, is_local) {
+        Ok(()) => OnceKind::Count { last_write },
+        Err(reason) if is_local => OnceKind::Refused(reason),
+        Err(_) => OnceKind::Decision,
+    })
+}
+
+/// Returns true if a transaction has an id with the option `LOCAL`. It never leaves the site of its client.
+pub fn is_local(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> bool {
+    matches!(queue, [(command, call), ..] if command.name == COMMAND && commands::is_local(&call[1..]))
+}
+
+fn check_count(
+    queue: &[(&CommandSpec, Vec<Vec<u8>>)],
+    last_write: usize,
+    is_local: bool,
+) -> Result<(), NeedsHome> {
+    for (command, call) in &queue[1..=last_write] {
+        let args = &call[1..];
+        let can_repeat = if command.writes {
+            command.repetition(args).is_some()
+                || is_local && command.local_repetition(args).is_some()
         } else {
             command.is_store() && command.key_range != KeyRange::NONE
                 || SESSION_READS.contains(&command.name)
+        };
+        if !can_repeat {
+            return Err(NeedsHome::Command(command.name));
         }
-    });
-    let bytes: usize = queue.iter().flat_map(|(_, call)| call).map(Vec::len).sum();
+    }
 
-    let is_count = can_repeat && read_and_reset(&queue[1..=last_write]).is_empty();
-    if is_count && first.len() == PLAIN_CALL && bytes <= MAX_COUNT_BYTES {
-        Some(OnceKind::Count { last_write })
+    let bytes: usize = queue.iter().flat_map(|(_, call)| call).map(Vec::len).sum();
+    if bytes > MAX_COUNT_BYTES {
+        Err(NeedsHome::Size)
+    } else if read_and_reset(&queue[1..=last_write]).is_empty() {
+        Ok(())
     } else {
-        Some(OnceKind::Decision)
+        Err(NeedsHome::Reset)
     }
 }
 
@@ -120,7 +178,7 @@ pub fn begin(store: &mut Store, calls: &[Vec<impl AsRef<[u8]>>]) -> bool {
             .is_some_and(|name| is(AsRef::as_ref(name), COMMAND))
     };
     match calls.first().filter(has_id) {
-        Some(first) if first.len() > PLAIN_CALL => {
+        Some(first) if commands::is_decision(&first[1..]) => {
             let fingerprint = fingerprint(calls);
             store.once = OnceStage::Announced { fingerprint };
         }

@@ -7,8 +7,8 @@
 //! Otherwise a busy connection would never return to local reads.
 
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
-use quipu_store::once::{self, OnceKind};
-use quipu_store::{CommandSpec, ELECTED, Mode, PoppedKeys, Routing, flag};
+use quipu_store::once::{self, NeedsHome, OnceKind};
+use quipu_store::{CommandSpec, ELECTED, ErrorReply, Mode, PoppedKeys, Routing, flag};
 
 use super::ForwardError;
 use crate::home::routing::Placement;
@@ -91,6 +91,24 @@ impl Context<'_> {
         )
     }
 
+    /// Checks that a count with the option `LOCAL` needs no home, even if this site is the home.
+    ///
+    /// # Errors
+    /// The reply to `EXEC`.
+    pub fn check_local(&self, site: &Site) -> Result<(), ErrorReply> {
+        if self.placement_of_transaction(site) == Placement::Everywhere {
+            return Ok(());
+        }
+
+        let calls = self.queue.unwrap_or_default().iter();
+        let mut keys = calls.flat_map(|(command, args)| command.keys_of(&slices(args)));
+        if keys.any(|key| site.store.homes.mode_of(key) == Mode::Strong) {
+            Err(NeedsHome::StrongKey.into())
+        } else {
+            Err(NeedsHome::Order.into())
+        }
+    }
+
     /// Returns the destination of a command, or `None` if it runs at this site. Also returns `None` for a command that
     /// can block, and for one that is not routed by key on a server with several ranges: the runtime forwards those
     /// itself.
@@ -106,6 +124,9 @@ impl Context<'_> {
             return Destination::of(self.placement(site, command, args), site);
         }
         if command.has(flag::RUNS_QUEUE) {
+            if once::is_local(self.queue.unwrap_or_default()) {
+                return None;
+            }
             return Destination::of(self.placement_of_transaction(site), site);
         }
 
@@ -143,7 +164,8 @@ impl Context<'_> {
     pub(super) fn can_carry(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
         if command.has(flag::RUNS_QUEUE) {
             let queue = self.queue.unwrap_or_default();
-            return queue.iter().all(|(command, _)| command.is_portable())
+            return !once::is_local(queue)
+                && queue.iter().all(|(command, _)| command.is_portable())
                 && self.placement_of_transaction(site) == Placement::Everywhere;
         }
 

@@ -1,8 +1,8 @@
 //! The writes that a [count](crate::types::transaction) may contain, and their replies when it is repeated.
 
 use super::spec::CommandSpec;
-use crate::number::Number;
-use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
+use crate::number::{Number, parse_integer};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, float, is, reply};
 use crate::store::Store;
 use crate::types::counter::commands::{decimal_sum, integer_sum, windows};
 use crate::types::{Kind, SortedSet, Visible};
@@ -19,6 +19,7 @@ impl CommandSpec {
     pub(super) fn repeat(&self, store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
         let repetition = self
             .repetition(args)
+            .or_else(|| self.local_repetition(args))
             .ok_or("ERR this command needs QUIPU.ONCE with DECIDE")?;
         repetition(store, args, out)
     }
@@ -78,6 +79,43 @@ impl CommandSpec {
             | "pexpireat" => |_, _, out| reply(out, 0_i64),
             "set" if !is_plain_set() => return None,
             "set" | "setex" | "psetex" | "hmset" => |_, _, out| reply(out, OK),
+            _ => return None,
+        })
+    }
+
+    /// Like [`Self::repetition`], for the further idempotent writes that the option `LOCAL` allows. Without it they make a
+    /// decision, as in the release that introduced ids.
+    pub(crate) fn local_repetition(&self, args: &[impl AsRef<[u8]>]) -> Option<Repetition> {
+        let words = || args.iter().skip(1).map(AsRef::as_ref);
+        let increments = || {
+            let mut options = words().take_while(|word| float(word).is_none());
+            options.any(|word| is(word, "incr"))
+        };
+        // Only a range that leaves a fixed number of members has no effect the second time.
+        let is_trim = || match words().map(parse_integer).collect::<Vec<_>>()[..] {
+            [Some(start), Some(stop)] => start >= 0 && stop < 0,
+            _ => false,
+        };
+
+        Some(match self.name {
+            "zadd" if increments() => return None,
+            "zremrangebyrank" if !is_trim() => return None,
+            "zadd" | "geoadd" | "del" | "unlink" | "persist" | "srem" | "hdel" | "zrem"
+            | "zremrangebyscore" | "zremrangebylex" | "zremrangebyrank" => {
+                |_, _, out| reply(out, 0_i64)
+            }
+            "mset" => |_, _, out| reply(out, OK),
+            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist" => |_, args, out| {
+                let keyword = args.iter().skip(1).position(|word| is(word, "fields"));
+                let fields = keyword
+                    .and_then(|at| args.get(at + 3..))
+                    .ok_or(ErrorReply::SYNTAX)?;
+                out.array(fields.len());
+                for _ in fields {
+                    out.integer(0);
+                }
+                Ok(())
+            },
             _ => return None,
         })
     }

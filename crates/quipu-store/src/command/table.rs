@@ -469,8 +469,8 @@ const MEMORY: &[(Spec, Handler)] = &[
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
-    (Spec::new("quipu.once", -3, GROW | QUICK | NO_TOUCH | BEGINS_BATCH).key(1, MODIFIES).home_if(|_, _, args| args.len() > 2)
-        .doc("key id [DECIDE [EX seconds]]", "Runs its transaction once per ID"), OnKeys(transaction::once)),
+    (Spec::new("quipu.once", -3, GROW | QUICK | NO_TOUCH | BEGINS_BATCH).key(1, MODIFIES).home_if(|_, _, args| transaction::is_decision(args))
+        .doc("key id [LOCAL | DECIDE [EX seconds]]", "Runs its transaction once per ID"), OnKeys(transaction::once)),
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
     (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)

@@ -491,6 +491,48 @@ fn only_increments_reads_and_idempotent_writes_make_a_count() {
 }
 
 #[test]
+fn the_option_local_allows_further_idempotent_writes_and_refuses_a_decision() {
+    let kind = |option, lines| classify(&queue_of(&format!("QUIPU.ONCE ids x{option}; {lines}")));
+    let zeros = |count| Reply::Array(vec![Reply::Integer(0); count]);
+    for (line, repeated) in [
+        ("ZADD z GT 1 incr", Reply::Integer(0)),
+        ("MSET a 1 b 2", crate::testing::ok()),
+        ("HEXPIRE fields 9 NX FIELDS 2 f g", zeros(2)),
+        ("HPERSIST h FIELDS 1 f", zeros(1)),
+        ("DEL a b", Reply::Integer(0)),
+        ("SREM s m", Reply::Integer(0)),
+        ("ZREMRANGEBYRANK z 0 -101", Reply::Integer(0)),
+    ] {
+        assert_eq!(kind("", line), Some(OnceKind::Decision));
+        assert_eq!(
+            kind(" local", line),
+            Some(OnceKind::Count { last_write: 1 })
+        );
+
+        let mut paris = store_at("paris", 1, START);
+        let lines = format!("QUIPU.ONCE ids x LOCAL; {line}");
+        assert!(is_new(&mut paris, &lines));
+        frames_of(&mut paris);
+        assert_eq!(transact(&mut paris, &lines), [Reply::Integer(0), repeated]);
+        assert!(frames_of(&mut paris).is_empty());
+    }
+
+    for (lines, reason) in [
+        ("ZADD z CH INCR 1 m", NeedsHome::Command("zadd")),
+        (
+            "ZREMRANGEBYRANK z 0 0",
+            NeedsHome::Command("zremrangebyrank"),
+        ),
+        ("INCR a; LPUSH l e", NeedsHome::Command("lpush")),
+        ("SET a b NX", NeedsHome::Command("set")),
+        ("GET b; MSET a 0 b 0", NeedsHome::Reset),
+        ("HGETALL a; DEL a", NeedsHome::Reset),
+    ] {
+        assert_eq!(kind(" LOCAL", lines), Some(OnceKind::Refused(reason)));
+    }
+}
+
+#[test]
 fn a_settled_id_takes_less_than_40_bytes_of_memory_and_of_frames() {
     const IDS: usize = 5000;
     let mut paris = store_at("paris", 1, START);

@@ -7,7 +7,7 @@
 //! A transaction that begins with `QUIPU.ONCE` has an id, and is a *count* or a *decision*: see [`once`].
 
 use quipu_store::once::{self, OnceKind};
-use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
+use quipu_store::{BatchErrors, CommandSpec, ErrorReply, Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::CallContext;
@@ -116,6 +116,10 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         session.forward_transaction(server, range, queue)?;
     } else {
         shard.host.site().check_modes(&queue)?;
+        let kind = once::classify(&queue);
+        if matches!(kind, Some(OnceKind::Count { .. })) {
+            session.check_local(server, range, &queue)?;
+        }
         if writes {
             // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
             // forwarded transaction.
@@ -125,12 +129,13 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             }
             site.correct_reset_keys(session.database(), &queue);
         }
-        match once::classify(&queue) {
+        match kind {
             None => run_queue(server, session, range, queue, grows)?,
             Some(OnceKind::Count { last_write }) => {
                 run_count(server, session, range, &queue, last_write)?;
             }
             Some(OnceKind::Decision) => session.decide_here(server, range, queue)?,
+            Some(OnceKind::Refused(reason)) => return Err(ErrorReply::from(reason).into()),
         }
         if writes {
             // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one

@@ -207,6 +207,25 @@ impl Session {
         Ok(())
     }
 
+    /// Fails if a count has the option `LOCAL`, and needs a home.
+    pub(in crate::client) fn check_local(
+        &self,
+        server: &Server,
+        range: u16,
+        queue: &[Queued],
+    ) -> Result<()> {
+        if quipu_store::once::is_local(queue) {
+            let watched: Vec<_> = self.transaction.watched().collect();
+            let cx = Context {
+                queue: Some(queue),
+                watched: &watched,
+                ..self.context(server, range)
+            };
+            cx.check_local(server.site(range)?)?;
+        }
+        Ok(())
+    }
+
     /// Runs a decision with an id whose home is this site. It runs as a task, which records its reply for retries.
     pub(in crate::client) fn decide_here(
         &mut self,

@@ -12,10 +12,20 @@ const NOT_IN_TRANSACTION: &str =
 
 const OTHER_COMMANDS: &str = "ERR this id belongs to a transaction with other commands or keys: give each transaction its own id";
 
-/// `QUIPU.ONCE key id [DECIDE [EX seconds]]`: replies with 1 if the id is new, and otherwise with 0.
+/// Returns true if the arguments of `QUIPU.ONCE` have the option `LOCAL`.
+pub(crate) fn is_local(args: &[impl AsRef<[u8]>]) -> bool {
+    matches!(args, [_, _, option] if is(option.as_ref(), "local"))
+}
+
+/// Returns true if the arguments of `QUIPU.ONCE` ask for a decision.
+pub(crate) fn is_decision(args: &[impl AsRef<[u8]>]) -> bool {
+    args.len() > 2 && !is_local(args)
+}
+
+/// `QUIPU.ONCE key id [LOCAL | DECIDE [EX seconds]]`: replies with 1 if the id is new, and otherwise with 0.
 pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (is_decision, until) = match args[2..] {
-        [] => (false, None),
+        _ if !is_decision(args) => (false, None),
         [decide] if is(decide, "decide") => (true, None),
         [decide, ex, seconds] if is(decide, "decide") && is(ex, "ex") => {
             (true, Some(deadline(seconds, store.now())?))
