@@ -252,7 +252,7 @@ fn work_on_all_types(cluster: &mut Cluster, increments: &mut Vec<Increment>) {
         cluster.set_time(at);
         for line in types::writes(number) {
             match line.as_str() {
-                "MULTI" => cluster.site(at).begin_count(),
+                "MULTI" => cluster.site(at).begin_count(&[]),
                 "EXEC" => cluster.site(at).end_count(),
                 // The commands bypass the home, so a site can refuse one. `check_types` finds a key that is never written.
                 line => _ = cluster.call(at, line),

@@ -177,3 +177,6 @@ pub(crate) const HLL_ADDITIONS: u8 = 9;
 
 /// The first format whose reserved key records that a site has stopped in order.
 pub(crate) const ORDERLY_STOPS: u8 = 10;
+
+/// The first format in which the id of a count has a fingerprint of its increments.
+pub(crate) const CHECKED_COUNTS: u8 = 10;

@@ -11,12 +11,12 @@ use crate::database::Database;
 use crate::protocol::{ErrorReply, is};
 use crate::store::Store;
 use crate::store::transaction::OnceStage;
-use crate::types::transaction::IdHash;
 use crate::types::transaction::commands::{self, id_hash};
 use crate::types::transaction::writes::correct_before_reset;
 pub use crate::types::transaction::writes::{
     correct_all_duplicates, correct_duplicates, review_duplicates,
 };
+use crate::types::transaction::{CountFingerprint, IdHash};
 
 /// The option of `QUIPU.ONCE` that makes its transaction a decision.
 pub const DECIDE: &[u8] = b"DECIDE";
@@ -179,19 +179,26 @@ pub fn begin(store: &mut Store, calls: &[Vec<impl AsRef<[u8]>>]) -> bool {
     };
     match calls.first().filter(has_id) {
         Some(first) if commands::is_decision(&first[1..]) => {
-            let fingerprint = fingerprint(calls);
-            store.once = OnceStage::Announced { fingerprint };
+            store.once = OnceStage::Announced {
+                fingerprint: fingerprint(calls),
+                increments: CountFingerprint::default(),
+            };
         }
-        Some(_) => begin_count(store),
+        Some(_) => begin_count(store, calls.iter().map(Vec::as_slice)),
         None => return false,
     }
     true
 }
 
-/// Prepares a transaction that is known to be a count.
-pub fn begin_count(store: &mut Store) {
-    let fingerprint = IdHash::default();
-    store.once = OnceStage::Announced { fingerprint };
+/// Prepares a transaction with these calls, which is known to be a count.
+pub fn begin_count<'a, A: AsRef<[u8]> + 'a>(
+    store: &mut Store,
+    calls: impl Iterator<Item = &'a [A]>,
+) {
+    store.once = OnceStage::Announced {
+        fingerprint: IdHash::default(),
+        increments: CountFingerprint::of(calls),
+    };
 }
 
 /// Returns false if `QUIPU.ONCE` has failed, or has found the outcome of an earlier decision.

@@ -101,7 +101,7 @@ impl Cluster {
     }
 
     fn send_event(&mut self, at: usize, event: u32) {
-        self.site(at).begin_count();
+        self.site(at).begin_count(&[]);
         let reply = self.call(at, &format!("QUIPU.ONCE ids {event}"));
         if self.site(at).is_count_accepted() {
             for (counter, [_, increment, _]) in COUNTERS.iter().enumerate() {

@@ -85,8 +85,8 @@ impl Site {
     }
 
     /// Prepares a count. The runtime then runs its commands up to the last write, and calls [`Site::end_count`].
-    pub fn begin_count(&mut self) {
-        once::begin_count(&mut self.store);
+    pub fn begin_count(&mut self, queue: &[(&CommandSpec, Vec<Vec<u8>>)]) {
+        once::begin_count(&mut self.store, queue.iter().map(|(_, call)| &call[..]));
     }
 
     /// Returns true once the `QUIPU.ONCE` of the running count has succeeded.

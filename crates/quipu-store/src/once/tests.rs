@@ -426,6 +426,53 @@ fn a_repeated_count_writes_nothing_and_replies_with_the_current_values() {
 }
 
 #[test]
+fn a_known_id_with_other_increments_is_rejected() {
+    const FIRST: &str = "QUIPU.ONCE ids x; INCR a; HINCRBYFLOAT h ann 0.5; SET seen 1";
+    let [mut paris, mut tokyo] = pair();
+    transact(&mut paris, FIRST);
+    pass(&mut paris, &mut tokyo);
+    let open = restored(&paris, "paris", 2);
+    paris.forget_ids(&[], &paris.version());
+
+    for mut site in [restored(&paris, "paris", 2), open, paris, tokyo] {
+        for (lines, is_retry) in [
+            (
+                " LOCAL; SET seen 2; hincrbyfloat h ann .50; DECRBY a -1",
+                true,
+            ),
+            ("; INCR tuesday; HINCRBYFLOAT h ann 0.5", true),
+            (" LOCAL; INCR a; HINCRBYFLOAT h bob 0.5", false),
+            ("; INCRBY a 2; HINCRBYFLOAT h ann 0.5", false),
+            ("; INCRBY b 7", false),
+        ] {
+            let replies = transact(&mut site, &format!("QUIPU.ONCE ids x{lines}"));
+            assert_eq!(replies[0] == Reply::Integer(0), is_retry, "{lines}");
+            assert_eq!(
+                matches!(replies[..], [Reply::Error(_)]),
+                !is_retry,
+                "{lines}"
+            );
+        }
+        assert!(frames_of(&mut site).is_empty());
+    }
+}
+
+#[test]
+fn an_id_of_the_previous_format_stays_known_and_has_no_fingerprint() {
+    let mut old = Store::new(id("paris", 1), 7);
+    old.upgrade_format(crate::format::CHECKED_COUNTS - 1);
+    transact(&mut old, "QUIPU.ONCE ids x; INCR a");
+    frames_of(&mut old);
+
+    let mut new = restored(&old, "paris", 2);
+    new.upgrade_format(crate::FORMAT);
+    assert_eq!(
+        transact(&mut new, "QUIPU.ONCE ids x LOCAL; INCRBY a 2"),
+        [0, 1].map(Reply::Integer)
+    );
+}
+
+#[test]
 fn a_repeated_decision_gets_the_first_reply_until_its_own_time_is_over() {
     const FLUSH: &str = "QUIPU.ONCE ids x DECIDE EX 60; GETDEL n";
     let mut paris = store_at("paris", 1, START);

@@ -181,7 +181,7 @@ impl Store {
         let number = self.last_number() + 1;
         self.history.set_known(self.me, number);
         self.pending_frames.append(change);
-        if let OnceStage::Count(_, amounts) = &mut self.once {
+        if let OnceStage::Count(_, amounts, _) = &mut self.once {
             amounts.record(number, change);
         }
         Dot::new(self.me, number)

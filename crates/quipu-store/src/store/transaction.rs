@@ -6,8 +6,9 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::Store;
+use crate::format::CHECKED_COUNTS;
 use crate::protocol::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
-use crate::types::transaction::{Amounts, IdHash, RunChange, StoredOutcome};
+use crate::types::transaction::{Amounts, CountFingerprint, IdHash, RunChange, StoredOutcome};
 use crate::types::{AnyChange, Change};
 
 /// The errors that say nothing about the data, so that a retry can succeed.
@@ -18,10 +19,13 @@ const TRANSIENT_ERRORS: [&str; 4] = ["NOSCRIPT", "NOPERM", "OOM", "MISCONF"];
 pub(crate) enum OnceStage {
     #[default]
     Idle,
-    /// The next command is `QUIPU.ONCE`. Only a decision needs the fingerprint of its commands.
-    Announced { fingerprint: IdHash },
+    /// The next command is `QUIPU.ONCE`. A decision has only the first fingerprint, and a count the second.
+    Announced {
+        fingerprint: IdHash,
+        increments: CountFingerprint,
+    },
     /// A count with a new id runs, and has made these increments.
-    Count(RunningId, Amounts),
+    Count(RunningId, Amounts, CountFingerprint),
     /// A decision with a new id runs. Its outcome has no reply yet.
     Decision(RunningId, Box<StoredOutcome>),
     /// A count with a known id runs, whose writes are skipped.
@@ -47,8 +51,8 @@ impl OnceStage {
 
 impl Store {
     /// Begins a run or a correction of a count.
-    pub(crate) fn begin_count(&mut self, key: &[u8], id: IdHash) {
-        self.once = OnceStage::Count(self.new_id(key, id), Amounts::default());
+    pub(crate) fn begin_count(&mut self, key: &[u8], id: IdHash, fingerprint: CountFingerprint) {
+        self.once = OnceStage::Count(self.new_id(key, id), Amounts::default(), fingerprint);
     }
 
     /// Begins a decision whose id is forgotten at the time `until`, or else after the retention time.
@@ -71,7 +75,9 @@ impl Store {
     /// needs. Returns the reply for the client.
     pub(crate) fn end_transaction(&mut self, reply: Vec<u8>) -> Vec<u8> {
         match self.take_stage() {
-            OnceStage::Count(new, amounts) => self.record_run(&new, amounts, false),
+            OnceStage::Count(new, amounts, fingerprint) => {
+                self.record_run(&new, amounts, Some(fingerprint))
+            }
             OnceStage::Decision(RunningId { key, id, before }, mut outcome)
                 if self.last_number() > before || !has_transient_error(&reply) =>
             {
@@ -86,8 +92,8 @@ impl Store {
 
     /// Ends the increments since [`Self::begin_count`] as a correction.
     pub(crate) fn end_correction(&mut self) {
-        if let OnceStage::Count(new, amounts) = self.take_stage() {
-            self.record_run(&new, amounts, true);
+        if let OnceStage::Count(new, amounts, _) = self.take_stage() {
+            self.record_run(&new, amounts, None);
         }
     }
 
@@ -115,21 +121,35 @@ impl Store {
         std::mem::take(&mut self.once)
     }
 
-    fn record_run(&mut self, new: &RunningId, amounts: Amounts, is_correction: bool) {
+    /// Ends a run. A correction has no fingerprint.
+    fn record_run(
+        &mut self,
+        new: &RunningId,
+        amounts: Amounts,
+        fingerprint: Option<CountFingerprint>,
+    ) {
         let span = self.last_number() - new.before;
         debug_assert!(
             span <= self.pending_frames.count(),
             "a run spans two frames"
         );
-        self.change_id(
-            &new.key,
-            RunChange::Count {
-                id: new.id,
+
+        let id = new.id;
+        let change = match fingerprint {
+            Some(fingerprint) if self.format >= CHECKED_COUNTS => RunChange::CheckedCount {
+                id,
                 span,
-                is_correction,
+                fingerprint,
                 amounts,
             },
-        );
+            _ => RunChange::Count {
+                id,
+                span,
+                is_correction: fingerprint.is_none(),
+                amounts,
+            },
+        };
+        self.change_id(&new.key, change);
     }
 
     /// Puts all pending increments into the open frame, so that no change combines those of a transaction with others.

@@ -336,6 +336,10 @@ impl Change<'_> {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
             Self::Part {
+                change: AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
+                ..
+            } => crate::format::CHECKED_COUNTS,
+            Self::Part {
                 change: AnyChange::Runs(_),
                 ..
             } => crate::format::TRANSACTION_IDS,

@@ -256,7 +256,7 @@ fn run_count(
     session.out().array(queue.len());
     let begin = session.out().bytes.len();
 
-    server.site_mut(range)?.begin_count();
+    server.site_mut(range)?.begin_count(queue);
     let mut result = run(server, session, &queue[..1]);
     let is_refused = !server.site(range)?.is_count_accepted();
     if !is_refused {

@@ -12,6 +12,8 @@ const NOT_IN_TRANSACTION: &str =
 
 const OTHER_COMMANDS: &str = "ERR this id belongs to a transaction with other commands or keys: give each transaction its own id";
 
+const OTHER_INCREMENTS: &str = "ERR this id belongs to a transaction with other amounts or keys: give each transaction its own id";
+
 /// Returns true if the arguments of `QUIPU.ONCE` have the option `LOCAL`.
 pub(crate) fn is_local(args: &[impl AsRef<[u8]>]) -> bool {
     matches!(args, [_, _, option] if is(option.as_ref(), "local"))
@@ -32,7 +34,11 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         }
         _ => return Err(ErrorReply::MISUSE),
     };
-    let OnceStage::Announced { fingerprint } = store.once else {
+    let OnceStage::Announced {
+        fingerprint,
+        increments,
+    } = store.once
+    else {
         return Err(NOT_IN_TRANSACTION.into());
     };
     store.require(TRANSACTION_IDS, "ids of transactions")?;
@@ -43,7 +49,15 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let (key, id) = (args[0], id_hash(&sha1_smol::Sha1::from(args[1])));
     let ids = store.keys.object(key).and_then(|it| it.transaction_ids());
     if let Some(record) = ids.and_then(|ids| ids.get(id)) {
-        store.once = match &record.outcome {
+        // Without `LOCAL`, a retry may add to the keys of a later period.
+        let first = record.kind.fingerprint();
+        if increments.has_other_amounts(first)
+            || is_local(args) && increments.has_other_names(first)
+        {
+            return Err(OTHER_INCREMENTS.into());
+        }
+
+        store.once = match record.outcome() {
             None if !is_decision => OnceStage::RepeatedCount,
             Some(outcome) if is_decision && outcome.fingerprint == fingerprint => {
                 OnceStage::RepeatedDecision(outcome.reply.clone())
@@ -57,7 +71,7 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         require_home(store, key)?;
         store.begin_decision(key, id, fingerprint, until);
     } else {
-        store.begin_count(key, id);
+        store.begin_count(key, id, increments);
     }
     reply(out, 1_i64)
 }

@@ -13,11 +13,12 @@
 //! Readers never see the ids, and only a flush removes them.
 //!
 //! - `record.rs`: the state of one id. `amounts.rs`: the increments of a run. `table.rs`: the ids of a key.
-//! - `open.rs`: the packed increments of the open counts.
+//! - `open.rs`: the packed increments of the open counts. `fingerprint.rs`: the hash that recognizes a retry.
 //! - `commands.rs`: `QUIPU.ONCE`. `writes.rs`: corrections. `store/transaction.rs` records the running transaction.
 
 mod amounts;
 pub(crate) mod commands;
+mod fingerprint;
 mod open;
 mod record;
 mod table;
@@ -35,7 +36,8 @@ use super::{AnyChange, ApplyContext, Change, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD, memory};
 pub(crate) use amounts::{Amounts, CounterKind, CounterName};
-pub(crate) use record::{CountRun, IdHash, IdRecord, StoredOutcome};
+pub(crate) use fingerprint::CountFingerprint;
+pub(crate) use record::{CountRun, IdHash, IdKind, IdRecord, StoredOutcome};
 use table::IdTable;
 
 /// A change of a transaction's id.
@@ -57,13 +59,25 @@ pub(crate) enum RunChange {
     },
     /// Settles the runs that the author had seen.
     Settle { id: IdHash },
+    /// Like [`Self::Count`], for a run that is no correction. Since format 10.
+    CheckedCount {
+        id: IdHash,
+        span: u64,
+        fingerprint: CountFingerprint,
+        #[serde(skip)]
+        amounts: Amounts,
+    },
 }
 
 /// Fills in the amounts of the counts among the decoded changes of a frame. `first` is the number of its first change.
 pub(crate) fn derive_amounts(mut changes: &mut [Change<'_>], first: u64) {
     while let Some(last) = changes.split_off_last_mut() {
         if let Change::Part {
-            change: AnyChange::Runs(RunChange::Count { span, amounts, .. }),
+            change:
+                AnyChange::Runs(
+                    RunChange::Count { span, amounts, .. }
+                    | RunChange::CheckedCount { span, amounts, .. },
+                ),
             ..
         } = last
         {
@@ -189,26 +203,37 @@ impl Part for TransactionIds {
         match change {
             RunChange::Count {
                 id,
-                is_correction,
+                is_correction: true,
                 amounts,
                 ..
             } => self.change(*id, dot, |record| {
-                if !is_correction {
-                    record.reuse(author);
-                }
                 record.add_run(CountRun {
                     dot,
-                    is_correction: *is_correction,
+                    is_correction: true,
                     amounts: amounts.clone(),
                 });
             }),
+            RunChange::Count { id, amounts, .. } => self.change(*id, dot, |record| {
+                record.count(author, amounts, CountFingerprint::default());
+            }),
+            RunChange::CheckedCount {
+                id,
+                fingerprint,
+                amounts,
+                ..
+            } => {
+                self.change(*id, dot, |record| {
+                    record.count(author, amounts, *fingerprint)
+                });
+            }
             RunChange::Decide { id, outcome } => self.change(*id, dot, |record| {
                 record.reuse(author);
                 // Two homes decide only after a forced move. All sites then keep the same outcome.
-                if record.outcome.is_none() || history.wire_id(dot) < history.wire_id(record.first)
+                if record.outcome().is_none()
+                    || history.wire_id(dot) < history.wire_id(record.first)
                 {
                     record.first = dot;
-                    record.outcome = Some(outcome.clone());
+                    record.kind = IdKind::Decision(outcome.clone());
                 }
             }),
             RunChange::Settle { id } if self.table.find(*id).is_some() => {
@@ -241,7 +266,7 @@ impl Part for TransactionIds {
     fn dump(&self, _: &History) -> String {
         let ids = self
             .iter()
-            .map(|(id, record)| format!("{id:?} {:?}", record.outcome));
+            .map(|(id, record)| format!("{id:?} {:?}", record.outcome()));
         super::sorted(ids).concat()
     }
 }
@@ -305,7 +330,7 @@ impl Container for TransactionIds {
 
     fn size_at(&self, cell: u32) -> usize {
         match self.table.at(cell) {
-            Some((_, record)) if record.runs.is_empty() && record.outcome.is_none() => {
+            Some((_, record)) if record.runs.is_empty() && record.outcome().is_none() => {
                 OVERHEAD + size_of::<IdHash>()
             }
             Some((_, record)) => record.memory(),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::amounts::Amounts;
+use super::fingerprint::CountFingerprint;
 use crate::causal::{Author, Dot, Known, Sides};
 use crate::types::Few;
 use crate::types::string::is_seen;
@@ -42,6 +43,33 @@ pub(crate) struct StoredOutcome {
     pub(crate) reply: Vec<u8>,
 }
 
+/// The kind of transaction to which an id belongs. The first two variants are encoded like an `Option`, as in format 9.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum IdKind {
+    /// A count without a fingerprint.
+    Count,
+    Decision(Box<StoredOutcome>),
+    /// Since format 10.
+    CheckedCount(CountFingerprint),
+}
+
+impl IdKind {
+    pub(super) fn of_count(fingerprint: CountFingerprint) -> Self {
+        if fingerprint == CountFingerprint::default() {
+            Self::Count
+        } else {
+            Self::CheckedCount(fingerprint)
+        }
+    }
+
+    pub(super) fn fingerprint(&self) -> CountFingerprint {
+        match self {
+            Self::CheckedCount(fingerprint) => *fingerprint,
+            Self::Count | Self::Decision(_) => CountFingerprint::default(),
+        }
+    }
+}
+
 /// The state of a known id.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct IdRecord {
@@ -50,7 +78,7 @@ pub(crate) struct IdRecord {
     /// The runs that are not settled.
     #[serde(deserialize_with = "crate::types::small_vec")]
     pub(crate) runs: Few<CountRun>,
-    pub(crate) outcome: Option<Box<StoredOutcome>>,
+    pub(crate) kind: IdKind,
 }
 
 impl IdRecord {
@@ -58,7 +86,32 @@ impl IdRecord {
         Self {
             first,
             runs: Few::new(),
-            outcome: None,
+            kind: IdKind::Count,
+        }
+    }
+
+    /// Returns the outcome, if the id belongs to a decision.
+    pub(crate) fn outcome(&self) -> Option<&StoredOutcome> {
+        match &self.kind {
+            IdKind::Decision(outcome) => Some(outcome),
+            IdKind::Count | IdKind::CheckedCount(_) => None,
+        }
+    }
+
+    /// Adds a run of a count by an author that did not know the id.
+    pub(super) fn count(
+        &mut self,
+        author: &Author<'_>,
+        amounts: &Amounts,
+        mut fingerprint: CountFingerprint,
+    ) {
+        self.reuse(author);
+        self.add_run(CountRun::original(author.dot, amounts.clone()));
+        if self.first != author.dot {
+            fingerprint = fingerprint.common(self.kind.fingerprint());
+        }
+        if self.outcome().is_none() {
+            self.kind = IdKind::of_count(fingerprint);
         }
     }
 
@@ -76,7 +129,7 @@ impl IdRecord {
 
     /// Returns the time at which the id is forgotten, if the client has chosen it.
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.outcome.as_ref()?.until
+        self.outcome()?.until
     }
 
     /// Adds a run, unless a snapshot already had it.
@@ -96,7 +149,7 @@ impl IdRecord {
         self.settle(author);
         if is_seen(author, self.first) {
             self.first = author.dot;
-            self.outcome = None;
+            self.kind = IdKind::Count;
         }
     }
 
@@ -130,7 +183,7 @@ impl IdRecord {
 
         Some(Self {
             first: first.first,
-            outcome: first.outcome.clone(),
+            kind: first.kind.clone(),
             runs: runs.into(),
         })
     }
@@ -138,7 +191,7 @@ impl IdRecord {
     /// Returns the memory of the record, in bytes.
     pub(super) fn memory(&self) -> usize {
         let amounts: usize = self.runs.iter().map(|run| run.amounts.size()).sum();
-        let outcome = self.outcome.as_ref();
+        let outcome = self.outcome();
         let outcome = outcome.map_or(0, |it| size_of::<StoredOutcome>() + it.reply.len());
         let further_runs = self.runs.len().saturating_sub(1) * size_of::<CountRun>();
         size_of::<Self>() + further_runs + amounts + outcome

@@ -6,8 +6,9 @@ use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 
+use super::fingerprint::CountFingerprint;
 use super::open::OpenRuns;
-use super::record::{CountRun, IdHash, IdRecord};
+use super::record::{CountRun, IdHash, IdKind, IdRecord};
 use crate::causal::Dot;
 use crate::collections::{Index, Slab};
 use crate::types::counter::retention::IdBudget;
@@ -15,15 +16,30 @@ use crate::types::counter::retention::IdBudget;
 /// The number of cells that are allocated together. Changing a shared table copies that many.
 const BLOCK: usize = 512;
 
-/// The value of [`IdEntry::record`] for a count that is not contested.
-const NO_RECORD: u32 = u32::MAX;
+/// The bit of [`IdEntry::details`] that is set if the id has a boxed record.
+const BOXED: u32 = 1 << 31;
 
 #[derive(Clone, Copy)]
 struct IdEntry {
     id: IdHash,
-    /// The cell of the whole record, if that is contested or has an outcome.
-    record: u32,
+    /// The fingerprint of a count. If the record is contested or has an outcome, its cell and [`BOXED`] instead.
+    details: u32,
     first: Dot,
+}
+
+impl IdEntry {
+    /// Returns the cell of the boxed record, if there is one.
+    fn boxed(self) -> Option<u32> {
+        self.details.checked_sub(BOXED)
+    }
+
+    /// Returns the record of an entry that has no boxed one, without its open run.
+    fn to_record(self) -> IdRecord {
+        IdRecord {
+            kind: IdKind::of_count(CountFingerprint::from_bits(self.details)),
+            ..IdRecord::settled(self.first)
+        }
+    }
 }
 
 const _: () = assert!(size_of::<Option<IdEntry>>() == 24);
@@ -90,9 +106,9 @@ impl IdTable {
 
     pub(super) fn at(&self, cell: u32) -> Option<(IdHash, Cow<'_, IdRecord>)> {
         let entry = self.entry(cell)?;
-        let mut record = match entry.record {
-            NO_RECORD => Cow::Owned(IdRecord::settled(entry.first)),
-            at => Cow::Borrowed(self.records.get(at)?.as_deref()?),
+        let mut record = match entry.boxed() {
+            None => Cow::Owned(entry.to_record()),
+            Some(at) => Cow::Borrowed(self.records.get(at)?.as_deref()?),
         };
         if let Some(amounts) = self.open.get(entry.first) {
             record
@@ -108,8 +124,11 @@ impl IdTable {
         if let Some(cell) = self.find(id) {
             return cell;
         }
-        let record = NO_RECORD;
-        let cell = self.entries.insert(Some(IdEntry { id, record, first }));
+        let cell = self.entries.insert(Some(IdEntry {
+            id,
+            details: 0,
+            first,
+        }));
 
         let hashes_of = |cells: &[u32]| hashes_of(&self.entries, &self.hasher, cells);
         self.index
@@ -122,13 +141,10 @@ impl IdTable {
         let Some(Some(entry)) = self.entries.get_mut(cell) else {
             return;
         };
-        let stored = match std::mem::replace(&mut entry.record, NO_RECORD) {
-            NO_RECORD => None,
-            at => self.records.take(at),
-        };
+        let stored = entry.boxed().and_then(|at| self.records.take(at));
         self.record_bytes -= stored.as_ref().map_or(0, |record| record.memory());
 
-        let mut record = stored.map_or_else(|| IdRecord::settled(entry.first), |record| *record);
+        let mut record = stored.map_or_else(|| entry.to_record(), |record| *record);
         if let Some(amounts) = self.open.remove(entry.first) {
             record.runs.push(CountRun::original(entry.first, amounts));
         }
@@ -140,9 +156,10 @@ impl IdTable {
         {
             self.open.insert(run.dot, &run.amounts);
         }
-        if !record.runs.is_empty() || record.outcome.is_some() {
+        entry.details = record.kind.fingerprint().bits();
+        if !record.runs.is_empty() || record.outcome().is_some() {
             self.record_bytes += record.memory();
-            entry.record = self.records.insert(Some(Box::new(record)));
+            entry.details = BOXED | self.records.insert(Some(Box::new(record)));
         }
     }
 

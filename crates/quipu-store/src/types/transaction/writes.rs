@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
 
-use super::{CountRun, CounterKind, CounterName, IdRecord, RunChange};
+use super::{CountFingerprint, CountRun, CounterKind, CounterName, IdRecord, RunChange};
 use crate::causal::{Dot, Version};
 use crate::keyspace::ContestedId;
 use crate::number::Number;
@@ -268,7 +268,7 @@ fn subtract(store: &mut Store, scope: &[u8], contested: ContestedId, surplus: &C
         return;
     }
 
-    store.begin_count(scope, contested.id);
+    store.begin_count(scope, contested.id, CountFingerprint::default());
     for (&CounterName { kind, key, member }, sum) in surplus {
         let by = Number::ZERO.minus(sum);
         store.refresh(key);

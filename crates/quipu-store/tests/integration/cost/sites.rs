@@ -215,7 +215,7 @@ fn receive(store: &mut Store, frames: &[Frame]) {
 
 /// Executes a command. `QUIPU.ONCE` gets a transaction of its own.
 fn run_command(store: &mut Store, database: Database, call: &[&[u8]], replies: &mut Replies) {
-    quipu_store::once::begin_count(store);
+    quipu_store::once::begin_count(store, [call].into_iter());
     execute(store, database, call, replies);
     quipu_store::once::end(store, Vec::new());
 }
