@@ -76,6 +76,10 @@ impl ContestedIds {
         std::mem::take(&mut self.unchecked)
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
     pub(crate) fn all(&self) -> Vec<ContestedId> {
         self.all.keys().copied().collect()
     }

@@ -386,6 +386,55 @@ fn a_flusher_away_from_the_home_gets_each_event_once() {
     }
 }
 
+/// Runs commands and transactions with ids at two sites that are cut off, a second apart. They are separated by ` | `, and
+/// begin with the index of their site. Then lets the first site correct the duplicates.
+fn after_partition(steps: &str) -> [Store; 2] {
+    let mut sites = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+    sites[0].set_home(b"", "paris", false);
+    for (second, step) in (1..).zip(steps.split(" | ")) {
+        for site in &mut sites {
+            site.set_time(START + 1000 * second);
+        }
+        let (at, lines) = step.split_once(' ').unwrap();
+        let site = &mut sites[at.parse::<usize>().unwrap()];
+        if lines.starts_with("QUIPU.ONCE") {
+            transact(site, lines);
+        } else {
+            say(site, lines);
+        }
+    }
+
+    let [paris, tokyo] = &mut sites;
+    for _ in 0..2 {
+        pass(tokyo, paris);
+        correct_duplicates(paris, false);
+        review_duplicates(paris, false, &[], &Version::default());
+        pass(paris, tokyo);
+    }
+    assert_eq!(paris.dump(), tokyo.dump(), "{steps}");
+    sites
+}
+
+#[test]
+fn duplicates_do_not_revive_a_removed_member_or_field() {
+    for (add, remove, read) in [
+        ("ZINCRBY k 1 m", "ZREM k m", "ZSCORE k m"),
+        ("HINCRBY k m 1", "HDEL k m", "HGET k m"),
+    ] {
+        let runs = |at| format!("{at} QUIPU.ONCE ids x; {add} | {at} QUIPU.ONCE ids y; {add}");
+        let steps = format!("{} | 0 {remove} | {}", runs(0), runs(1));
+        let undo = add.replace('1', "-1");
+        for (further, expected) in [
+            (String::new(), Reply::Null),
+            (format!(" | 1 {add}"), bulk("1")),
+            (format!(" | 1 {add} | 1 {undo}"), bulk("0")),
+        ] {
+            let [mut paris, _] = after_partition(&format!("{steps}{further}"));
+            assert_eq!(say(&mut paris, read), expected, "{add}{further}");
+        }
+    }
+}
+
 #[test]
 fn an_expired_run_is_not_subtracted_from_later_increments() {
     for (increment, expire, read) in [

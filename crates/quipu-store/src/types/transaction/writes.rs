@@ -12,6 +12,7 @@
 //! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
 //! because a folded sum does not show which runs it contains.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
@@ -20,13 +21,13 @@ use super::{CountFingerprint, CountRun, CounterKind, CounterName, IdRecord, RunC
 use crate::causal::{Dot, Version};
 use crate::keyspace::ContestedId;
 use crate::number::Number;
-use crate::store::Store;
 use crate::store::class::{HASH, SORTED_SET, STRING};
+use crate::store::{Store, fields};
 use crate::types::hash::commands::increment_field;
 use crate::types::raft_group::ELECTED;
 use crate::types::string::expiry::hides;
-use crate::types::zset::writes::increment_score;
-use crate::types::{Fields, SortedSet, Visible};
+use crate::types::zset::writes::{increment_score, remove_scores};
+use crate::types::{Fields, Scalar, SortedSet, Visible};
 
 /// The time after which the first member does the work of a home, in milliseconds. The second waits twice as long.
 const TAKEOVER_DELAY: u64 = 2000;
@@ -95,10 +96,21 @@ pub fn review_duplicates(
         .filter(|name| **name < store.id().node)
         .count() as u64;
 
-    for contested in store.keys.contested_mut().next_batch(MAX_REVIEWED) {
-        let Some((key, record)) = store.keys.contested_record(contested) else {
-            continue;
-        };
+    let batch = store.keys.contested_mut().next_batch(MAX_REVIEWED);
+    let is_complete = batch.len() == store.keys.contested_mut().len();
+    let records: Vec<_> = batch
+        .into_iter()
+        .filter_map(|contested| Some((contested, store.keys.contested_record(contested)?)))
+        .collect();
+    if is_complete {
+        remove_revived(
+            store,
+            records.iter().map(|(_, (_, record))| record),
+            is_leader,
+        );
+    }
+
+    for (contested, (key, record)) in records {
         let mut surplus = surplus(store, &record);
         let can_settle = surplus.is_empty()
             && record.runs.iter().all(|run| {
@@ -116,6 +128,65 @@ pub fn review_duplicates(
         }
         surplus.retain(|counter, _| takes_over || is_home(store, counter.key, is_leader));
         subtract(store, &key, contested, &surplus);
+    }
+}
+
+/// Removes the counters of this home that exist only because a duplicate has come after their removal, and is now
+/// subtracted. `records` must be those of all contested ids: removing an id that still has a surplus would hide that.
+fn remove_revived<'a>(
+    store: &mut Store,
+    records: impl Iterator<Item = &'a IdRecord> + Clone,
+    is_leader: bool,
+) {
+    let increments = |record: &'a IdRecord| {
+        record.runs.iter().flat_map(|run| {
+            let dot = |number| Dot::decoded(run.dot.incarnation(), number);
+            run.amounts
+                .iter()
+                .map(move |it| (it.counter, dot(it.number)))
+        })
+    };
+    let is_zero = |counter| {
+        scalar_at(store, counter).is_some_and(|scalar| {
+            let sum = scalar
+                .parts()
+                .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
+            scalar.has_sums() && sum == Number::ZERO && scalar.write_by(|_| true).is_none()
+        })
+    };
+
+    let mut revived: BTreeSet<_> = (records.clone().flat_map(increments))
+        .filter(|(counter, dot)| !contains(store, *counter, *dot) && is_zero(*counter))
+        .map(|(counter, _)| counter)
+        .filter(|counter| is_home(store, counter.key, is_leader))
+        .collect();
+    if revived.is_empty() {
+        return;
+    }
+    for (counter, _) in records.clone().flat_map(|record| surplus(store, record)) {
+        revived.remove(&counter);
+    }
+
+    // A sum that ends with another increment shows that a client has used the counter since.
+    let own: BTreeSet<_> = records.flat_map(increments).collect();
+    revived.retain(|counter| {
+        let scalar = scalar_at(store, *counter);
+        scalar.is_some_and(|it| it.parts().all(|(last, _)| own.contains(&(*counter, last))))
+    });
+
+    for CounterName { kind, key, member } in revived {
+        match kind {
+            // Deleting the key would also remove its expiry, and the values of other types.
+            CounterKind::String => {}
+            CounterKind::Field => {
+                fields::remove(store, key, member);
+                store.raise_removal(HASH, "hdel", key);
+            }
+            CounterKind::Score => {
+                remove_scores(store, key, &[member]);
+                store.raise_removal(SORTED_SET, "zrem", key);
+            }
+        }
     }
 }
 
@@ -247,19 +318,28 @@ fn add<'a>(sums: &mut CounterSums<'a>, counter: CounterName<'a>, by: &Number) {
 }
 
 /// Returns true unless an increment was removed from its counter, or has expired.
-fn contains(store: &Store, CounterName { kind, key, member }: CounterName<'_>, dot: Dot) -> bool {
-    let scalar = store.get(key).and_then(|content| match kind {
+fn contains(store: &Store, counter: CounterName<'_>, dot: Dot) -> bool {
+    scalar_at(store, counter).is_some_and(|scalar| {
+        let is_hidden = counter.kind == CounterKind::Field && hides(&scalar, dot);
+        !is_hidden && scalar.sum_with(dot).is_some()
+    })
+}
+
+/// Returns the content of a counter, unless it is missing or has expired.
+fn scalar_at<'a>(
+    store: &'a Store,
+    CounterName { kind, key, member }: CounterName<'_>,
+) -> Option<Cow<'a, Scalar>> {
+    let content = store.get(key)?;
+    match kind {
         CounterKind::String => Some(content.scalar()),
         CounterKind::Field => {
             let fields = content.part::<Fields>()?;
             let is_visible = fields.visible(member, &store.history) != Visible::Nothing;
-            fields
-                .scalar(member)
-                .filter(|field| is_visible && !hides(field, dot))
+            fields.scalar(member).filter(|_| is_visible)
         }
         CounterKind::Score => content.part::<SortedSet>()?.scalar(member),
-    });
-    scalar.is_some_and(|scalar| scalar.sum_with(dot).is_some())
+    }
 }
 
 /// Writes a correction of an id under the key `scope`, unless there is no surplus.
