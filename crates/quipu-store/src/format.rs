@@ -180,3 +180,6 @@ pub(crate) const ORDERLY_STOPS: u8 = 10;
 
 /// The first format in which the id of a count has a fingerprint of its increments.
 pub(crate) const CHECKED_COUNTS: u8 = 10;
+
+/// The first format in which the writes of a duplicate count get the time of its first run.
+pub(crate) const BACKDATED_WRITES: u8 = 10;

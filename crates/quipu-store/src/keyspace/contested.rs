@@ -47,7 +47,7 @@ impl ContestedIds {
         }
 
         if let Some(record) = record.filter(|it| it.is_contested()) {
-            let amounts = record.runs.iter().flat_map(|run| run.amounts.iter());
+            let amounts = record.runs.iter().flat_map(|run| run.amounts.increments());
             let keys: BTreeSet<_> = amounts.map(|it| xxh3_64(it.counter.key)).collect();
             self.by_key.extend(keys.iter().map(|key| (*key, id)));
             self.all.insert(id, Contest { since: None, keys });

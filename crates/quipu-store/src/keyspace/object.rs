@@ -367,6 +367,11 @@ impl Object {
                     });
                 }
             }
+            Change::Backdate { at, of, time } => {
+                if let Some(dot) = env.history.known_dot(*of) {
+                    self.change_scalar_dyn(at, env, &|scalar| scalar.backdate(dot, *time));
+                }
+            }
             Change::Free { .. } => self.apply_free(change, author, env),
             _ => {}
         }
@@ -508,6 +513,11 @@ impl Object {
                 self.expiries.add_retained(author, *since, *until);
             }
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
+            Change::Backdate { at, of, time } if at.field.is_none() => {
+                if let Some(write) = history.known_dot(*of) {
+                    self.expiries.backdate(write, *time);
+                }
+            }
             _ => {}
         }
     }

@@ -436,6 +436,57 @@ fn duplicates_do_not_revive_a_removed_member_or_field() {
 }
 
 #[test]
+fn the_write_of_a_duplicate_counts_as_made_by_the_first_run() {
+    for (write, read) in [
+        ("SET k ?", "GET k"),
+        ("HSET k f ?", "HGET k f"),
+        ("ZADD k ? m", "ZSCORE k m"),
+    ] {
+        for (steps, value) in [
+            ("0 X1 | 0 2 | 1 X1", "2"),
+            ("1 X1 | 1 2 | 0 X1", "2"),
+            ("0 2 | 1 X1 | 0 X1", "1"),
+            ("0 X1 | 0 2 | 1 X1 | 1 3", "3"),
+            // Each site gets the retry of an event after the other event.
+            ("0 X1 | 1 Y2 | 1 X1 | 0 Y2", "2"),
+            ("0 X1 | 1 Y2 | 0 Y2 | 1 X1", "2"),
+        ] {
+            let step = |step: &str| match step.split_at(step.len() - 1) {
+                (at @ ("0 " | "1 "), value) => format!("{at}{}", write.replace('?', value)),
+                (id, value) => format!(
+                    "{}QUIPU.ONCE ids {} LOCAL; {}",
+                    &id[..2],
+                    &id[2..],
+                    write.replace('?', value)
+                ),
+            };
+            let steps: Vec<_> = steps.split(" | ").map(step).collect();
+            let [mut paris, _] = after_partition(&steps.join(" | "));
+            assert_eq!(say(&mut paris, read), bulk(value), "{steps:?}");
+        }
+    }
+}
+
+#[test]
+fn the_expiry_of_a_duplicate_loses_with_its_write() {
+    for (first, later, ttl) in [
+        (" EX 100", "", -1),
+        ("", " EX 100", 99),
+        (" EX 500", " EX 100", 99),
+    ] {
+        let run = format!("QUIPU.ONCE ids x; SET k started{first}");
+        let [mut paris, _] =
+            after_partition(&format!("0 {run} | 0 SET k finished{later} | 1 {run}"));
+        assert_eq!(say(&mut paris, "GET k"), bulk("finished"));
+        assert_eq!(
+            say(&mut paris, "TTL k"),
+            Reply::Integer(ttl),
+            "{first}, {later}"
+        );
+    }
+}
+
+#[test]
 fn an_expired_run_is_not_subtracted_from_later_increments() {
     for (increment, expire, read) in [
         ("INCR k", "EXPIRE k 5", "GET k"),

@@ -24,7 +24,7 @@ use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::{BASELINES, EVENTS, RETAINED_EXPIRIES, TIMED};
+use crate::format::{BACKDATED_WRITES, BASELINES, EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
@@ -183,6 +183,9 @@ impl Store {
         self.pending_frames.append(change);
         if let OnceStage::Count(_, amounts, _) = &mut self.once {
             amounts.record(number, change);
+            if self.format >= BACKDATED_WRITES {
+                amounts.record_writes(number, change);
+            }
         }
         Dot::new(self.me, number)
     }

@@ -216,6 +216,14 @@ pub(crate) enum Change<'a> {
     /// Names a key that a transaction in this frame has watched. It changes nothing. A site whose write of the key
     /// the author had not seen reports a race. Since format 7.
     Watched { key: &'a Bytes },
+    /// Lowers the time of the write `of` to `time`, because it repeats an earlier one. That also applies to the expiry
+    /// which was set with it. Since format 10.
+    Backdate {
+        #[serde(borrow)]
+        at: Target<'a>,
+        of: (ReplicaId, u64),
+        time: u64,
+    },
 }
 
 // Decoding moves each change several times, and the compiler calls `memcpy` for anything larger.
@@ -335,6 +343,11 @@ impl Change<'_> {
     pub(crate) const fn format(&self) -> u8 {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
+            Self::Backdate { .. }
+            | Self::Part {
+                change: AnyChange::SortedSet(super::zset::ScoreChange::Backdate { .. }),
+                ..
+            } => crate::format::BACKDATED_WRITES,
             Self::Part {
                 change: AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
                 ..
@@ -489,7 +502,7 @@ impl Change<'_> {
             Self::Write {
                 at, keeps_expiry, ..
             } => at.field.is_none() && !*keeps_expiry,
-            Self::Clear { at, .. } => at.field.is_none(),
+            Self::Clear { at, .. } | Self::Backdate { at, .. } => at.field.is_none(),
             Self::Expire { .. } | Self::Expiry { .. } | Self::Retain { .. } | Self::Free { .. } => {
                 true
             }
@@ -524,7 +537,8 @@ impl Change<'_> {
             Self::Increment { at, .. }
             | Self::Write { at, .. }
             | Self::Clear { at, .. }
-            | Self::Fold { at, .. } => at.key,
+            | Self::Fold { at, .. }
+            | Self::Backdate { at, .. } => at.key,
             Self::DropOwn { key }
             | Self::Add { key, .. }
             | Self::Remove { key, .. }

@@ -246,6 +246,16 @@ impl Expiries {
         cache::prefetch(&self.0[..]);
     }
 
+    /// Lowers the start of the expiry that a write or the change after it has set to `time`.
+    pub(crate) fn backdate(&mut self, write: Dot, time: u64) {
+        let next = Dot::decoded(write.incarnation(), write.number() + 1);
+        for expiry in &mut self.0 {
+            if [write, next].contains(&expiry.dot) && !expiry.is_retained() && !expiry.is_mark() {
+                expiry.since -= expiry.start().saturating_sub(time);
+            }
+        }
+    }
+
     /// Returns the memory outside of this value, in bytes.
     pub(crate) fn memory(&self) -> usize {
         memory::of_small_vec(&self.0)

@@ -116,7 +116,10 @@ pub(crate) fn removed_sums<'a>(
                     remove(Place::Score(member), last_seen(sum), &sum.total);
                 }
             }
-            ScoreChange::Write { .. } | ScoreChange::Remove(_) | ScoreChange::Increment { .. } => {}
+            ScoreChange::Write { .. }
+            | ScoreChange::Remove(_)
+            | ScoreChange::Increment { .. }
+            | ScoreChange::Backdate { .. } => {}
         },
         _ => {}
     }

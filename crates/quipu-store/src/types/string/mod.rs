@@ -386,6 +386,26 @@ impl Scalar {
         }
     }
 
+    /// Applies a [`Change::Backdate`]: lowers the clock of the write `dot` to `time`.
+    pub(crate) fn backdate(&mut self, dot: Dot, time: u64) {
+        let more = self.more.iter_mut().flat_map(|more| &mut more.writes);
+        let mut writes = self.write.iter_mut().chain(more);
+        if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_present()) {
+            write.at -= clock(write.at).saturating_sub(time);
+            self.rewind_edits();
+        }
+    }
+
+    /// Returns true if the write `dot` is later than `time`, and so is a concurrent write of another value.
+    pub(crate) fn competes_after(&self, dot: Dot, time: u64) -> bool {
+        let later = || self.present_writes().filter(|write| clock(write.at) > time);
+        let own = later().find(|write| write.dot == dot);
+        // Changed bits and edits can have been folded into the winner.
+        self.bits().is_none()
+            && !self.is_edited()
+            && own.is_some_and(|own| later().any(|other| other.value != own.value))
+    }
+
     /// Undoes the logged edits, which stay in the log, because the written value below them changes.
     fn rewind_edits(&mut self) {
         if let Some(edits) = self.edits_mut() {

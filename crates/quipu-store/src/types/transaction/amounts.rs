@@ -1,10 +1,12 @@
-//! The increments of one run of a transaction, encoded in one allocation.
+//! The increments of one run of a transaction, encoded in one allocation. Since format 10, also the times of its writes.
 //!
 //! Frames do not contain this encoding. Each site derives it from the changes that precede the transaction's id.
 
 use serde::{Deserialize, Serialize};
 
 use crate::number::Number;
+use crate::types::string::expiry::FieldChange;
+use crate::types::string::value::clock;
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change};
 use crate::varint;
@@ -21,15 +23,13 @@ pub(crate) enum CounterKind {
 }
 
 impl CounterKind {
-    pub(super) fn of(number: u8) -> Option<Self> {
-        let kinds = [Self::String, Self::Field, Self::Score];
-        kinds.get(usize::from(number)).copied()
-    }
-
     pub(super) const fn has_member(self) -> bool {
         !matches!(self, Self::String)
     }
 }
+
+/// The bit of a [tag](RunAmount::tag) that is set for a write.
+const WRITE: u8 = 4;
 
 /// The value to which an increment adds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,12 +40,26 @@ pub(crate) struct CounterName<'a> {
     pub(crate) member: &'a [u8],
 }
 
-/// One increment of a run.
+/// One increment or write of a run.
 pub(crate) struct RunAmount<'a> {
     /// The number of its change.
     pub(crate) number: u64,
     pub(crate) counter: CounterName<'a>,
+    /// The amount of an increment, or the time of a write in milliseconds.
     pub(crate) by: Number,
+    pub(crate) is_write: bool,
+}
+
+impl RunAmount<'_> {
+    /// Encodes the kind of the value, and whether it is written.
+    pub(super) const fn tag(&self) -> u8 {
+        self.counter.kind as u8 | if self.is_write { WRITE } else { 0 }
+    }
+
+    pub(super) fn decode_tag(tag: u8) -> Option<(CounterKind, bool)> {
+        let kinds = [CounterKind::String, CounterKind::Field, CounterKind::Score];
+        Some((*kinds.get(usize::from(tag & !WRITE))?, tag & WRITE != 0))
+    }
 }
 
 /// The increments of a run.
@@ -72,23 +86,62 @@ impl Amounts {
             number,
             counter: CounterName { kind, key, member },
             by: by.clone(),
+            is_write: false,
         });
     }
 
-    pub(super) fn push(
-        &mut self,
-        RunAmount {
+    /// Adds the change with a number, if it writes strings, fields or scores.
+    pub(crate) fn record_writes(&mut self, number: u64, change: &Change<'_>) {
+        let key = change.key();
+        let mut add = |kind, member: &[u8], time: u64| {
+            self.push(&RunAmount {
+                number,
+                counter: CounterName { kind, key, member },
+                by: clock(time).cast_signed().into(),
+                is_write: true,
+            });
+        };
+
+        match change {
+            Change::Write { at, time, .. } => match at.field {
+                None => add(CounterKind::String, &[], *time),
+                Some(field) => add(CounterKind::Field, field, *time),
+            },
+            Change::Field {
+                field,
+                change: FieldChange::Write { time, .. },
+                ..
+            } => add(CounterKind::Field, field, *time),
+            Change::WriteFields { time, fields, .. } => {
+                for (field, _) in fields {
+                    add(CounterKind::Field, field, *time);
+                }
+            }
+            Change::Part {
+                change: AnyChange::SortedSet(ScoreChange::Write { time, scores, .. }),
+                ..
+            } => {
+                for (member, _) in scores {
+                    add(CounterKind::Score, member, *time);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn push(&mut self, amount: &RunAmount<'_>) {
+        let RunAmount {
             number,
             counter,
             by,
-        }: &RunAmount<'_>,
-    ) {
+            ..
+        } = amount;
         let bytes = &mut self.0;
         if bytes.is_empty() {
             bytes.reserve(USUAL_SIZE);
         }
         varint::write(bytes, *number);
-        bytes.push(counter.kind as u8);
+        bytes.push(amount.tag());
         for name in [counter.key, counter.member] {
             varint::write(bytes, name.len() as u64);
             bytes.extend_from_slice(name);
@@ -96,13 +149,18 @@ impl Amounts {
         by.pack(bytes);
     }
 
-    /// Decodes the increments. Stops at corrupt bytes.
+    pub(crate) fn increments(&self) -> impl Iterator<Item = RunAmount<'_>> {
+        self.iter().filter(|it| !it.is_write)
+    }
+
+    /// Decodes the increments and the writes. Stops at corrupt bytes.
     pub(crate) fn iter(&self) -> impl Iterator<Item = RunAmount<'_>> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
             let number = varint::read(&mut rest)?;
+            let (kind, is_write) = RunAmount::decode_tag(*rest.split_off_first()?)?;
             let counter = CounterName {
-                kind: CounterKind::of(*rest.split_off_first()?)?,
+                kind,
                 key: take_name(&mut rest)?,
                 member: take_name(&mut rest)?,
             };
@@ -111,6 +169,7 @@ impl Amounts {
                 number,
                 counter,
                 by,
+                is_write,
             })
         })
     }

@@ -72,21 +72,27 @@ pub(crate) enum RunChange {
 /// Fills in the amounts of the counts among the decoded changes of a frame. `first` is the number of its first change.
 pub(crate) fn derive_amounts(mut changes: &mut [Change<'_>], first: u64) {
     while let Some(last) = changes.split_off_last_mut() {
-        if let Change::Part {
-            change:
-                AnyChange::Runs(
-                    RunChange::Count { span, amounts, .. }
-                    | RunChange::CheckedCount { span, amounts, .. },
-                ),
+        let Change::Part {
+            change: AnyChange::Runs(change),
             ..
         } = last
-        {
-            let start = changes
-                .len()
-                .saturating_sub(usize::try_from(*span).unwrap_or(usize::MAX));
-            let run = changes.split_off_mut(start..).unwrap_or_default();
-            for (number, change) in (first + start as u64..).zip(run) {
-                amounts.record(number, change);
+        else {
+            continue;
+        };
+        let (span, amounts, has_writes) = match change {
+            RunChange::Count { span, amounts, .. } => (span, amounts, false),
+            RunChange::CheckedCount { span, amounts, .. } => (span, amounts, true),
+            RunChange::Decide { .. } | RunChange::Settle { .. } => continue,
+        };
+
+        let start = changes
+            .len()
+            .saturating_sub(usize::try_from(*span).unwrap_or(usize::MAX));
+        let run = changes.split_off_mut(start..).unwrap_or_default();
+        for (number, change) in (first + start as u64..).zip(run) {
+            amounts.record(number, change);
+            if has_writes {
+                amounts.record_writes(number, change);
             }
         }
     }

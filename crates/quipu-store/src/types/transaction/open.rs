@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use super::amounts::{Amounts, CounterKind, CounterName, RunAmount};
+use super::amounts::{Amounts, CounterName, RunAmount};
 use crate::causal::{Dot, Incarnation};
 use crate::collections::name::Name;
 use crate::collections::{CopyOnWrite, Table, memory};
@@ -229,15 +229,16 @@ impl Generation {
     /// the first word stands for the amount 1.
     fn pack(&mut self, dot: Dot, amounts: &Amounts) -> Vec<u8> {
         let (mut packed, mut word) = (Vec::with_capacity(32), Vec::with_capacity(64));
-        for RunAmount {
-            number,
-            counter,
-            by,
-        } in amounts.iter()
-        {
+        for amount in amounts.iter() {
+            let RunAmount {
+                number,
+                counter,
+                by,
+                ..
+            } = &amount;
             word.clear();
-            word.push(counter.kind as u8);
-            varint::write(&mut word, dot.number().wrapping_sub(number));
+            word.push(amount.tag());
+            varint::write(&mut word, dot.number().wrapping_sub(*number));
             word.extend_from_slice(counter.key);
 
             let is_one = by.as_integer() == Some(1);
@@ -256,8 +257,8 @@ impl Generation {
         let word_at = |number| Some(self.words.at(u32::try_from(number).ok()?)?.0);
         let mut next = || {
             let first = varint::read(&mut packed)?;
-            let (kind, mut key) = word_at(first >> 1)?.split_first()?;
-            let kind = CounterKind::of(*kind)?;
+            let (tag, mut key) = word_at(first >> 1)?.split_first()?;
+            let (kind, is_write) = RunAmount::decode_tag(*tag)?;
             let number = dot.number().wrapping_sub(varint::read(&mut key)?);
             let member = if kind.has_member() {
                 word_at(varint::read(&mut packed)?)?
@@ -274,6 +275,7 @@ impl Generation {
                 number,
                 counter,
                 by,
+                is_write,
             })
         };
 
@@ -349,6 +351,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::types::transaction::CounterKind;
 
     fn amounts_of(dot: Dot) -> Amounts {
         let mut amounts = Amounts::default();
@@ -363,6 +366,7 @@ mod tests {
                 number: dot.number() - 1,
                 counter: CounterName { kind, key, member },
                 by: Number::parse(by.as_bytes()).unwrap(),
+                is_write: kind == CounterKind::Score,
             });
         }
         amounts
@@ -413,6 +417,7 @@ mod tests {
                 number,
                 counter,
                 by: 1.into(),
+                is_write: false,
             });
 
             runs.insert(Dot::new(0, number), &amounts);

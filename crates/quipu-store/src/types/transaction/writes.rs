@@ -9,6 +9,9 @@
 //! take over one after the other if it does not. Any site corrects a key before it reads and resets that key, because the
 //! client bills what it has read.
 //!
+//! A duplicate also repeats the writes of its count, at a later time. They would then win over what clients have written
+//! since the first run, so they are *backdated* to the time of that run.
+//!
 //! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
 //! because a folded sum does not show which runs it contains.
 
@@ -16,6 +19,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
+use serde_bytes::Bytes;
 
 use super::{CountFingerprint, CountRun, CounterKind, CounterName, IdRecord, RunChange};
 use crate::causal::{Dot, Version};
@@ -26,8 +30,9 @@ use crate::store::{Store, fields};
 use crate::types::hash::commands::increment_field;
 use crate::types::raft_group::ELECTED;
 use crate::types::string::expiry::hides;
+use crate::types::zset::ScoreChange;
 use crate::types::zset::writes::{increment_score, remove_scores};
-use crate::types::{Fields, Scalar, SortedSet, Visible};
+use crate::types::{AnyChange, Change, Fields, Scalar, SortedSet, Target, Visible};
 
 /// The time after which the first member does the work of a home, in milliseconds. The second waits twice as long.
 const TAKEOVER_DELAY: u64 = 2000;
@@ -48,6 +53,10 @@ pub fn correct_duplicates(store: &mut Store, is_leader: bool) {
             let mut surplus = surplus(store, &record);
             surplus.retain(|counter, _| is_home(store, counter.key, is_leader));
             subtract(store, &key, contested, &surplus);
+
+            let mut late = late_writes(store, &record);
+            late.retain(|write| is_home(store, write.at.key, is_leader));
+            backdate(store, &late);
         }
     }
 }
@@ -76,7 +85,9 @@ pub fn correct_all_duplicates(store: &mut Store) -> bool {
         if let Some((key, record)) = store.keys.contested_record(contested) {
             let surplus = surplus(store, &record);
             subtract(store, &key, contested, &surplus);
-            is_changed |= !surplus.is_empty();
+            let late = late_writes(store, &record);
+            backdate(store, &late);
+            is_changed |= !surplus.is_empty() || !late.is_empty();
         }
     }
     is_changed
@@ -112,13 +123,15 @@ pub fn review_duplicates(
 
     for (contested, (key, record)) in records {
         let mut surplus = surplus(store, &record);
-        let can_settle = surplus.is_empty()
+        let mut late = late_writes(store, &record);
+        let is_correct = surplus.is_empty() && late.is_empty();
+        let can_settle = is_correct
             && record.runs.iter().all(|run| {
                 let (author, number) = store.history.wire_id(run.dot);
                 number <= known_by_all.of(author)
             });
 
-        let has_work = can_settle || !surplus.is_empty();
+        let has_work = can_settle || !is_correct;
         let waited = store.keys.contested_mut().wait(contested, has_work, now);
         let corrections = record.runs.iter().filter(|run| run.is_correction).count();
         let takes_over = waited >= (TAKEOVER_DELAY * (rank + 1)) << corrections.min(MAX_DOUBLINGS);
@@ -128,6 +141,73 @@ pub fn review_duplicates(
         }
         surplus.retain(|counter, _| takes_over || is_home(store, counter.key, is_leader));
         subtract(store, &key, contested, &surplus);
+        late.retain(|write| takes_over || is_home(store, write.at.key, is_leader));
+        backdate(store, &late);
+    }
+}
+
+/// A write of a duplicate, and the time of the same write in the first run.
+struct LateWrite<'a> {
+    at: CounterName<'a>,
+    dot: Dot,
+    time: u64,
+}
+
+/// Returns the writes of an id's later runs that compete with a write made since its first run.
+fn late_writes<'a>(store: &Store, record: &'a IdRecord) -> Vec<LateWrite<'a>> {
+    let writes = || {
+        record.runs.iter().flat_map(|run| {
+            run.amounts
+                .iter()
+                .filter(|it| it.is_write)
+                .map(|it| LateWrite {
+                    at: it.counter,
+                    dot: Dot::decoded(run.dot.incarnation(), it.number),
+                    time: it.by.as_integer().unwrap_or(0).unsigned_abs(),
+                })
+        })
+    };
+
+    let mut earliest = BTreeMap::new();
+    for LateWrite { at, time, .. } in writes() {
+        let first = earliest.entry(at).or_insert(time);
+        *first = time.min(*first);
+    }
+    writes()
+        .map(|write| LateWrite {
+            time: earliest[&write.at],
+            ..write
+        })
+        .filter(|it| {
+            scalar_at(store, it.at).is_some_and(|scalar| scalar.competes_after(it.dot, it.time))
+        })
+        .collect()
+}
+
+fn backdate(store: &mut Store, writes: &[LateWrite<'_>]) {
+    for &LateWrite { at, dot, time } in writes {
+        let CounterName { kind, key, member } = at;
+        let of = store.history.wire_id(dot);
+        store.change(&match kind {
+            CounterKind::String => Change::Backdate {
+                at: Target::key(key),
+                of,
+                time,
+            },
+            CounterKind::Field => Change::Backdate {
+                at: Target::field(key, member),
+                of,
+                time,
+            },
+            CounterKind::Score => Change::Part {
+                key: Bytes::new(key),
+                change: AnyChange::SortedSet(ScoreChange::Backdate {
+                    member: Bytes::new(member),
+                    of,
+                    time,
+                }),
+            },
+        });
     }
 }
 
@@ -142,7 +222,7 @@ fn remove_revived<'a>(
         record.runs.iter().flat_map(|run| {
             let dot = |number| Dot::decoded(run.dot.incarnation(), number);
             run.amounts
-                .iter()
+                .increments()
                 .map(move |it| (it.counter, dot(it.number)))
         })
     };
@@ -203,7 +283,7 @@ struct Remainder<'a> {
 impl<'a> Remainder<'a> {
     fn of(run: &'a CountRun, store: &Store) -> Self {
         let (mut present, mut removed) = Default::default();
-        for amount in run.amounts.iter() {
+        for amount in run.amounts.increments() {
             let dot = Dot::decoded(run.dot.incarnation(), amount.number);
             let sums = if contains(store, amount.counter, dot) {
                 &mut present

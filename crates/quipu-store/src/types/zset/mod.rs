@@ -70,6 +70,12 @@ pub(crate) enum ScoreChange<'a> {
         total: Number,
         seen: Vec<SeenSum<ReplicaId>>,
     },
+    /// Lowers the time of a written score, like [`super::Change::Backdate`]. Since format 10.
+    Backdate {
+        member: &'a Bytes,
+        of: (ReplicaId, u64),
+        time: u64,
+    },
 }
 
 impl ScoreChange<'_> {
@@ -79,7 +85,7 @@ impl ScoreChange<'_> {
             Self::Write { scores, .. } => scores.first().map(|(member, _)| &member[..]),
             Self::Remove(members) => members.first().map(|member| &member[..]),
             Self::Increment { member, .. } => Some(member),
-            Self::Free(_) | Self::Fold { .. } => None,
+            Self::Free(_) | Self::Fold { .. } | Self::Backdate { .. } => None,
         }
     }
 }
@@ -341,6 +347,11 @@ impl SortedSet {
                             scalar.remove_increments(incarnation, *last, total);
                         });
                     }
+                }
+            }
+            ScoreChange::Backdate { member, of, time } => {
+                if let Some(dot) = history.known_dot(*of) {
+                    edit(self, member, &|scalar| scalar.backdate(dot, *time));
                 }
             }
             ScoreChange::Fold {
