@@ -7,7 +7,7 @@ def set_like(site: Site, post: str, user: str, is_liked: bool) -> str:
     """Likes or unlikes a post. Returns a token for the user's session."""
     key = f"likes:{post}"
     batch = site.pipeline(transaction=True)
-    batch.zadd(key, {user: time.time() if is_liked else -time.time()})
+    batch.execute_command("ZADD", key, "GT", "ABS", time.time() if is_liked else -time.time(), user)
     batch.execute_command("QUIPU.TOKEN", key)
     return str(batch.execute()[-1])
 

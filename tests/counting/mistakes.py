@@ -15,10 +15,11 @@ MISTAKES = {
     "no token": Mistake("likes", "if token:", "if False:", "own like"),
     "an unlike removes the user": Mistake(
         "likes",
-        "{user: time.time() if is_liked else -time.time()})",
-        "{user: time.time()}) if is_liked else batch.zrem(key, user)",
+        "time.time() if is_liked else -time.time(), user)",
+        "time.time(), user) if is_liked else batch.zrem(key, user)",
         "last click|own like",
     ),
+    "clicks are not compared": Mistake("likes", '"GT", "ABS", ', "", "last click"),
     "a view has no ID": Mistake("views", "        view_id,", "        __import__('uuid').uuid4().hex,", "views"),
     "the leaderboard is outside the transaction": Mistake(
         "views",

@@ -13,7 +13,7 @@ from collections import Counter, defaultdict
 from contextlib import closing, suppress
 from decimal import Decimal
 from functools import partial
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import redis
@@ -85,6 +85,23 @@ class Likes(Model):
         if self.is_available:
             journeys = zip(itertools.cycle(self.POSTS), itertools.product([True, False], repeat=3))
             each(journeys, lambda journey: travel(*journey))
+
+    def finish(self) -> None:
+        def like_late(site: Any) -> None:
+            """Sends a like that arrives only after the user's unlike."""
+            batch = site.pipeline(transaction=True)
+            execute = batch.execute
+
+            def overtake() -> Any:
+                time.sleep(CLICK_INTERVAL)
+                self.recipe.set_like(site, "a", "late", False)
+                return execute()
+
+            batch.execute = overtake
+            self.recipe.set_like(SimpleNamespace(pipeline=lambda **_: batch), "a", "late", True)
+
+        self.clients.at(0, like_late)
+        self.liked["a"]["late"] = False
 
     def check(self, region: int) -> None:
         for post, users in self.liked.items():

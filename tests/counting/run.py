@@ -6,6 +6,7 @@ import signal
 import sys
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -47,12 +48,15 @@ class Traffic:
 
 
 class WrongRecipes:
-    """Runs each mistake in a database of its own, until its model finds it."""
+    """Runs each mistake until its model finds it. The mistakes of one recipe have different databases."""
 
     def __init__(self, cluster: Cluster, seed: int) -> None:
         self.unnoticed: dict[str, Model] = {}
         if cluster.setup == SETUPS["defaults"]:
-            for database, (name, (recipe, right, wrong, _)) in enumerate(MISTAKES.items(), 1):
+            databases: Counter[str] = Counter()
+            for name, (recipe, right, wrong, _) in MISTAKES.items():
+                databases[recipe] += 1
+                database = databases[recipe]
                 self.unnoticed[name] = MODELS[recipe](page.load(recipe, right, wrong), Clients(cluster, database), seed)
 
     def run(self, step: Callable[[Model], None]) -> None:

@@ -183,3 +183,6 @@ pub(crate) const CHECKED_COUNTS: u8 = 10;
 
 /// The first format in which the writes of a duplicate count get the time of its first run.
 pub(crate) const BACKDATED_WRITES: u8 = 10;
+
+/// The first format in which concurrent scores can merge by their absolute values.
+pub(crate) const ABSOLUTE_SCORES: u8 = 10;

@@ -487,6 +487,24 @@ fn the_expiry_of_a_duplicate_loses_with_its_write() {
 }
 
 #[test]
+fn a_late_attempt_of_a_like_does_not_undo_the_unlike() {
+    for (steps, score) in [
+        ("0 ZADD k GT ABS -6 m | 0 ZADD k GT ABS 5 m", "-6"),
+        ("0 ZADD k GT ABS -6 m | 1 ZADD k GT ABS 5 m", "-6"),
+        ("0 ZADD k GT ABS 5 m | 1 ZADD k GT ABS -6 m", "-6"),
+        (
+            "0 ZADD k GT ABS -6 m | 0 ZADD k GT ABS 7 m | 1 ZADD k GT ABS -6 m",
+            "7",
+        ),
+    ] {
+        let [paris, _] = after_partition(steps);
+        for mut site in [restored(&paris, "paris", 2), paris] {
+            assert_eq!(say(&mut site, "ZSCORE k m"), bulk(score), "{steps}");
+        }
+    }
+}
+
+#[test]
 fn an_expired_run_is_not_subtracted_from_later_increments() {
     for (increment, expire, read) in [
         ("INCR k", "EXPIRE k 5", "GET k"),

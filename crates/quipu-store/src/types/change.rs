@@ -349,6 +349,14 @@ impl Change<'_> {
                 ..
             } => crate::format::BACKDATED_WRITES,
             Self::Part {
+                change:
+                    AnyChange::SortedSet(super::zset::ScoreChange::Write {
+                        rule: super::string::Rule::GreaterAbsolute,
+                        ..
+                    }),
+                ..
+            } => crate::format::ABSOLUTE_SCORES,
+            Self::Part {
                 change: AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
                 ..
             } => crate::format::CHECKED_COUNTS,

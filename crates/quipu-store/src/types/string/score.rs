@@ -21,16 +21,19 @@ pub(crate) enum Rule {
     Greater,
     /// `LT`: the lower score stays.
     Less,
+    /// `GT ABS`: the score with the higher absolute value stays. Since format 10.
+    GreaterAbsolute,
 }
 
 impl Rule {
-    /// Returns the rule in the two low bits of a byte.
+    /// Returns the rule that a byte encodes.
     pub(crate) const fn of(byte: u8) -> Self {
-        match byte % 4 {
+        match byte {
             0 => Self::Set,
             1 => Self::New,
             2 => Self::Greater,
-            _ => Self::Less,
+            3 => Self::Less,
+            _ => Self::GreaterAbsolute,
         }
     }
 }
@@ -111,9 +114,10 @@ impl Scalar {
         let written = writes.reduce(|earlier, Written { rule, score }| {
             let score = match rule {
                 Rule::Set => score,
-                Rule::New => earlier.score,
                 Rule::Greater => score.max(earlier.score),
                 Rule::Less => score.min(earlier.score),
+                Rule::GreaterAbsolute if score.abs() > earlier.score.abs() => score,
+                Rule::New | Rule::GreaterAbsolute => earlier.score,
             };
             Written { rule, score }
         });

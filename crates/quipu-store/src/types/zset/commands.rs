@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use super::SortedSet;
 use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
-use crate::format::SCORES;
+use crate::format::{ABSOLUTE_SCORES, SCORES};
 use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice,
@@ -60,6 +60,8 @@ struct ZaddOptions {
     only_existing: bool,
     greater: bool,
     less: bool,
+    /// `ABS`, which Redis lacks: `GT` compares absolute values.
+    is_absolute: bool,
     counts_changes: bool,
     increments: bool,
 }
@@ -74,6 +76,7 @@ impl ZaddOptions {
                 () if is(arg, "xx") => &mut options.only_existing,
                 () if is(arg, "gt") => &mut options.greater,
                 () if is(arg, "lt") => &mut options.less,
+                () if options.greater && is(arg, "abs") => &mut options.is_absolute,
                 () if is(arg, "ch") => &mut options.counts_changes,
                 () if is(arg, "incr") => &mut options.increments,
                 () => return (options, at),
@@ -90,6 +93,9 @@ impl ZaddOptions {
         }
         if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
             return Err("ERR GT, LT, and/or NX options at the same time are not compatible".into());
+        }
+        if self.is_absolute && self.increments {
+            return Err("ERR ABS and INCR options at the same time are not compatible".into());
         }
         if self.increments && pairs > 1 {
             return Err("ERR INCR option supports a single increment-element pair".into());
@@ -118,13 +124,18 @@ impl ZaddOptions {
         if new.is_nan() {
             return Err(NOT_A_NUMBER);
         }
-        let is_rejected = self.greater && new <= current || self.less && new >= current;
+        let is_rejected = if self.is_absolute {
+            new.abs() <= current.abs()
+        } else {
+            self.greater && new <= current || self.less && new >= current
+        };
         Ok((!is_rejected).then_some(new))
     }
 
     const fn rule(&self) -> Rule {
         match (self.only_new, self.greater, self.less) {
             (true, _, _) => Rule::New,
+            (_, true, _) if self.is_absolute => Rule::GreaterAbsolute,
             (_, true, _) => Rule::Greater,
             (_, _, true) => Rule::Less,
             _ => Rule::Set,
@@ -139,6 +150,9 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     }
     options.check(pairs.len())?;
+    if options.is_absolute {
+        store.require(ABSOLUTE_SCORES, "ZADD with ABS")?;
+    }
 
     let mut scores = Few::with_capacity(pairs.len());
     for [score, member] in pairs {
