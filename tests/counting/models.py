@@ -254,6 +254,14 @@ class Metering(Model):
             self.clients.at(0, self.flush)
             self.clients.at(0, self.recipe.record, *self.new_event(name, "acme"))
 
+        # These names do not fit into one batch.
+        for number in range(6):
+            self.clients.at(0, self.recipe.record, *self.new_event(f"long{number}", str(number) * 100_000))
+        for _ in range(4):
+            self.clients.at(0, self.flush)
+            size = self.clients.at(0, lambda site: site.strlen("usage:{api}:batch"))
+            assert size < 400_000, f"batch: {size} bytes"
+
         for statements in (1, 2, 3):
             record(f"killed{statements}")
             self.clients.at(0, self.flush, statements)
