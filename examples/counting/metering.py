@@ -12,7 +12,9 @@ CREATE TABLE IF NOT EXISTS usage (customer TEXT PRIMARY KEY, amount TEXT NOT NUL
 NEXT_BATCH = """
 local batch, stored = redis.call('GET', KEYS[2]), tonumber(ARGV[1])
 local last = batch and cjson.decode(batch) or {number = 0}
-if last.number <= stored then
+if last.number < stored then
+  return redis.error_reply('ERR the database has later batches than the server: was the cluster restored?')
+elseif last.number == stored then
   local from, rows, bytes = last.cursor or '0', {}, 0
   local cursor, found = unpack(redis.call('HSCAN', KEYS[1], from, 'COUNT', 1000))
   for at = 1, #found, 2 do

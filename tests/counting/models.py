@@ -219,6 +219,9 @@ class Metering(Model):
             sql.statements = statements
             self.recipe.flush(site, sql, self.other_sites(site))
 
+    def replace_batch(self, site: Any, batch: str) -> None:
+        site.eval("redis.call('SET', KEYS[1], ARGV[1])", 1, "usage:{api}:batch", batch)
+
     def check_durability(self) -> None:
         """Checks that a fixed home syncs its log before a batch is billed. Nothing else may request a sync meanwhile."""
         cluster = self.clients.cluster
@@ -253,6 +256,16 @@ class Metering(Model):
         def record(name: str) -> None:
             self.clients.at(0, self.flush)
             self.clients.at(0, self.recipe.record, *self.new_event(name, "acme"))
+
+        # A restore brings an earlier batch back.
+        self.clients.at(0, self.flush)
+        read = "return redis.call('GET', KEYS[1])"
+        latest = self.clients.at(0, lambda site: site.eval(read, 1, "usage:{api}:batch"))
+        self.clients.at(0, self.replace_batch, '{"number": 0, "rows": []}')
+        with suppress(redis.ResponseError):
+            self.clients.at(0, self.flush)
+            raise AssertionError("restore: the flusher continues")
+        self.clients.at(0, self.replace_batch, latest)
 
         # These names do not fit into one batch.
         for number in range(6):
