@@ -1,7 +1,9 @@
 //! The cost of every command with small and with large data, at the site that runs it and at one that applies its
-//! changes.
+//! changes. Each runs in every [`Situation`]: also with a racing writer, on a strong key, and while a site is away.
 //!
-//! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on
+//! One test counts the bytes that a command sends, and those that it leaves for other sites.
+//!
+//! The other runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on
 //! the load of the machine, and include every loop, copy and allocation, so new code needs no counters.
 //! `cost/cases.txt` has the commands.
 
@@ -14,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use quipu_store::COMMANDS;
-use sites::{Sites, Work};
+use sites::{Sites, Situation, Work};
 
 /// The numbers of elements in most keys, and of keys. Both are multiples of 64, the capacity of a chunk of a list.
 const SIZES: [usize; 2] = [576, 5184];
@@ -24,6 +26,9 @@ const SHORTER: usize = 8;
 
 /// The environment variable that is set in the process under Callgrind. It holds the size to run with.
 const SIZE: &str = "QUIPU_COST_SIZE";
+
+/// The environment variable with the name of a situation. If it is set, the others are skipped.
+const SITUATION: &str = "QUIPU_COST_SITUATION";
 
 const TEST: &str = "cost::no_command_costs_more_than_redis_documents";
 
@@ -50,11 +55,21 @@ impl Growth {
             Self::Linear | Self::Exception => large <= 2 * small * SIZES[1] / SIZES[0],
         }
     }
+
+    /// Like [`Self::allows`], for bytes. Larger numbers and later changes take a few more.
+    const fn allows_bytes(self, (small, large): (usize, usize)) -> bool {
+        match self {
+            Self::Flat => large <= small + small / 4 + 32,
+            Self::Linear | Self::Exception => self.allows((small, large)),
+        }
+    }
 }
 
 /// A measured command, and the steps that prepare each of its runs.
 struct Case<'a> {
     growth: Growth,
+    /// The names of the situations in which the command is an exception.
+    exceptions: Vec<&'a str>,
     steps: Vec<&'a str>,
     line: &'a str,
 }
@@ -72,9 +87,14 @@ impl<'a> Case<'a> {
                     ("! ", steps) => (Growth::Exception, steps),
                     _ => panic!("no growth in {line}"),
                 };
+                let listed = steps
+                    .strip_prefix("!(")
+                    .and_then(|rest| rest.split_once(") "));
+                let (exceptions, steps) = listed.unwrap_or(("", steps));
                 let mut steps: Vec<_> = steps.split(" ; ").collect();
                 Self {
                     growth,
+                    exceptions: exceptions.split_whitespace().collect(),
                     line: steps.pop().unwrap(),
                     steps,
                 }
@@ -86,11 +106,55 @@ impl<'a> Case<'a> {
         self.line.split(' ').next().unwrap().to_lowercase()
     }
 
+    fn growth_in(&self, situation: Situation) -> Growth {
+        if self.exceptions.contains(&situation.name().as_str()) {
+            Growth::Exception
+        } else {
+            self.growth
+        }
+    }
+
     /// Returns the number of runs. Only the cheapest is used, because one run may pay for the growth of an
     /// allocation or an index.
     fn runs(&self) -> usize {
         if self.growth == Growth::Flat { 3 } else { 1 }
     }
+}
+
+fn situations() -> impl Iterator<Item = Situation> {
+    let only = std::env::var(SITUATION).ok();
+    let all = Situation::ALL.into_iter();
+    all.filter(move |it| only.as_ref().is_none_or(|name| *name == it.name()))
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn no_command_sends_or_keeps_more_bytes_for_a_larger_key() {
+    let text = read("tests/integration/cost/cases.txt");
+    let cases = Case::all(&text);
+
+    let mut failures = Vec::new();
+    for situation in situations() {
+        let [small, large] = SIZES
+            .map(|size| run_cases(prepare(&text, situation, size), &cases, &mut |work| work()));
+        for (case, (small, large)) in cases.iter().zip(small.into_iter().zip(large)) {
+            let [sent, kept] = [0, 1].map(|at| (small[at], large[at]));
+            if ![sent, kept]
+                .iter()
+                .all(|bytes| case.growth_in(situation).allows_bytes(*bytes))
+            {
+                failures.push(format!(
+                    "{situation:?}: {} sends {sent:?} bytes, and keeps {kept:?}",
+                    case.line
+                ));
+            }
+        }
+    }
+    assert!(
+        failures.is_empty(),
+        "with {SIZES:?} elements:\n{}",
+        failures.join("\n")
+    );
 }
 
 #[test]
@@ -99,32 +163,46 @@ fn no_command_costs_more_than_redis_documents() {
     let text = read("tests/integration/cost/cases.txt");
     let cases = Case::all(&text);
     if let Ok(size) = std::env::var(SIZE) {
-        return run_cases(&text, &cases, size.parse().unwrap());
+        let sites = prepare(&text, situations().next().unwrap(), size.parse().unwrap());
+        begin_counting();
+        let mut depths = 0..;
+        run_cases(sites, &cases, &mut |work| {
+            measured(depths.next().unwrap(), work)
+        });
+        return;
     }
 
-    let names = |growths: &[Growth]| -> BTreeSet<String> {
-        cases
-            .iter()
-            .filter(|case| growths.contains(&case.growth))
-            .map(Case::name)
-            .collect()
-    };
-    let known = names(&[Growth::Flat, Growth::Linear, Growth::Exception]);
+    let known: BTreeSet<_> = cases.iter().map(Case::name).collect();
     let missing: Vec<_> = COMMANDS
         .iter()
         .map(|command| command.name)
         .filter(|name| !name.contains('|') && !known.contains(*name))
         .collect();
     assert!(missing.is_empty(), "add {missing:?} to cost/cases.txt");
+    let exceptions = cases
+        .iter()
+        .filter(|case| case.growth == Growth::Exception || !case.exceptions.is_empty());
     assert_eq!(
-        names(&[Growth::Exception]),
+        exceptions.map(Case::name).collect::<BTreeSet<_>>(),
         exceptions_in_manual(),
         "the exceptions here and in the manual"
     );
 
+    let failures: Vec<_> = situations()
+        .flat_map(|situation| check_instructions(&cases, situation))
+        .collect();
+    assert!(
+        failures.is_empty(),
+        "with {SIZES:?} elements:\n{}",
+        failures.join("\n")
+    );
+}
+
+/// Counts the instructions of all cases in a situation, and returns the failures.
+fn check_instructions(cases: &[Case<'_>], situation: Situation) -> Vec<String> {
     let expected: usize = cases.iter().map(|case| 2 * case.runs()).sum();
     let [small, large] = SIZES
-        .map(|size| start(size, expected))
+        .map(|size| start(situation, size, expected))
         .map(|(child, path)| counts(child, &path));
     assert_eq!(
         [small.len(), large.len()],
@@ -134,7 +212,7 @@ fn no_command_costs_more_than_redis_documents() {
 
     let mut from = 0;
     let mut failures = Vec::new();
-    for case in &cases {
+    for case in cases {
         let min = |counts: &[usize], site: usize| {
             (0..case.runs())
                 .map(|run| counts[from + 2 * run + site])
@@ -143,27 +221,28 @@ fn no_command_costs_more_than_redis_documents() {
         };
         let counts = [0, 1].map(|site| (min(&small, site), min(&large, site)));
         let report = format!(
-            "{}: {:?} instructions, and {:?} at the other site",
+            "{situation:?}: {}: {:?} instructions, and {:?} at the other site",
             case.line, counts[0], counts[1]
         );
         println!("{report}");
 
-        if !counts.iter().all(|counts| case.growth.allows(*counts)) {
+        if !counts
+            .iter()
+            .all(|counts| case.growth_in(situation).allows(*counts))
+        {
             failures.push(format!("grows too fast: {report}"));
         }
         // This also shows that the measurement detects a linear scan.
-        if case.growth == Growth::Exception
+        let is_listed = case.growth_in(situation) != case.growth || situation == Situation::Quiet;
+        if is_listed
+            && case.growth_in(situation) == Growth::Exception
             && counts.iter().all(|counts| Growth::Flat.allows(*counts))
         {
             failures.push(format!("is not an exception: {report}"));
         }
         from += 2 * case.runs();
     }
-    assert!(
-        failures.is_empty(),
-        "with {SIZES:?} elements:\n{}",
-        failures.join("\n")
-    );
+    failures
 }
 
 fn read(path: &str) -> String {
@@ -185,7 +264,7 @@ fn exceptions_in_manual() -> BTreeSet<String> {
 }
 
 /// Starts this test under Callgrind, for `count` measurements. Returns the process and the path of its profile.
-fn start(size: usize, count: usize) -> (Child, PathBuf) {
+fn start(situation: Situation, size: usize, count: usize) -> (Child, PathBuf) {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cost-{size}.callgrind"));
     let child = Command::new("valgrind")
         .args([
@@ -199,6 +278,7 @@ fn start(size: usize, count: usize) -> (Child, PathBuf) {
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", TEST, "--ignored", "--nocapture"])
         .env(SIZE, size.to_string())
+        .env(SITUATION, situation.name())
         .stdout(Stdio::null())
         .spawn();
     (child.expect("this test needs `valgrind`"), path)
@@ -236,14 +316,17 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     counts.into_values().collect()
 }
 
-/// Creates the data and runs all cases with one size. This is the part that runs under Callgrind.
-fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
-    let mut sites = Sites::new(size, size / SHORTER);
+/// Creates the data with one size.
+fn prepare(text: &str, situation: Situation, size: usize) -> Sites {
+    let mut sites = Sites::new(situation, size, size / SHORTER);
     for step in text.lines().filter_map(|line| line.strip_prefix("+ ")) {
         sites.step(step, 0);
     }
+    sites
+}
 
-    // Valgrind runs several times faster until it counts. It sees the request only while this process is running.
+/// Makes Callgrind count. It runs several times faster until then, and sees the request only while this process is running.
+fn begin_counting() {
     let pid = format!("--pid={}", std::process::id());
     let mut request = Command::new("vgdb");
     request
@@ -263,24 +346,33 @@ fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
         request.wait().unwrap().success(),
         "vgdb did not reach Valgrind"
     );
+}
 
-    let mut depths = 0..;
+/// Runs all cases, and passes their work to `measured`. Returns the lowest [sizes](Sites::measure) of each.
+fn run_cases(
+    mut sites: Sites,
+    cases: &[Case<'_>],
+    measured: &mut dyn FnMut(Work<'_>),
+) -> Vec<[usize; 2]> {
+    let mut all = Vec::new();
     for case in cases {
-        let changes = (0..case.runs()).map(|run| {
+        let sizes = (0..case.runs()).map(|run| {
             for step in &case.steps {
                 sites.step(step, run);
             }
-            sites.measure(case.line, run, &mut |work| {
-                measured(depths.next().unwrap(), work);
-            })
+            sites.measure(case.line, run, measured)
         });
-        let changes: Vec<bool> = changes.collect();
+        let sizes: Vec<_> = sizes.collect();
         assert!(
-            changes.iter().all(|one| *one == changes[0]),
+            sizes
+                .iter()
+                .all(|[sent, _]| (*sent == 0) == (sizes[0][0] == 0)),
             "only some runs change something: {}",
             case.line
         );
+        all.push([0, 1].map(|at| sizes.iter().map(|size| size[at]).min().unwrap()));
     }
+    all
 }
 
 /// Runs `work` at a depth of recursion. Callgrind counts each depth separately, which is much faster than a profile

@@ -1,16 +1,43 @@
 //! Two sites that execute the lines of `cases.txt`, whose header explains the syntax.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Database, FORMAT, Frame, Receipt, Replies, Reply, Script, Store, execute};
+use quipu_store::{
+    CommandSpec, Database, ELECTED, FORMAT, Frame, Mode, Receipt, Replies, Reply, Script, Store,
+    Version, draft, execute, once,
+};
 
 const NOW: u64 = 1_700_000_000_000;
 
 /// The code of one measurement.
 pub(super) type Work<'a> = &'a mut dyn FnMut();
 
+/// The circumstances in which a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Situation {
+    /// Nothing else happens.
+    Quiet,
+    /// The second site has just run the same command, and neither knows of the other.
+    Racing,
+    /// The command runs in the draft of an elected home, and its leader applies the changes.
+    Strong,
+    /// A third member has seen nothing since the data began.
+    Away,
+}
+
+impl Situation {
+    pub(super) const ALL: [Self; 4] = [Self::Quiet, Self::Racing, Self::Strong, Self::Away];
+
+    pub(super) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
 /// The site that runs the commands, and one that applies their changes.
 pub(super) struct Sites {
     stores: [Store; 2],
+    situation: Situation,
+    /// The draft of the first site.
+    draft: Option<Store>,
     /// The database of the first site's commands.
     database: Database,
     /// The values of `N` and `M`.
@@ -21,15 +48,39 @@ pub(super) struct Sites {
 
 impl Sites {
     /// Creates both sites, and loads a script and a function at the first. `size` is `$N`, and `shorter` is `$M`.
-    pub(super) fn new(size: usize, shorter: usize) -> Self {
-        let stores = ["paris", "tokyo"].map(|name| {
+    pub(super) fn new(situation: Situation, size: usize, shorter: usize) -> Self {
+        let [paris, tokyo, mut oslo] = ["paris", "tokyo", "oslo"].map(|name| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
             store.upgrade_format(FORMAT);
             store.set_time(NOW);
             store
         });
+        let mut stores = [paris, tokyo];
+        if situation == Situation::Away {
+            execute(
+                &mut oslo,
+                Database::STORED,
+                &[b"INCR", b"counter"],
+                &mut Replies::default(),
+            );
+            let frames: Vec<_> = oslo.take_frames().collect();
+            for store in &mut stores {
+                receive(store, &frames);
+            }
+        }
+
+        if situation == Situation::Strong {
+            // Only stocks depend on the mode once a command is in the draft.
+            stores[0].set_home(b"stock", "paris", true);
+            stores[0].set_mode(b"stock", Some(Mode::Strong));
+        }
+
+        let group = ReplicaId::new(NodeName::new(ELECTED), 1);
         let mut sites = Self {
+            draft: (situation == Situation::Strong)
+                .then(|| draft::new(&mut stores[0], group, &[], 7).unwrap()),
             stores,
+            situation,
             database: Database::STORED,
             sizes: (size, shorter),
             last: Vec::new(),
@@ -70,33 +121,78 @@ impl Sites {
             _ => self.repeat(0, line, run),
         }
 
+        self.exchange();
+    }
+
+    /// Lets the sites exchange their changes, and do their periodic work for the member that is away.
+    fn exchange(&mut self) {
         for (from, to) in [(0, 1), (1, 0)] {
             let frames: Vec<_> = self.stores[from].take_frames().collect();
             receive(&mut self.stores[to], &frames);
         }
+
+        if self.situation == Situation::Away {
+            for (store, other) in self.stores.iter_mut().zip(["tokyo", "paris"]) {
+                let others = [other, "oslo"].map(NodeName::new);
+                store.update_stable(&others);
+                store.forget_ids(&others, &Version::default());
+                store.free_tombstones(&others, &Version::default(), |_| None);
+            }
+        }
     }
 
-    /// Calls `measured` twice: with the work of executing the command at the first site, and with that of applying its
-    /// changes at the second. Returns true if there are any changes.
+    /// Calls `measured` twice: with the work of executing the command, and with that of applying its changes at another
+    /// store. Returns the size of these changes, and the bytes of tombstones and ids that they have added there.
     pub(super) fn measure(
         &mut self,
         line: &str,
         run: usize,
         measured: &mut dyn FnMut(Work<'_>),
-    ) -> bool {
+    ) -> [usize; 2] {
         let args = self.args(line, run);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let [here, there] = &mut self.stores;
         let mut replies = Replies::default();
         let mut frames = Vec::new();
 
+        let mut racing = Vec::new();
+        if self.situation == Situation::Racing {
+            // The detector of races has a budget for each millisecond.
+            for store in [&mut *here, &mut *there] {
+                store.set_time(store.now() + 10);
+            }
+            run_command(there, None, self.database, &args, &mut Replies::default());
+            racing.extend(there.take_frames());
+        }
+
         measured(&mut || {
-            run_command(here, self.database, &args, &mut replies);
-            frames.extend(here.take_frames());
+            run_command(
+                here,
+                self.draft.as_mut(),
+                self.database,
+                &args,
+                &mut replies,
+            );
+            frames.extend(self.draft.as_mut().unwrap_or(here).take_frames());
         });
-        measured(&mut || receive(there, &frames));
+
+        let receiver = if self.draft.is_some() {
+            &mut *here
+        } else {
+            &mut *there
+        };
+        let kept = |store: &Store| store.tombstone_bytes() + store.keys.id_bytes();
+        let before = kept(receiver);
+        measured(&mut || receive(receiver, &frames));
+        let added = kept(receiver).saturating_sub(before);
+
+        if self.draft.is_some() {
+            receive(there, &frames);
+        }
+        receive(here, &racing);
+        self.exchange();
         self.record_replies(line, replies);
-        !frames.is_empty()
+        [frames.iter().map(|frame| frame.bytes.len()).sum(), added]
     }
 
     /// Runs a command at a site, several times if the line begins with a count.
@@ -115,6 +211,7 @@ impl Sites {
                 .collect();
             run_command(
                 &mut self.stores[site],
+                None,
                 if site == 0 {
                     self.database
                 } else {
@@ -213,9 +310,32 @@ fn receive(store: &mut Store, frames: &[Frame]) {
     }
 }
 
-/// Executes a command. `QUIPU.ONCE` gets a transaction of its own.
-fn run_command(store: &mut Store, database: Database, call: &[&[u8]], replies: &mut Replies) {
-    quipu_store::once::begin_count(store, [call].into_iter());
-    execute(store, database, call, replies);
-    quipu_store::once::end(store, Vec::new());
+/// Executes commands that are separated by `&`, in a store or in its draft. They are a transaction if the first is
+/// `QUIPU.ONCE`.
+fn run_command(
+    store: &mut Store,
+    draft: Option<&mut Store>,
+    database: Database,
+    words: &[&[u8]],
+    replies: &mut Replies,
+) {
+    let calls = words.split(|word| word == b"&");
+    let Some(draft) = draft else {
+        once::begin_count(store, calls.clone());
+        for call in calls {
+            execute(store, database, call, replies);
+        }
+        once::end(store, Vec::new());
+        return;
+    };
+
+    draft.set_time(store.now());
+    draft::enter(draft, store);
+    once::begin_count(draft, calls.clone());
+    for call in calls {
+        let command = CommandSpec::find(call).unwrap();
+        draft::run(draft, store, database, command, &call[1..], replies);
+    }
+    once::end(draft, Vec::new());
+    draft::leave(draft, store);
 }
