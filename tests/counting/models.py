@@ -13,7 +13,7 @@ from collections import Counter, defaultdict
 from contextlib import closing, suppress
 from decimal import Decimal
 from functools import partial
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import redis
@@ -85,6 +85,23 @@ class Likes(Model):
         if self.is_available:
             journeys = zip(itertools.cycle(self.POSTS), itertools.product([True, False], repeat=3))
             each(journeys, lambda journey: travel(*journey))
+
+    def finish(self) -> None:
+        def like_late(site: Any) -> None:
+            """Sends a like that arrives only after the user's unlike."""
+            batch = site.pipeline(transaction=True)
+            execute = batch.execute
+
+            def overtake() -> Any:
+                time.sleep(CLICK_INTERVAL)
+                self.recipe.set_like(site, "a", "late", False)
+                return execute()
+
+            batch.execute = overtake
+            self.recipe.set_like(SimpleNamespace(pipeline=lambda **_: batch), "a", "late", True)
+
+        self.clients.at(0, like_late)
+        self.liked["a"]["late"] = False
 
     def check(self, region: int) -> None:
         for post, users in self.liked.items():
@@ -202,6 +219,9 @@ class Metering(Model):
             sql.statements = statements
             self.recipe.flush(site, sql, self.other_sites(site))
 
+    def replace_batch(self, site: Any, batch: str) -> None:
+        site.eval("redis.call('SET', KEYS[1], ARGV[1])", 1, "usage:{api}:batch", batch)
+
     def check_durability(self) -> None:
         """Checks that a fixed home syncs its log before a batch is billed. Nothing else may request a sync meanwhile."""
         cluster = self.clients.cluster
@@ -236,6 +256,24 @@ class Metering(Model):
         def record(name: str) -> None:
             self.clients.at(0, self.flush)
             self.clients.at(0, self.recipe.record, *self.new_event(name, "acme"))
+
+        # A restore brings an earlier batch back.
+        self.clients.at(0, self.flush)
+        read = "return redis.call('GET', KEYS[1])"
+        latest = self.clients.at(0, lambda site: site.eval(read, 1, "usage:{api}:batch"))
+        self.clients.at(0, self.replace_batch, '{"number": 0, "rows": []}')
+        with suppress(redis.ResponseError):
+            self.clients.at(0, self.flush)
+            raise AssertionError("restore: the flusher continues")
+        self.clients.at(0, self.replace_batch, latest)
+
+        # These names do not fit into one batch.
+        for number in range(6):
+            self.clients.at(0, self.recipe.record, *self.new_event(f"long{number}", str(number) * 100_000))
+        for _ in range(4):
+            self.clients.at(0, self.flush)
+            size = self.clients.at(0, lambda site: site.strlen("usage:{api}:batch"))
+            assert size < 400_000, f"batch: {size} bytes"
 
         for statements in (1, 2, 3):
             record(f"killed{statements}")

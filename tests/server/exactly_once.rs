@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
 
-use crate::run_then_stop;
+use crate::{run_quipu_at, run_then_stop};
 
 /// Starts two sites whose link the proxies can cut.
 fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
@@ -48,6 +48,22 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
     }
 }
 
+#[test]
+fn the_memory_of_ids_is_reported_with_the_site_for_which_they_wait() {
+    let ([paris, mut tokyo], _proxies) = start_proxied_sites();
+    let mut client = paris.client();
+    client.until("QUIPU.MEMBERS", |reply| reply.contains("linked"));
+    client.expect(&[("QUIPU.INCRBY likes 5 ID a", ":5")]);
+    assert_eq!(paris.info("used_memory_ids"), 32);
+    assert_eq!(paris.metric("quipu_ids_bytes"), 32);
+
+    tokyo.kill();
+    client.until("INFO memory", |info| info.contains("ids_kept_for:tokyo"));
+    client.until("QUIPU.FORGET tokyo", |reply| reply == ":1");
+    assert_eq!(paris.metric("quipu_ids_kept_for_sites"), 1);
+    assert!(run_quipu_at(&paris, "doctor").1.contains("QUIPU.EXPEL"));
+}
+
 /// Sends commands as a transaction, and returns the reply to `EXEC`.
 fn transact(client: &mut Client, lines: &str) -> String {
     client.call("MULTI");
@@ -84,6 +100,38 @@ fn a_transaction_counts_once_across_a_partition_and_is_flushed_once() {
     for client in &mut clients {
         assert_eq!(decide(client, FLUSH), format!("*[:0 {flushed}"));
         client.until("ZSCORE top ann", |reply| reply == "\"1\"");
+    }
+}
+
+#[test]
+fn a_local_transaction_counts_in_a_partition_or_is_refused_at_every_site() {
+    const VIEW: &str = "QUIPU.ONCE ids a LOCAL; INCR views; ZADD history 5 cats";
+    let ([paris, tokyo], proxies) = start_proxied_sites();
+    let mut clients = [paris.client(), tokyo.client()];
+    clients[0].expect(&[("QUIPU.CONSISTENCY bank: strong", "+OK")]);
+    decide(&mut clients[1], "QUIPU.ONCE ids joined DECIDE");
+
+    proxies.iter().for_each(Proxy::cut);
+    for client in &mut clients {
+        assert!(transact(client, VIEW).starts_with('*'));
+        for (line, reason) in [("LPUSH list e", "LPUSH"), ("INCR bank:ann", "a strong key")] {
+            let reply = transact(
+                client,
+                &format!("QUIPU.ONCE ids b LOCAL; INCR views; {line}"),
+            );
+            assert!(
+                reply.starts_with("-ERR") && reply.contains(reason),
+                "{reply}"
+            );
+        }
+        client.call("WATCH views");
+        assert!(transact(client, "QUIPU.ONCE ids b LOCAL; INCR views").contains("WATCH"));
+    }
+
+    proxies.iter().for_each(Proxy::heal);
+    decide(&mut clients[1], "QUIPU.ONCE ids healed DECIDE");
+    for client in &mut clients {
+        client.until("GET views", |reply| reply == "\"1\"");
     }
 }
 

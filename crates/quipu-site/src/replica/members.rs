@@ -159,7 +159,7 @@ pub(crate) fn remove(store: &mut Store, name: &str) {
     store.remove_reserved(name.as_bytes());
     legacy::remove_forgotten_early(store, name);
     configured_modes::forget(store, name);
-    store.set_standing(NodeName::new(name), Some(Standing::Forgotten(store.now())));
+    store.record_removal(NodeName::new(name));
 }
 
 /// Moves all prefixes whose home is `name` to this site, by force.

@@ -58,11 +58,14 @@ impl std::error::Error for HomeUnreachable {}
 pub enum ExpelError {
     /// The site is returning.
     Linked,
+    /// This site is a read replica.
+    ReadOnly,
 }
 
 impl fmt::Display for ExpelError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::ReadOnly => "a read replica cannot expel a site: send the command to a member",
             Self::Linked => "the site has returned, and is about to be a member again",
         })
     }

@@ -339,6 +339,171 @@ fn a_retry_under_the_key_of_another_day_is_flushed_once() {
     }
 }
 
+fn queue_of(lines: &str) -> Vec<(&'static CommandSpec, Vec<Vec<u8>>)> {
+    let queued = |call: Vec<&[u8]>| {
+        (
+            CommandSpec::find(&call).unwrap(),
+            call.into_iter().map(Vec::from).collect(),
+        )
+    };
+    calls(lines).into_iter().map(queued).collect()
+}
+
+#[test]
+fn a_flusher_away_from_the_home_gets_each_event_once() {
+    for (increment, flush) in [
+        ("INCR n", "GETSET n 0"),
+        ("INCR n", "SET n 0 GET"),
+        ("INCR n", "GETDEL n"),
+        ("INCR n", "GET n; SET n 0"),
+        ("HINCRBY n f 1", "HGET n f; DEL n"),
+        ("ZINCRBY n 1 m", "ZSCORE n m; ZADD n 0 m"),
+    ] {
+        let [mut paris, mut tokyo] = pair();
+        paris.set_home(b"", "paris", false);
+        for site in [&mut paris, &mut tokyo] {
+            transact(site, &format!("QUIPU.ONCE ids x; {increment}"));
+        }
+
+        // The home's corrections cross the flushes.
+        let billed = [(); 5].map(|()| {
+            let from_paris = frames_of(&mut paris);
+            pass(&mut tokyo, &mut paris);
+            correct_duplicates(&mut paris, false);
+            receive_all(&mut tokyo, &from_paris);
+
+            correct_reset_keys(&mut tokyo, Database::STORED, &queue_of(flush));
+            let replies: Vec<_> = flush
+                .split("; ")
+                .map(|line| say(&mut tokyo, line))
+                .collect();
+            match &replies[0] {
+                Reply::Bulk(text) => crate::parse_integer(text).unwrap(),
+                _ => 0,
+            }
+        });
+        assert_eq!(billed, [1, 0, 0, 0, 0], "{flush}");
+    }
+}
+
+/// Runs commands and transactions with ids at two sites that are cut off, a second apart. They are separated by ` | `, and
+/// begin with the index of their site. Then lets the first site correct the duplicates.
+fn after_partition(steps: &str) -> [Store; 2] {
+    let mut sites = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+    sites[0].set_home(b"", "paris", false);
+    for (second, step) in (1..).zip(steps.split(" | ")) {
+        for site in &mut sites {
+            site.set_time(START + 1000 * second);
+        }
+        let (at, lines) = step.split_once(' ').unwrap();
+        let site = &mut sites[at.parse::<usize>().unwrap()];
+        if lines.starts_with("QUIPU.ONCE") {
+            transact(site, lines);
+        } else {
+            say(site, lines);
+        }
+    }
+
+    let [paris, tokyo] = &mut sites;
+    for _ in 0..2 {
+        pass(tokyo, paris);
+        correct_duplicates(paris, false);
+        review_duplicates(paris, false, &[], &Version::default());
+        pass(paris, tokyo);
+    }
+    assert_eq!(paris.dump(), tokyo.dump(), "{steps}");
+    sites
+}
+
+#[test]
+fn duplicates_do_not_revive_a_removed_member_or_field() {
+    for (add, remove, read) in [
+        ("ZINCRBY k 1 m", "ZREM k m", "ZSCORE k m"),
+        ("HINCRBY k m 1", "HDEL k m", "HGET k m"),
+    ] {
+        let runs = |at| format!("{at} QUIPU.ONCE ids x; {add} | {at} QUIPU.ONCE ids y; {add}");
+        let steps = format!("{} | 0 {remove} | {}", runs(0), runs(1));
+        let undo = add.replace('1', "-1");
+        for (further, expected) in [
+            (String::new(), Reply::Null),
+            (format!(" | 1 {add}"), bulk("1")),
+            (format!(" | 1 {add} | 1 {undo}"), bulk("0")),
+        ] {
+            let [mut paris, _] = after_partition(&format!("{steps}{further}"));
+            assert_eq!(say(&mut paris, read), expected, "{add}{further}");
+        }
+    }
+}
+
+#[test]
+fn the_write_of_a_duplicate_counts_as_made_by_the_first_run() {
+    for (write, read) in [
+        ("SET k ?", "GET k"),
+        ("HSET k f ?", "HGET k f"),
+        ("ZADD k ? m", "ZSCORE k m"),
+    ] {
+        for (steps, value) in [
+            ("0 X1 | 0 2 | 1 X1", "2"),
+            ("1 X1 | 1 2 | 0 X1", "2"),
+            ("0 2 | 1 X1 | 0 X1", "1"),
+            ("0 X1 | 0 2 | 1 X1 | 1 3", "3"),
+            // Each site gets the retry of an event after the other event.
+            ("0 X1 | 1 Y2 | 1 X1 | 0 Y2", "2"),
+            ("0 X1 | 1 Y2 | 0 Y2 | 1 X1", "2"),
+        ] {
+            let step = |step: &str| match step.split_at(step.len() - 1) {
+                (at @ ("0 " | "1 "), value) => format!("{at}{}", write.replace('?', value)),
+                (id, value) => format!(
+                    "{}QUIPU.ONCE ids {} LOCAL; {}",
+                    &id[..2],
+                    &id[2..],
+                    write.replace('?', value)
+                ),
+            };
+            let steps: Vec<_> = steps.split(" | ").map(step).collect();
+            let [mut paris, _] = after_partition(&steps.join(" | "));
+            assert_eq!(say(&mut paris, read), bulk(value), "{steps:?}");
+        }
+    }
+}
+
+#[test]
+fn the_expiry_of_a_duplicate_loses_with_its_write() {
+    for (first, later, ttl) in [
+        (" EX 100", "", -1),
+        ("", " EX 100", 99),
+        (" EX 500", " EX 100", 99),
+    ] {
+        let run = format!("QUIPU.ONCE ids x; SET k started{first}");
+        let [mut paris, _] =
+            after_partition(&format!("0 {run} | 0 SET k finished{later} | 1 {run}"));
+        assert_eq!(say(&mut paris, "GET k"), bulk("finished"));
+        assert_eq!(
+            say(&mut paris, "TTL k"),
+            Reply::Integer(ttl),
+            "{first}, {later}"
+        );
+    }
+}
+
+#[test]
+fn a_late_attempt_of_a_like_does_not_undo_the_unlike() {
+    for (steps, score) in [
+        ("0 ZADD k GT ABS -6 m | 0 ZADD k GT ABS 5 m", "-6"),
+        ("0 ZADD k GT ABS -6 m | 1 ZADD k GT ABS 5 m", "-6"),
+        ("0 ZADD k GT ABS 5 m | 1 ZADD k GT ABS -6 m", "-6"),
+        (
+            "0 ZADD k GT ABS -6 m | 0 ZADD k GT ABS 7 m | 1 ZADD k GT ABS -6 m",
+            "7",
+        ),
+    ] {
+        let [paris, _] = after_partition(steps);
+        for mut site in [restored(&paris, "paris", 2), paris] {
+            assert_eq!(say(&mut site, "ZSCORE k m"), bulk(score), "{steps}");
+        }
+    }
+}
+
 #[test]
 fn an_expired_run_is_not_subtracted_from_later_increments() {
     for (increment, expire, read) in [
@@ -376,6 +541,53 @@ fn a_repeated_count_writes_nothing_and_replies_with_the_current_values() {
     assert_eq!(transact(&mut paris, &lines), expected);
     assert!(frames_of(&mut paris).is_empty());
     assert_eq!(say(&mut paris, "EXISTS ids"), Reply::Integer(0));
+}
+
+#[test]
+fn a_known_id_with_other_increments_is_rejected() {
+    const FIRST: &str = "QUIPU.ONCE ids x; INCR a; HINCRBYFLOAT h ann 0.5; SET seen 1";
+    let [mut paris, mut tokyo] = pair();
+    transact(&mut paris, FIRST);
+    pass(&mut paris, &mut tokyo);
+    let open = restored(&paris, "paris", 2);
+    paris.forget_ids(&[], &paris.version());
+
+    for mut site in [restored(&paris, "paris", 2), open, paris, tokyo] {
+        for (lines, is_retry) in [
+            (
+                " LOCAL; SET seen 2; hincrbyfloat h ann .50; DECRBY a -1",
+                true,
+            ),
+            ("; INCR tuesday; HINCRBYFLOAT h ann 0.5", true),
+            (" LOCAL; INCR a; HINCRBYFLOAT h bob 0.5", false),
+            ("; INCRBY a 2; HINCRBYFLOAT h ann 0.5", false),
+            ("; INCRBY b 7", false),
+        ] {
+            let replies = transact(&mut site, &format!("QUIPU.ONCE ids x{lines}"));
+            assert_eq!(replies[0] == Reply::Integer(0), is_retry, "{lines}");
+            assert_eq!(
+                matches!(replies[..], [Reply::Error(_)]),
+                !is_retry,
+                "{lines}"
+            );
+        }
+        assert!(frames_of(&mut site).is_empty());
+    }
+}
+
+#[test]
+fn an_id_of_the_previous_format_stays_known_and_has_no_fingerprint() {
+    let mut old = Store::new(id("paris", 1), 7);
+    old.upgrade_format(crate::format::CHECKED_COUNTS - 1);
+    transact(&mut old, "QUIPU.ONCE ids x; INCR a");
+    frames_of(&mut old);
+
+    let mut new = restored(&old, "paris", 2);
+    new.upgrade_format(crate::FORMAT);
+    assert_eq!(
+        transact(&mut new, "QUIPU.ONCE ids x LOCAL; INCRBY a 2"),
+        [0, 1].map(Reply::Integer)
+    );
 }
 
 #[test]
@@ -434,18 +646,54 @@ fn only_increments_reads_and_idempotent_writes_make_a_count() {
         ("DBSIZE; INCR a", None),
     ] {
         let lines = format!("QUIPU.ONCE ids x; {lines}");
-        let queued = |call: Vec<&[u8]>| {
-            (
-                CommandSpec::find(&call).unwrap(),
-                call.into_iter().map(Vec::from).collect(),
-            )
-        };
-        let queue: Vec<_> = calls(&lines).into_iter().map(queued).collect();
+        let queue = queue_of(&lines);
 
         let kind = last_write.map_or(OnceKind::Decision, |last_write| OnceKind::Count {
             last_write,
         });
         assert_eq!(classify(&queue), Some(kind), "{lines}");
+    }
+}
+
+#[test]
+fn the_option_local_allows_further_idempotent_writes_and_refuses_a_decision() {
+    let kind = |option, lines| classify(&queue_of(&format!("QUIPU.ONCE ids x{option}; {lines}")));
+    let zeros = |count| Reply::Array(vec![Reply::Integer(0); count]);
+    for (line, repeated) in [
+        ("ZADD z GT 1 incr", Reply::Integer(0)),
+        ("MSET a 1 b 2", crate::testing::ok()),
+        ("HEXPIRE fields 9 NX FIELDS 2 f g", zeros(2)),
+        ("HPERSIST h FIELDS 1 f", zeros(1)),
+        ("DEL a b", Reply::Integer(0)),
+        ("SREM s m", Reply::Integer(0)),
+        ("ZREMRANGEBYRANK z 0 -101", Reply::Integer(0)),
+    ] {
+        assert_eq!(kind("", line), Some(OnceKind::Decision));
+        assert_eq!(
+            kind(" local", line),
+            Some(OnceKind::Count { last_write: 1 })
+        );
+
+        let mut paris = store_at("paris", 1, START);
+        let lines = format!("QUIPU.ONCE ids x LOCAL; {line}");
+        assert!(is_new(&mut paris, &lines));
+        frames_of(&mut paris);
+        assert_eq!(transact(&mut paris, &lines), [Reply::Integer(0), repeated]);
+        assert!(frames_of(&mut paris).is_empty());
+    }
+
+    for (lines, reason) in [
+        ("ZADD z CH INCR 1 m", NeedsHome::Command("zadd")),
+        (
+            "ZREMRANGEBYRANK z 0 0",
+            NeedsHome::Command("zremrangebyrank"),
+        ),
+        ("INCR a; LPUSH l e", NeedsHome::Command("lpush")),
+        ("SET a b NX", NeedsHome::Command("set")),
+        ("GET b; MSET a 0 b 0", NeedsHome::Reset),
+        ("HGETALL a; DEL a", NeedsHome::Reset),
+    ] {
+        assert_eq!(kind(" LOCAL", lines), Some(OnceKind::Refused(reason)));
     }
 }
 
@@ -472,6 +720,43 @@ fn a_settled_id_takes_less_than_40_bytes_of_memory_and_of_frames() {
     );
 }
 
+#[test]
+fn a_view_takes_less_than_60_bytes_while_a_site_is_away_and_can_still_be_corrected() {
+    const VIEWS: usize = 5000;
+    let view = |id: usize| {
+        let video = format!("a-video-with-a-long-name-{}", id % 10);
+        format!(
+            "QUIPU.ONCE ids {id}; INCR total:{video}; QUIPU.WINDOW ADD recent:{video} 1; ZINCRBY top 1 {video}"
+        )
+    };
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, START));
+    paris.set_home(b"", "paris", false);
+    for id in 0..VIEWS {
+        transact(&mut paris, &view(id));
+    }
+    frames_of(&mut paris);
+
+    let mut paris = restored(&paris, "paris", 2);
+    paris.set_time(START + 48 * HOUR);
+    paris.forget_ids(&["tokyo".into()], &Version::default());
+    let memory = paris.keys.memory_of_cells(0..paris.keys.end());
+    assert!(memory < 60 * VIEWS, "{memory} bytes");
+
+    // Tokyo has billed its run, so the one of Paris must be subtracted.
+    transact(&mut tokyo, &view(2003));
+    say(&mut tokyo, "DEL top");
+    pass(&mut tokyo, &mut paris);
+    correct_duplicates(&mut paris, false);
+    assert_eq!(
+        say(&mut paris, "ZSCORE top a-video-with-a-long-name-3"),
+        bulk("499")
+    );
+    assert_eq!(
+        say(&mut paris, "GET total:a-video-with-a-long-name-3"),
+        bulk("500")
+    );
+}
+
 /// A store keeps the times of changes for only ten minutes.
 #[test]
 fn ids_age_while_their_site_keeps_writing_and_another_restarts() {
@@ -492,6 +777,66 @@ fn ids_age_while_their_site_keeps_writing_and_another_restarts() {
         assert!(tokyo.keys.has_ids() || now >= START + 24 * HOUR);
     }
     assert!(!tokyo.keys.has_ids());
+}
+
+#[test]
+fn forgotten_ids_return_their_memory_although_a_later_one_stays() {
+    let counts: [fn(&mut Store, usize); 2] = [
+        |store, id| _ = transact(store, &format!("QUIPU.ONCE ids {id}; INCR n")),
+        |store, id| _ = say(store, &format!("QUIPU.INCRBY n 1 ID {id}")),
+    ];
+    for count in counts {
+        let mut paris = store_at("paris", 1, START);
+        paris.set_id_retention(2000);
+        let mut memory_after = |ids: std::ops::Range<usize>, time| {
+            paris.set_time(time);
+            ids.for_each(|id| count(&mut paris, id));
+            frames_of(&mut paris);
+            for _ in 0..3 {
+                paris.forget_ids(&[], &paris.version());
+            }
+            paris.keys.memory_of_cells(0..paris.keys.end())
+        };
+
+        let peak = memory_after(0..5000, START);
+        let left = memory_after(5000..5001, START + 3000);
+        assert!(left < peak / 8, "{left} of {peak} bytes");
+        count(&mut paris, 5000);
+        assert_eq!(say(&mut paris, "GET n"), bulk("5001"));
+    }
+}
+
+#[test]
+fn the_memory_of_ids_is_reported_in_every_encoding() {
+    let mut paris = store_at("paris", 1, START);
+    for id in 0..200 {
+        say(
+            &mut paris,
+            &format!("QUIPU.INCRBY few:{} 1 ID {id}", id % 50),
+        );
+    }
+    assert_eq!(paris.keys.id_bytes(), 200 * 32);
+
+    for id in 0..200 {
+        say(&mut paris, &format!("QUIPU.INCRBY many 1 ID {id}"));
+        transact(&mut paris, &format!("QUIPU.ONCE ids {id}; INCR n"));
+    }
+    say(&mut paris, "DEL few:1 many");
+    frames_of(&mut paris);
+    assert!(paris.keys.id_bytes() > 600 * 32);
+    assert!(matches!(
+        say(&mut paris, "MEMORY USAGE ids"),
+        Reply::Integer(6400..)
+    ));
+
+    let mut copy = restored(&paris, "paris", 2);
+    assert!(copy.keys.id_bytes() > 600 * 32);
+    for store in [&mut paris, &mut copy] {
+        store.set_time(START + 25 * HOUR);
+        store.forget_ids(&[], &store.version());
+        assert_eq!(store.keys.id_bytes(), 0);
+        assert_eq!(say(store, "MEMORY USAGE ids"), Reply::Null);
+    }
 }
 
 #[test]

@@ -25,6 +25,7 @@ use super::writes::TIME_RETENTION;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
+use crate::format::BACKDATED_WRITES;
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
@@ -181,8 +182,11 @@ impl Store {
         let number = self.last_number() + 1;
         self.history.set_known(self.me, number);
         self.pending_frames.append(change);
-        if let OnceStage::Count(_, amounts) = &mut self.once {
+        if let OnceStage::Count(_, amounts, _) = &mut self.once {
             amounts.record(number, change);
+            if self.format >= BACKDATED_WRITES {
+                amounts.record_writes(number, change);
+            }
         }
         Dot::new(self.me, number)
     }

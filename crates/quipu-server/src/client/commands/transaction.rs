@@ -7,7 +7,7 @@
 //! A transaction that begins with `QUIPU.ONCE` has an id, and is a *count* or a *decision*: see [`once`].
 
 use quipu_store::once::{self, OnceKind};
-use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
+use quipu_store::{BatchErrors, CommandSpec, ErrorReply, Output, SharedBytes};
 
 use super::{OK, Response, Result};
 use crate::acl::CallContext;
@@ -116,6 +116,10 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         session.forward_transaction(server, range, queue)?;
     } else {
         shard.host.site().check_modes(&queue)?;
+        let kind = once::classify(&queue);
+        if matches!(kind, Some(OnceKind::Count { .. })) {
+            session.check_local(server, range, &queue)?;
+        }
         if writes {
             // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
             // forwarded transaction.
@@ -123,13 +127,15 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             for name in session.transaction().watched() {
                 site.announce_watched(name);
             }
+            site.correct_reset_keys(session.database(), &queue);
         }
-        match once::classify(&queue) {
+        match kind {
             None => run_queue(server, session, range, queue, grows)?,
             Some(OnceKind::Count { last_write }) => {
                 run_count(server, session, range, &queue, last_write)?;
             }
             Some(OnceKind::Decision) => session.decide_here(server, range, queue)?,
+            Some(OnceKind::Refused(reason)) => return Err(ErrorReply::from(reason).into()),
         }
         if writes {
             // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one
@@ -250,7 +256,7 @@ fn run_count(
     session.out().array(queue.len());
     let begin = session.out().bytes.len();
 
-    server.site_mut(range)?.begin_count();
+    server.site_mut(range)?.begin_count(queue);
     let mut result = run(server, session, &queue[..1]);
     let is_refused = !server.site(range)?.is_count_accepted();
     if !is_refused {

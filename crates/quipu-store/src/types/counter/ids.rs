@@ -33,6 +33,9 @@ use crate::types::{ApplyContext, Part};
 /// Maximum number of ids in the [compact encoding](super::few_ids), which is searched linearly.
 pub(super) const MAX_FEW_IDS: usize = 64;
 
+/// The memory of an id in that encoding, in bytes.
+pub(crate) const BYTES_PER_FEW_ID: usize = size_of::<(Digest, Counted)>();
+
 /// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
 
@@ -117,6 +120,15 @@ impl Ids {
         })
     }
 
+    /// Returns the memory of the ids, in bytes. A few ids count as in the compact encoding.
+    pub(crate) fn bytes(&self) -> usize {
+        if self.table.end() <= MAX_FEW_IDS {
+            BYTES_PER_FEW_ID * self.table.len()
+        } else {
+            self.memory(0)
+        }
+    }
+
     /// Returns the amount that was counted with an id, or `None` if the id is unknown.
     pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
         self.table.get(id)?.first().map(|increment| increment.by)
@@ -174,11 +186,12 @@ impl Ids {
                 && increments.iter().all(|one| is_over(one.dot))
             {
                 budget.spend(IdBudget::CHANGE);
-                self.table.remove(cell);
+                self.table.remove_and_shrink(cell);
                 self.duplicates.remove(&cell);
             }
         }
 
+        self.table.shrink();
         self.coalesce_excluded(is_over, sum_of);
         None
     }

@@ -11,17 +11,33 @@ const NOT_IN_TRANSACTION: &str =
 
 const OTHER_COMMANDS: &str = "ERR this id belongs to a transaction with other commands or keys: give each transaction its own id";
 
-/// `QUIPU.ONCE key id [DECIDE [EX seconds]]`: replies with 1 if the id is new, and otherwise with 0.
+const OTHER_INCREMENTS: &str = "ERR this id belongs to a transaction with other amounts or keys: give each transaction its own id";
+
+/// Returns true if the arguments of `QUIPU.ONCE` have the option `LOCAL`.
+pub(crate) fn is_local(args: &[impl AsRef<[u8]>]) -> bool {
+    matches!(args, [_, _, option] if is(option.as_ref(), "local"))
+}
+
+/// Returns true if the arguments of `QUIPU.ONCE` ask for a decision.
+pub(crate) fn is_decision(args: &[impl AsRef<[u8]>]) -> bool {
+    args.len() > 2 && !is_local(args)
+}
+
+/// `QUIPU.ONCE key id [LOCAL | DECIDE [EX seconds]]`: replies with 1 if the id is new, and otherwise with 0.
 pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (is_decision, until) = match args[2..] {
-        [] => (false, None),
+        _ if !is_decision(args) => (false, None),
         [decide] if is(decide, "decide") => (true, None),
         [decide, ex, seconds] if is(decide, "decide") && is(ex, "ex") => {
             (true, Some(deadline(seconds, store.now())?))
         }
         _ => return Err(ErrorReply::MISUSE),
     };
-    let OnceStage::Announced { fingerprint } = store.once else {
+    let OnceStage::Announced {
+        fingerprint,
+        increments,
+    } = store.once
+    else {
         return Err(NOT_IN_TRANSACTION.into());
     };
     if args[1].is_empty() {
@@ -31,7 +47,15 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let (key, id) = (args[0], id_hash(&sha1_smol::Sha1::from(args[1])));
     let ids = store.keys.object(key).and_then(|it| it.transaction_ids());
     if let Some(record) = ids.and_then(|ids| ids.get(id)) {
-        store.once = match &record.outcome {
+        // Without `LOCAL`, a retry may add to the keys of a later period.
+        let first = record.kind.fingerprint();
+        if increments.has_other_amounts(first)
+            || is_local(args) && increments.has_other_names(first)
+        {
+            return Err(OTHER_INCREMENTS.into());
+        }
+
+        store.once = match record.outcome() {
             None if !is_decision => OnceStage::RepeatedCount,
             Some(outcome) if is_decision && outcome.fingerprint == fingerprint => {
                 OnceStage::RepeatedDecision(outcome.reply.clone())
@@ -45,7 +69,7 @@ pub(crate) fn once(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         require_home(store, key)?;
         store.begin_decision(key, id, fingerprint, until);
     } else {
-        store.begin_count(key, id);
+        store.begin_count(key, id, increments);
     }
     reply(out, 1_i64)
 }

@@ -13,16 +13,19 @@
 //! Readers never see the ids, and only a flush removes them.
 //!
 //! - `record.rs`: the state of one id. `amounts.rs`: the increments of a run. `table.rs`: the ids of a key.
+//! - `open.rs`: the packed increments of the open counts. `fingerprint.rs`: the hash that recognizes a retry.
 //! - `commands.rs`: `QUIPU.ONCE`. `writes.rs`: corrections. `store/transaction.rs` records the running transaction.
 
 mod amounts;
 pub(crate) mod commands;
+mod fingerprint;
+mod open;
 mod record;
 mod table;
 pub(crate) mod writes;
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -33,11 +36,9 @@ use super::{AnyChange, ApplyContext, Change, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD, memory};
 pub(crate) use amounts::{Amounts, CounterKind, CounterName};
-pub(crate) use record::{CountRun, IdHash, IdRecord, StoredOutcome};
+pub(crate) use fingerprint::CountFingerprint;
+pub(crate) use record::{CountRun, IdHash, IdKind, IdRecord, StoredOutcome};
 use table::IdTable;
-
-/// The number of a key's latest counts that stay open only because a forgotten site may return.
-const MAX_OPEN_FOR_FORMER_MEMBERS: usize = 100_000;
 
 /// A change of a transaction's id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,22 +59,40 @@ pub(crate) enum RunChange {
     },
     /// Settles the runs that the author had seen.
     Settle { id: IdHash },
+    /// Like [`Self::Count`], for a run that is no correction. Since format 10.
+    CheckedCount {
+        id: IdHash,
+        span: u64,
+        fingerprint: CountFingerprint,
+        #[serde(skip)]
+        amounts: Amounts,
+    },
 }
 
 /// Fills in the amounts of the counts among the decoded changes of a frame. `first` is the number of its first change.
 pub(crate) fn derive_amounts(mut changes: &mut [Change<'_>], first: u64) {
     while let Some(last) = changes.split_off_last_mut() {
-        if let Change::Part {
-            change: AnyChange::Runs(RunChange::Count { span, amounts, .. }),
+        let Change::Part {
+            change: AnyChange::Runs(change),
             ..
         } = last
-        {
-            let start = changes
-                .len()
-                .saturating_sub(usize::try_from(*span).unwrap_or(usize::MAX));
-            let run = changes.split_off_mut(start..).unwrap_or_default();
-            for (number, change) in (first + start as u64..).zip(run) {
-                amounts.record(number, change);
+        else {
+            continue;
+        };
+        let (span, amounts, has_writes) = match change {
+            RunChange::Count { span, amounts, .. } => (span, amounts, false),
+            RunChange::CheckedCount { span, amounts, .. } => (span, amounts, true),
+            RunChange::Decide { .. } | RunChange::Settle { .. } => continue,
+        };
+
+        let start = changes
+            .len()
+            .saturating_sub(usize::try_from(*span).unwrap_or(usize::MAX));
+        let run = changes.split_off_mut(start..).unwrap_or_default();
+        for (number, change) in (first + start as u64..).zip(run) {
+            amounts.record(number, change);
+            if has_writes {
+                amounts.record_writes(number, change);
             }
         }
     }
@@ -83,8 +102,6 @@ pub(crate) fn derive_amounts(mut changes: &mut [Change<'_>], first: u64) {
 #[derive(Clone)]
 pub(crate) struct TransactionIds {
     table: IdTable,
-    /// The cells of the open counts, in the order of their arrival. Some may be in another state by now.
-    open: VecDeque<u32>,
     /// The time and the cell of the decisions with their own retention time. Some may be replaced by now.
     deadlines: BTreeSet<(u64, u32)>,
     /// The ids that were contested before or after their latest change, until the keyspace takes them.
@@ -103,28 +120,12 @@ impl TransactionIds {
 
     /// Returns true if [`Self::settle`] has work, now or later.
     pub(crate) fn is_unsettled(&self) -> bool {
-        !self.open.is_empty() || !self.deadlines.is_empty()
+        self.table.has_open() || !self.deadlines.is_empty()
     }
 
     /// Settles the open counts that are stable, and forgets the decisions whose own retention time is over.
     pub(crate) fn settle(&mut self, retention: &IdRetention<'_>, budget: &mut IdBudget) {
-        while let Some(&cell) = self.open.front()
-            && budget.spend(IdBudget::CHANGE)
-        {
-            if let Some((_, record)) = self.table.at(cell)
-                && !record.is_contested()
-            {
-                let is_stable = (retention.is_stable)(record.first)
-                    || self.open.len() > MAX_OPEN_FOR_FORMER_MEMBERS
-                        && (retention.is_known_by_members)(record.first);
-                if !is_stable {
-                    break;
-                }
-                self.table.change(cell, |record| record.runs.clear());
-            }
-            self.open.pop_front();
-        }
-        self.open.shrink_to(4 * self.open.len());
+        self.table.settle(retention.is_stable, budget);
 
         while let Some(&(until, cell)) = self.deadlines.first()
             && until <= retention.now
@@ -146,18 +147,22 @@ impl TransactionIds {
         retention: &IdRetention<'_>,
         budget: &mut IdBudget,
     ) -> Option<u32> {
-        let is_over = |it: &IdRecord| {
-            retention.is_over(it.first) && it.runs.is_empty() && it.deadline().is_none()
-        };
+        let is_over = |it: &IdRecord| it.runs.is_empty() && it.deadline().is_none();
         for cell in from..self.table.end() {
             if !budget.spend(IdBudget::READ) {
                 return Some(cell);
             }
-            if self.table.at(cell).is_some_and(|(_, it)| is_over(&it)) {
+            if self
+                .table
+                .first_at(cell)
+                .is_some_and(|first| retention.is_over(first))
+                && self.table.at(cell).is_some_and(|(_, it)| is_over(&it))
+            {
                 budget.spend(IdBudget::CHANGE);
                 self.table.remove(cell);
             }
         }
+        self.table.shrink();
         None
     }
 
@@ -171,9 +176,6 @@ impl TransactionIds {
 
             if was_contested || record.is_contested() {
                 self.contested.push(id);
-            }
-            if !record.runs.is_empty() && !record.is_contested() {
-                self.open.push_back(cell);
             }
             self.deadlines
                 .extend(record.deadline().map(|until| (until, cell)));
@@ -207,26 +209,37 @@ impl Part for TransactionIds {
         match change {
             RunChange::Count {
                 id,
-                is_correction,
+                is_correction: true,
                 amounts,
                 ..
             } => self.change(*id, dot, |record| {
-                if !is_correction {
-                    record.reuse(author);
-                }
                 record.add_run(CountRun {
                     dot,
-                    is_correction: *is_correction,
+                    is_correction: true,
                     amounts: amounts.clone(),
                 });
             }),
+            RunChange::Count { id, amounts, .. } => self.change(*id, dot, |record| {
+                record.count(author, amounts, CountFingerprint::default());
+            }),
+            RunChange::CheckedCount {
+                id,
+                fingerprint,
+                amounts,
+                ..
+            } => {
+                self.change(*id, dot, |record| {
+                    record.count(author, amounts, *fingerprint)
+                });
+            }
             RunChange::Decide { id, outcome } => self.change(*id, dot, |record| {
                 record.reuse(author);
                 // Two homes decide only after a forced move. All sites then keep the same outcome.
-                if record.outcome.is_none() || history.wire_id(dot) < history.wire_id(record.first)
+                if record.outcome().is_none()
+                    || history.wire_id(dot) < history.wire_id(record.first)
                 {
                     record.first = dot;
-                    record.outcome = Some(outcome.clone());
+                    record.kind = IdKind::Decision(outcome.clone());
                 }
             }),
             RunChange::Settle { id } if self.table.find(*id).is_some() => {
@@ -251,9 +264,7 @@ impl Part for TransactionIds {
     }
 
     fn memory(&self, _: usize) -> usize {
-        self.table.memory()
-            + self.open.capacity() * size_of::<u32>()
-            + memory::of_btree::<(u64, u32)>(self.deadlines.len())
+        self.table.memory() + memory::of_btree::<(u64, u32)>(self.deadlines.len())
     }
 
     /// Leaves out the runs, which sites settle at different times.
@@ -261,7 +272,7 @@ impl Part for TransactionIds {
     fn dump(&self, _: &History) -> String {
         let ids = self
             .iter()
-            .map(|(id, record)| format!("{id:?} {:?}", record.outcome));
+            .map(|(id, record)| format!("{id:?} {:?}", record.outcome()));
         super::sorted(ids).concat()
     }
 }
@@ -272,7 +283,6 @@ impl Container for TransactionIds {
     fn new(seed: u64) -> Self {
         Self {
             table: IdTable::new(seed),
-            open: VecDeque::new(),
             deadlines: BTreeSet::new(),
             contested: Vec::new(),
         }
@@ -326,8 +336,10 @@ impl Container for TransactionIds {
 
     fn size_at(&self, cell: u32) -> usize {
         match self.table.at(cell) {
-            Some((_, Cow::Borrowed(record))) => record.memory(),
-            Some(_) => OVERHEAD + size_of::<IdHash>(),
+            Some((_, record)) if record.runs.is_empty() && record.outcome().is_none() => {
+                OVERHEAD + size_of::<IdHash>()
+            }
+            Some((_, record)) => record.memory(),
             None => 0,
         }
     }

@@ -1,26 +1,45 @@
-//! A hash table of transaction ids. A settled count takes 24 bytes, and about 9 in the index.
+//! A hash table of transaction ids. A count takes 24 bytes, and about 9 in the index. An open one also has its
+//! [packed amounts](super::open).
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 
-use super::record::{IdHash, IdRecord};
+use super::fingerprint::CountFingerprint;
+use super::open::OpenRuns;
+use super::record::{CountRun, IdHash, IdKind, IdRecord};
 use crate::causal::Dot;
 use crate::collections::{Index, Slab};
+use crate::types::counter::retention::IdBudget;
 
 /// The number of cells that are allocated together. Changing a shared table copies that many.
 const BLOCK: usize = 512;
 
-/// The value of [`IdEntry::record`] for a settled count.
-const NO_RECORD: u32 = u32::MAX;
+/// The bit of [`IdEntry::details`] that is set if the id has a boxed record.
+const BOXED: u32 = 1 << 31;
 
 #[derive(Clone, Copy)]
 struct IdEntry {
     id: IdHash,
-    /// The cell of the whole record, if that has more than `first`.
-    record: u32,
+    /// The fingerprint of a count. If the record is contested or has an outcome, its cell and [`BOXED`] instead.
+    details: u32,
     first: Dot,
+}
+
+impl IdEntry {
+    /// Returns the cell of the boxed record, if there is one.
+    fn boxed(self) -> Option<u32> {
+        self.details.checked_sub(BOXED)
+    }
+
+    /// Returns the record of an entry that has no boxed one, without its open run.
+    fn to_record(self) -> IdRecord {
+        IdRecord {
+            kind: IdKind::of_count(CountFingerprint::from_bits(self.details)),
+            ..IdRecord::settled(self.first)
+        }
+    }
 }
 
 const _: () = assert!(size_of::<Option<IdEntry>>() == 24);
@@ -33,6 +52,8 @@ pub(super) struct IdTable {
     records: Slab<Option<Box<IdRecord>>, BLOCK>,
     /// The memory of the boxed records, in bytes.
     record_bytes: usize,
+    /// The only run of each record that has one, and is not contested.
+    open: OpenRuns,
     index: Index,
     hasher: FixedState,
 }
@@ -43,6 +64,7 @@ impl IdTable {
             entries: Slab::default(),
             records: Slab::default(),
             record_bytes: 0,
+            open: OpenRuns::new(seed),
             index: Index::default(),
             hasher: FixedState::with_seed(seed),
         }
@@ -58,7 +80,23 @@ impl IdTable {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.entries.memory() + self.records.memory() + self.record_bytes + self.index.memory()
+        let records = self.records.memory() + self.record_bytes + self.open.memory();
+        self.entries.memory() + records + self.index.memory()
+    }
+
+    /// Returns true if some count is open.
+    pub(super) const fn has_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    /// Settles open counts that are stable.
+    pub(super) fn settle(&mut self, is_stable: &dyn Fn(Dot) -> bool, budget: &mut IdBudget) {
+        self.open.settle(is_stable, budget);
+    }
+
+    /// Returns the first run of the id at a cell. This is faster than [`Self::at`].
+    pub(super) fn first_at(&self, cell: u32) -> Option<Dot> {
+        Some(self.entry(cell)?.first)
     }
 
     pub(super) fn find(&self, id: IdHash) -> Option<u32> {
@@ -68,10 +106,16 @@ impl IdTable {
 
     pub(super) fn at(&self, cell: u32) -> Option<(IdHash, Cow<'_, IdRecord>)> {
         let entry = self.entry(cell)?;
-        let record = match entry.record {
-            NO_RECORD => Cow::Owned(IdRecord::settled(entry.first)),
-            at => Cow::Borrowed(self.records.get(at)?.as_deref()?),
+        let mut record = match entry.boxed() {
+            None => Cow::Owned(entry.to_record()),
+            Some(at) => Cow::Borrowed(self.records.get(at)?.as_deref()?),
         };
+        if let Some(amounts) = self.open.get(entry.first) {
+            record
+                .to_mut()
+                .runs
+                .push(CountRun::original(entry.first, amounts));
+        }
         Some((entry.id, record))
     }
 
@@ -80,16 +124,13 @@ impl IdTable {
         if let Some(cell) = self.find(id) {
             return cell;
         }
-        let record = NO_RECORD;
-        let cell = self.entries.insert(Some(IdEntry { id, record, first }));
+        let cell = self.entries.insert(Some(IdEntry {
+            id,
+            details: 0,
+            first,
+        }));
 
-        let hashes_of = |cells: &[u32]| {
-            self.entries.prefetch_all(cells.iter().copied());
-            let entries = cells.iter().map(|cell| *self.entries.get(*cell)?);
-            entries
-                .map(|entry| entry.map_or(0, |it| self.hasher.hash_one(it.id)))
-                .collect()
-        };
+        let hashes_of = |cells: &[u32]| hashes_of(&self.entries, &self.hasher, cells);
         self.index
             .insert(self.hasher.hash_one(id), cell, &hashes_of);
         cell
@@ -100,38 +141,66 @@ impl IdTable {
         let Some(Some(entry)) = self.entries.get_mut(cell) else {
             return;
         };
-        let stored = match std::mem::replace(&mut entry.record, NO_RECORD) {
-            NO_RECORD => None,
-            at => self.records.take(at),
-        };
+        let stored = entry.boxed().and_then(|at| self.records.take(at));
         self.record_bytes -= stored.as_ref().map_or(0, |record| record.memory());
 
-        let mut record = stored.map_or_else(|| IdRecord::settled(entry.first), |record| *record);
+        let mut record = stored.map_or_else(|| entry.to_record(), |record| *record);
+        if let Some(amounts) = self.open.remove(entry.first) {
+            record.runs.push(CountRun::original(entry.first, amounts));
+        }
         change(&mut record);
 
         entry.first = record.first;
-        if !record.runs.is_empty() || record.outcome.is_some() {
+        if !record.is_contested()
+            && let Some(run) = std::mem::take(&mut record.runs).first()
+        {
+            self.open.insert(run.dot, &run.amounts);
+        }
+        entry.details = record.kind.fingerprint().bits();
+        if !record.runs.is_empty() || record.outcome().is_some() {
             self.record_bytes += record.memory();
-            entry.record = self.records.insert(Some(Box::new(record)));
+            entry.details = BOXED | self.records.insert(Some(Box::new(record)));
         }
     }
 
     pub(super) fn remove(&mut self, cell: u32) {
         if let Some(IdEntry { id, first, .. }) = self.entry(cell) {
             self.change(cell, |record| *record = IdRecord::settled(first));
-            self.index.remove(self.hasher.hash_one(id), cell);
+            let hash = self.hasher.hash_one(id);
+            self.index.remove(hash, cell);
             self.entries.take(cell);
+            self.index
+                .shrink(hash, &|cells| hashes_of(&self.entries, &self.hasher, cells));
         }
+    }
+
+    /// Frees the blocks of cells without an id.
+    pub(super) fn shrink(&mut self) {
+        self.entries.shrink();
+        self.records.shrink();
     }
 
     /// Makes the table copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         self.entries.share();
         self.records.share();
+        self.open.share();
         self.index.share();
     }
 
     fn entry(&self, cell: u32) -> Option<IdEntry> {
         *self.entries.get(cell)?
     }
+}
+
+fn hashes_of(
+    entries: &Slab<Option<IdEntry>, BLOCK>,
+    hasher: &FixedState,
+    cells: &[u32],
+) -> Vec<u64> {
+    entries.prefetch_all(cells.iter().copied());
+    let entries = cells.iter().map(|cell| *entries.get(*cell)?);
+    entries
+        .map(|entry| entry.map_or(0, |it| hasher.hash_one(it.id)))
+        .collect()
 }

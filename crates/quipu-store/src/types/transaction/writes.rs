@@ -6,7 +6,11 @@
 //! that a concurrent removal has made unnecessary.
 //!
 //! The home of a counter corrects it before it runs another command, so no decision sees a surplus. The other sites
-//! take over one after the other if it does not.
+//! take over one after the other if it does not. Any site corrects a key before it reads and resets that key, because the
+//! client bills what it has read.
+//!
+//! A duplicate also repeats the writes of its count, at a later time. They would then win over what clients have written
+//! since the first run, so they are *backdated* to the time of that run.
 //!
 //! Once all members have all runs and corrections, one more change *settles* the id. Until then no site folds sums,
 //! because a folded sum does not show which runs it contains.
@@ -15,18 +19,20 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
+use serde_bytes::Bytes;
 
-use super::{CountRun, CounterKind, CounterName, IdHash, IdRecord, RunChange};
+use super::{CountFingerprint, CountRun, CounterKind, CounterName, IdHash, IdRecord, RunChange};
 use crate::causal::{Dot, Version};
 use crate::keyspace::ContestedId;
 use crate::number::Number;
-use crate::store::Store;
 use crate::store::class::{HASH, SORTED_SET, STRING};
+use crate::store::{Store, fields};
 use crate::types::hash::commands::increment_field;
 use crate::types::raft_group::ELECTED;
 use crate::types::string::expiry::hides;
-use crate::types::zset::writes::increment_score;
-use crate::types::{Fields, SortedSet, Visible};
+use crate::types::zset::ScoreChange;
+use crate::types::zset::writes::{increment_score, remove_scores};
+use crate::types::{AnyChange, Change, Fields, Scalar, SortedSet, Target, Visible};
 
 /// The time after which the first member does the work of a home, in milliseconds. The second waits twice as long.
 const TAKEOVER_DELAY: u64 = 2000;
@@ -47,8 +53,29 @@ pub fn correct_duplicates(store: &mut Store, is_leader: bool) {
             let mut surplus = surplus(store, &record);
             surplus.retain(|counter, _| is_home(store, counter.key, is_leader));
             subtract(store, &key, contested, &surplus);
+
+            let mut late = late_writes(store, &record);
+            late.retain(|write| is_home(store, write.at.key, is_leader));
+            backdate(store, &late);
         }
     }
+}
+
+/// Corrects the counters under a key, whatever their home. Call it before a command that returns and removes them.
+pub(crate) fn correct_before_reset(store: &mut Store, name: &[u8]) {
+    if store.once.is_writing() {
+        return;
+    }
+
+    let stage = std::mem::take(&mut store.once);
+    for contested in store.keys.contested_mut().take_changed_in(name) {
+        if let Some((key, record)) = store.keys.contested_record(contested) {
+            let mut surplus = surplus(store, &record);
+            surplus.retain(|counter, _| counter.key == name);
+            subtract(store, &key, contested, &surplus);
+        }
+    }
+    store.once = stage;
 }
 
 /// Corrects all counters whatever their homes, for a cluster that is stopped. Returns true if that has changed any.
@@ -58,7 +85,9 @@ pub fn correct_all_duplicates(store: &mut Store) -> bool {
         if let Some((key, record)) = store.keys.contested_record(contested) {
             let surplus = surplus(store, &record);
             subtract(store, &key, contested, &surplus);
-            is_changed |= !surplus.is_empty();
+            let late = late_writes(store, &record);
+            backdate(store, &late);
+            is_changed |= !surplus.is_empty() || !late.is_empty();
         }
     }
     is_changed
@@ -78,18 +107,31 @@ pub fn review_duplicates(
         .filter(|name| **name < store.id().node)
         .count() as u64;
 
-    for contested in store.keys.contested_mut().next_batch(MAX_REVIEWED) {
-        let Some((key, record)) = store.keys.contested_record(contested) else {
-            continue;
-        };
+    let batch = store.keys.contested_mut().next_batch(MAX_REVIEWED);
+    let is_complete = batch.len() == store.keys.contested_mut().len();
+    let records: Vec<_> = batch
+        .into_iter()
+        .filter_map(|contested| Some((contested, store.keys.contested_record(contested)?)))
+        .collect();
+    if is_complete {
+        remove_revived(
+            store,
+            records.iter().map(|(_, (_, record))| record),
+            is_leader,
+        );
+    }
+
+    for (contested, (key, record)) in records {
         let mut surplus = surplus(store, &record);
-        let can_settle = surplus.is_empty()
+        let mut late = late_writes(store, &record);
+        let is_correct = surplus.is_empty() && late.is_empty();
+        let can_settle = is_correct
             && record.runs.iter().all(|run| {
                 let (author, number) = store.history.wire_id(run.dot);
                 number <= known_by_all.of(author)
             });
 
-        let has_work = can_settle || !surplus.is_empty();
+        let has_work = can_settle || !is_correct;
         let waited = store.keys.contested_mut().wait(contested, has_work, now);
         let corrections = record.runs.iter().filter(|run| run.is_correction).count();
         let takes_over = waited >= (TAKEOVER_DELAY * (rank + 1)) << corrections.min(MAX_DOUBLINGS);
@@ -103,6 +145,132 @@ pub fn review_duplicates(
         }
         surplus.retain(|counter, _| takes_over || is_home(store, counter.key, is_leader));
         subtract(store, &key, contested, &surplus);
+        late.retain(|write| takes_over || is_home(store, write.at.key, is_leader));
+        backdate(store, &late);
+    }
+}
+
+/// A write of a duplicate, and the time of the same write in the first run.
+struct LateWrite<'a> {
+    at: CounterName<'a>,
+    dot: Dot,
+    time: u64,
+}
+
+/// Returns the writes of an id's later runs that compete with a write made since its first run.
+fn late_writes<'a>(store: &Store, record: &'a IdRecord) -> Vec<LateWrite<'a>> {
+    let writes = || {
+        record.runs.iter().flat_map(|run| {
+            run.amounts
+                .iter()
+                .filter(|it| it.is_write)
+                .map(|it| LateWrite {
+                    at: it.counter,
+                    dot: Dot::decoded(run.dot.incarnation(), it.number),
+                    time: it.by.as_integer().unwrap_or(0).unsigned_abs(),
+                })
+        })
+    };
+
+    let mut earliest = BTreeMap::new();
+    for LateWrite { at, time, .. } in writes() {
+        let first = earliest.entry(at).or_insert(time);
+        *first = time.min(*first);
+    }
+    writes()
+        .map(|write| LateWrite {
+            time: earliest[&write.at],
+            ..write
+        })
+        .filter(|it| {
+            scalar_at(store, it.at).is_some_and(|scalar| scalar.competes_after(it.dot, it.time))
+        })
+        .collect()
+}
+
+fn backdate(store: &mut Store, writes: &[LateWrite<'_>]) {
+    for &LateWrite { at, dot, time } in writes {
+        let CounterName { kind, key, member } = at;
+        let of = store.history.wire_id(dot);
+        store.change(&match kind {
+            CounterKind::String => Change::Backdate {
+                at: Target::key(key),
+                of,
+                time,
+            },
+            CounterKind::Field => Change::Backdate {
+                at: Target::field(key, member),
+                of,
+                time,
+            },
+            CounterKind::Score => Change::Part {
+                key: Bytes::new(key),
+                change: AnyChange::SortedSet(ScoreChange::Backdate {
+                    member: Bytes::new(member),
+                    of,
+                    time,
+                }),
+            },
+        });
+    }
+}
+
+/// Removes the counters of this home that exist only because a duplicate has come after their removal, and is now
+/// subtracted. `records` must be those of all contested ids: removing an id that still has a surplus would hide that.
+fn remove_revived<'a>(
+    store: &mut Store,
+    records: impl Iterator<Item = &'a IdRecord> + Clone,
+    is_leader: bool,
+) {
+    let increments = |record: &'a IdRecord| {
+        record.runs.iter().flat_map(|run| {
+            let dot = |number| Dot::decoded(run.dot.incarnation(), number);
+            run.amounts
+                .increments()
+                .map(move |it| (it.counter, dot(it.number)))
+        })
+    };
+    let is_zero = |counter| {
+        scalar_at(store, counter).is_some_and(|scalar| {
+            let sum = scalar
+                .parts()
+                .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
+            scalar.has_sums() && sum == Number::ZERO && scalar.write_by(|_| true).is_none()
+        })
+    };
+
+    let mut revived: BTreeSet<_> = (records.clone().flat_map(increments))
+        .filter(|(counter, dot)| !contains(store, *counter, *dot) && is_zero(*counter))
+        .map(|(counter, _)| counter)
+        .filter(|counter| is_home(store, counter.key, is_leader))
+        .collect();
+    if revived.is_empty() {
+        return;
+    }
+    for (counter, _) in records.clone().flat_map(|record| surplus(store, record)) {
+        revived.remove(&counter);
+    }
+
+    // A sum that ends with another increment shows that a client has used the counter since.
+    let own: BTreeSet<_> = records.flat_map(increments).collect();
+    revived.retain(|counter| {
+        let scalar = scalar_at(store, *counter);
+        scalar.is_some_and(|it| it.parts().all(|(last, _)| own.contains(&(*counter, last))))
+    });
+
+    for CounterName { kind, key, member } in revived {
+        match kind {
+            // Deleting the key would also remove its expiry, and the values of other types.
+            CounterKind::String => {}
+            CounterKind::Field => {
+                fields::remove(store, key, member);
+                store.raise_removal(HASH, "hdel", key);
+            }
+            CounterKind::Score => {
+                remove_scores(store, key, &[member]);
+                store.raise_removal(SORTED_SET, "zrem", key);
+            }
+        }
     }
 }
 
@@ -119,7 +287,7 @@ struct Remainder<'a> {
 impl<'a> Remainder<'a> {
     fn of(run: &'a CountRun, store: &Store) -> Self {
         let (mut present, mut removed) = Default::default();
-        for amount in run.amounts.iter() {
+        for amount in run.amounts.increments() {
             let dot = Dot::decoded(run.dot.incarnation(), amount.number);
             let sums = if contains(store, amount.counter, dot) {
                 &mut present
@@ -234,19 +402,28 @@ fn add<'a>(sums: &mut CounterSums<'a>, counter: CounterName<'a>, by: &Number) {
 }
 
 /// Returns true unless an increment was removed from its counter, or has expired.
-fn contains(store: &Store, CounterName { kind, key, member }: CounterName<'_>, dot: Dot) -> bool {
-    let scalar = store.get(key).and_then(|content| match kind {
+fn contains(store: &Store, counter: CounterName<'_>, dot: Dot) -> bool {
+    scalar_at(store, counter).is_some_and(|scalar| {
+        let is_hidden = counter.kind == CounterKind::Field && hides(&scalar, dot);
+        !is_hidden && scalar.sum_with(dot).is_some()
+    })
+}
+
+/// Returns the content of a counter, unless it is missing or has expired.
+fn scalar_at<'a>(
+    store: &'a Store,
+    CounterName { kind, key, member }: CounterName<'_>,
+) -> Option<Cow<'a, Scalar>> {
+    let content = store.get(key)?;
+    match kind {
         CounterKind::String => Some(content.scalar()),
         CounterKind::Field => {
             let fields = content.part::<Fields>()?;
             let is_visible = fields.visible(member, &store.history) != Visible::Nothing;
-            fields
-                .scalar(member)
-                .filter(|field| is_visible && !hides(field, dot))
+            fields.scalar(member).filter(|_| is_visible)
         }
         CounterKind::Score => content.part::<SortedSet>()?.scalar(member),
-    });
-    scalar.is_some_and(|scalar| scalar.sum_with(dot).is_some())
+    }
 }
 
 /// Writes a correction of an id under the key `scope`, unless there is no surplus.
@@ -255,7 +432,7 @@ fn subtract(store: &mut Store, scope: &[u8], contested: ContestedId, surplus: &C
         return;
     }
 
-    store.begin_count(scope, contested.id);
+    store.begin_count(scope, contested.id, CountFingerprint::default());
     for (&CounterName { kind, key, member }, sum) in surplus {
         let by = Number::ZERO.minus(sum);
         store.refresh(key);
