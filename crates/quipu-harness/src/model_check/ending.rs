@@ -220,7 +220,9 @@ impl Cluster {
 
             // A story ends at the first wrong read, unless the other nodes' values help to explain it.
             let is_told = matches!(&self.recording, Some(it) if it.probes.is_none() && it.overtaken.is_empty());
-            let has_failed = self.calls.last().is_some_and(|it| it.result().is_none());
+            // A lagging node may fail to answer, so its failure must not hide the wrong read of the next one.
+            let has_failed =
+                !self.idle_nodes_lag && self.calls.last().is_some_and(|it| it.result().is_none());
             // A message of a log is lost only if no node returns it.
             if is_told && !self.spec().is_log() && (has_failed || self.wrong_history().is_some()) {
                 break;

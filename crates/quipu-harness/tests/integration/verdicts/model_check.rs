@@ -176,6 +176,23 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
     assert_eq!(found.symptom(), "n0 fails to serve `add 8`");
 }
 
+/// This counter has no fence, and takes a missing key for an error.
+#[test]
+fn a_read_that_fails_hides_no_stale_read_at_another_node() {
+    let make = map_replies(NodeKind::Cas, |(), _, reply| match reply {
+        Reply::Counter(0) => Some(Reply::error(ErrorKind::Crash, "no such key")),
+        reply => Some(reply),
+    });
+    let limits = Limits {
+        operations: 2,
+        ..SHALLOW
+    };
+
+    let found = searched(&make, &challenge_4(), limits).counterexample;
+    let found = found.expect("a counterexample");
+    assert_eq!(found.checked.causes[0].kind, CauseKind::StaleAnswer);
+}
+
 #[test]
 fn executions_share_the_starts_of_nodes_and_the_search_says_what_it_covered() {
     let make = swap_counter(Ack::WhenStored, Reads::Fenced);
