@@ -118,7 +118,8 @@ impl ProgramSearchFlags {
             report["slow-store"] = searched.slow_store.as_ref().map_or(Json::Null, describe);
             print_line(format!("{report:#}"));
         } else {
-            print(&searched);
+            let is_g_counter = self.workload() == Workload::GCounter;
+            print(&searched, is_g_counter && !spec.faults.kills);
         }
         Ok(status)
     }
@@ -128,8 +129,12 @@ impl ProgramSearchFlags {
         prepare_for_search(bin, &self.args, self.step_timeout)
     }
 
+    fn workload(&self) -> Workload {
+        self.workload.unwrap_or(Workload::GCounter)
+    }
+
     fn spec(&self, node_count: u16) -> Result<Spec, Exit> {
-        let workload = self.workload.unwrap_or(Workload::GCounter);
+        let workload = self.workload();
         let usual = [FaultKind::Loss, FaultKind::Duplicate, FaultKind::Reorder];
         let kinds = if self.faults.is_empty() && workload != Workload::Kafka {
             &usual[..]
@@ -223,7 +228,8 @@ pub(crate) fn describe(found: &Found) -> Json {
     })
 }
 
-fn print(searched: &Searched) {
+/// Prints the result. `lacks_kills` says that challenge 4 would demand more than this search did.
+fn print(searched: &Searched, lacks_kills: bool) {
     let Searched {
         coverage,
         found,
@@ -250,6 +256,9 @@ fn print(searched: &Searched) {
             }
             Some(Limit::States(_)) => print_text("To search further, raise --states."),
             Some(Limit::Unrepeatable) | None => {}
+        }
+        if lacks_kills {
+            print_text("No node was restarted. Challenge 4 does that, and so does --faults kill.");
         }
         let (validity, verdict) = match coverage.limit {
             Some(_) => (Validity::Unknown, "Unknown"),
