@@ -217,7 +217,6 @@ mod tests {
 
         for (standing, is_kept) in [(Forgotten(0), true), (Retired(0), false)] {
             let mut paris = TestSite::new("paris");
-            paris.store.upgrade_format(FORMAT);
             paris.link_to("tokyo", 1);
             paris.step(Input::Unlinked("tokyo".into()));
             paris.store.set_standing("tokyo".into(), Some(standing));
