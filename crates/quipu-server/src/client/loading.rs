@@ -6,12 +6,13 @@
 
 use std::sync::Mutex;
 
-use quipu_store::{CommandSpec, Output, flag};
+use quipu_store::{Output, flag};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::admission::SETUP_TIMEOUT;
+use super::commands::find;
 use super::listen::Arrival;
 use super::transaction::borrowed;
 use crate::config::Tunables;
@@ -143,7 +144,7 @@ fn answer(args: &[&[u8]], status: &Mutex<LoadStatus>, out: &mut Writer) -> bool 
     let Some(name) = args.first() else {
         return true;
     };
-    let needs_keys = CommandSpec::find(args).is_some_and(|command| !command.has(flag::LOADING));
+    let needs_keys = find(args).is_some_and(|command| !command.has(flag::LOADING));
 
     if name.eq_ignore_ascii_case(b"info") {
         out.bulk(text_at_start(*lock(status)).as_bytes());
