@@ -50,18 +50,21 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
 fn small_messages_overtake_large_ones_of_other_classes() {
     let mut queues = SendQueues::default();
     let mut chunks = Chunks::default();
+    let heartbeat = vec![27];
+    assert_eq!(Class::of(&heartbeat), Class::Heartbeat);
     let messages = [
         frame(20 * CHUNK),
         frame(1),
         published(b"a", 10 * CHUNK),
         Message::Stuck.encode(),
-        vec![0],
+        heartbeat.clone(),
     ];
     for message in &messages {
         queues.push(Class::of(message), message.clone());
     }
 
-    assert_eq!(receive(&mut chunks, &queues.take(0, 0).unwrap()), [vec![0]]);
+    let first = queues.take(0, 0).unwrap();
+    assert_eq!(receive(&mut chunks, &first), [heartbeat]);
 
     let mut received = Vec::new();
     while !queues.is_empty() {
