@@ -350,14 +350,12 @@ fn a_suggested_command_has_the_login_and_the_tls_flags_but_no_password() {
         ),
     ] {
         let login = login.replace("PORT", &port.to_string());
-        let report = wait_for("the suggestion", || {
+        // Until paris has both of its links, the suggestion may name another site.
+        let suggestion = format!("quipu {}\n", fix(server));
+        let report = wait_for(&suggestion, || {
             let report = printed(&run(&format!("doctor --cacert ca.crt --server {login}")));
-            report.contains("home --auto").then_some(report)
+            report.contains(&suggestion).then_some(report)
         });
-        assert!(
-            report.contains(&format!("quipu {}\n", fix(server))),
-            "{report}"
-        );
         assert!(
             report.contains("set QUIPU_REQUIREPASS") && !report.contains("admin-password"),
             "{report}"

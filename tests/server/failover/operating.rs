@@ -404,7 +404,15 @@ fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
     voters.sites[2].options = voters.sites[2].options.replace("--vote no", "");
     voters.restart(2);
     voters.sites[0].until_reported("run `quipu home --auto`");
-    assert!(quipu(&voters.sites[0], "doctor").contains("note: the home is fixed"));
+
+    // The ignored setting is a warning, and the cure is a note.
+    let (code, report) = run_quipu_at(&voters.sites[0], "doctor");
+    assert!(
+        code == Some(1)
+            && report.contains("warning: --failover has no effect")
+            && report.contains("note: the home is fixed"),
+        "{report}"
+    );
 }
 
 #[test]
