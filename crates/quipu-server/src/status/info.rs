@@ -288,7 +288,10 @@ fn memory(server: &Server, info: &mut Info) {
     info.add("used_memory_ids", super::id_bytes(&server.shards));
     info.add(
         "ids_kept_for",
-        Vec::from_iter(super::ids_kept_for(&server.shards)).join(","),
+        super::ids_kept_for(&server.shards)
+            .into_iter()
+            .collect::<Vec<_>>()
+            .join(","),
     );
 
     info.add("allocator_allocated", memory.allocated);

@@ -375,18 +375,18 @@ mod tests {
             let values: Vec<_> = (0..5000_u32)
                 .filter_map(|it| table.get(&it.to_be_bytes()).copied())
                 .collect();
-            assert_eq!(values, Vec::from_iter(0..5000));
+            assert_eq!(values, (0..5000).collect::<Vec<_>>());
             assert_eq!((table.len(), table.end()), (5000, 5000));
             table.memory(0, |_| 0)
         };
 
-        let full = fill(&mut table);
+        let before = fill(&mut table);
         for cell in (0..5000).filter(|cell| *cell != 2000) {
             table.remove_and_shrink(cell);
         }
         table.shrink();
         assert_eq!((table.len(), table.end()), (1, 2048));
-        assert!(table.memory(0, |_| 0) < full / 8);
+        assert!(table.memory(0, |_| 0) < before / 8);
         fill(&mut table);
     }
 

@@ -549,10 +549,11 @@ fn a_known_id_with_other_increments_is_rejected() {
     let [mut paris, mut tokyo] = pair();
     transact(&mut paris, FIRST);
     pass(&mut paris, &mut tokyo);
-    let open = restored(&paris, "paris", 2);
+    let mut open = restored(&paris, "paris", 2);
     paris.forget_ids(&[], &paris.version());
 
-    for mut site in [restored(&paris, "paris", 2), open, paris, tokyo] {
+    let mut closed = restored(&paris, "paris", 2);
+    for site in [&mut closed, &mut open, &mut paris, &mut tokyo] {
         for (lines, is_retry) in [
             (
                 " LOCAL; SET seen 2; hincrbyfloat h ann .50; DECRBY a -1",
@@ -563,7 +564,7 @@ fn a_known_id_with_other_increments_is_rejected() {
             ("; INCRBY a 2; HINCRBYFLOAT h ann 0.5", false),
             ("; INCRBY b 7", false),
         ] {
-            let replies = transact(&mut site, &format!("QUIPU.ONCE ids x{lines}"));
+            let replies = transact(site, &format!("QUIPU.ONCE ids x{lines}"));
             assert_eq!(replies[0] == Reply::Integer(0), is_retry, "{lines}");
             assert_eq!(
                 matches!(replies[..], [Reply::Error(_)]),
@@ -571,7 +572,7 @@ fn a_known_id_with_other_increments_is_rejected() {
                 "{lines}"
             );
         }
-        assert!(frames_of(&mut site).is_empty());
+        assert!(frames_of(site).is_empty());
     }
 }
 

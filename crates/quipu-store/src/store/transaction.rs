@@ -76,7 +76,7 @@ impl Store {
     pub(crate) fn end_transaction(&mut self, reply: Vec<u8>) -> Vec<u8> {
         match self.take_stage() {
             OnceStage::Count(new, amounts, fingerprint) => {
-                self.record_run(&new, amounts, Some(fingerprint))
+                self.record_run(&new, amounts, Some(fingerprint));
             }
             OnceStage::Decision(RunningId { key, id, before }, mut outcome)
                 if self.last_number() > before || !has_transient_error(&reply) =>

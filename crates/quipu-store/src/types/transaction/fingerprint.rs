@@ -26,6 +26,7 @@ impl CountFingerprint {
             by.pack(&mut packed);
             amounts = amounts.wrapping_add(xxh3_64(&packed));
         }
+        #[expect(clippy::cast_possible_truncation, reason = "it has 15 bits")]
         let [names, amounts] = [names, amounts].map(|hash| (1 + hash % VALUES) as u32);
         Self::from_bits(names << 16 | amounts)
     }
@@ -77,6 +78,6 @@ fn increment_of<A: AsRef<[u8]>>(call: &[A]) -> Option<(&[u8], &[u8], Number)> {
         () if is(name, "hincrby") || is(name, "hincrbyfloat") => (key, word(2)?, amount(3)?),
         () if is(name, "zincrby") => (key, word(3)?, amount(2)?),
         () if is(name, "quipu.window") && is(key, "add") => (word(2)?, &[], amount(3)?),
-        _ => return None,
+        () => return None,
     })
 }

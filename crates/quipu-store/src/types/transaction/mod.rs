@@ -229,7 +229,7 @@ impl Part for TransactionIds {
                 ..
             } => {
                 self.change(*id, dot, |record| {
-                    record.count(author, amounts, *fingerprint)
+                    record.count(author, amounts, *fingerprint);
                 });
             }
             RunChange::Decide { id, outcome } => self.change(*id, dot, |record| {
