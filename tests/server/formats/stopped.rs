@@ -164,7 +164,8 @@ fn a_site_that_is_forgotten_during_an_upgrade_is_reported_until_it_is_expelled()
         let mut client = tokyo.client();
         client.expect(&[("QUIPU.FORGET paris", forgotten)]);
 
-        let is_reported = || run_quipu_at(tokyo, "doctor").1.contains("QUIPU.EXPEL");
+        let note = "forgotten during an upgrade";
+        let is_reported = || run_quipu_at(tokyo, "doctor").1.contains(note);
         assert!(is_reported(), "{kind}");
         client.expect(&[("QUIPU.EXPEL paris", ":1"), ("QUIPU.EXPEL paris", ":0")]);
         assert!(!is_reported(), "{kind}");
