@@ -135,7 +135,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
                 run_count(server, session, range, &queue, last_write)?;
             }
             Some(OnceKind::Decision) => session.decide_here(server, range, queue)?,
-            Some(OnceKind::Refused(reason)) => return Err(ErrorReply::from(reason).into()),
+            Some(OnceKind::Refused(reason)) => return Err(ErrorReply::from(reason)),
         }
         if writes {
             // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one
