@@ -167,7 +167,7 @@ fn no_command_costs_more_than_redis_documents() {
         begin_counting();
         let mut depths = 0..;
         run_cases(sites, &cases, &mut |work| {
-            measured(depths.next().unwrap(), work)
+            measured(depths.next().unwrap(), work);
         });
         return;
     }
@@ -224,7 +224,6 @@ fn check_instructions(cases: &[Case<'_>], situation: Situation) -> Vec<String> {
             "{situation:?}: {}: {:?} instructions, and {:?} at the other site",
             case.line, counts[0], counts[1]
         );
-        println!("{report}");
 
         if !counts
             .iter()
@@ -356,21 +355,21 @@ fn run_cases(
 ) -> Vec<[usize; 2]> {
     let mut all = Vec::new();
     for case in cases {
-        let sizes = (0..case.runs()).map(|run| {
+        let bytes = (0..case.runs()).map(|run| {
             for step in &case.steps {
                 sites.step(step, run);
             }
             sites.measure(case.line, run, measured)
         });
-        let sizes: Vec<_> = sizes.collect();
+        let bytes: Vec<_> = bytes.collect();
         assert!(
-            sizes
+            bytes
                 .iter()
-                .all(|[sent, _]| (*sent == 0) == (sizes[0][0] == 0)),
+                .all(|[sent, _]| (*sent == 0) == (bytes[0][0] == 0)),
             "only some runs change something: {}",
             case.line
         );
-        all.push([0, 1].map(|at| sizes.iter().map(|size| size[at]).min().unwrap()));
+        all.push([0, 1].map(|at| bytes.iter().map(|run| run[at]).min().unwrap()));
     }
     all
 }
