@@ -154,7 +154,7 @@ impl Pair {
                     _ = self
                         .model
                         .answers
-                        .insert((at, number), format!("{other:?}"))
+                        .insert((at, number), format!("{other:?}"));
                 }
                 _ => {}
             }

@@ -111,7 +111,7 @@ impl RepairCommand {
         };
         eprint_line(format!(
             "start it with: quipu serve --data {}{peer}",
-            shell_quote(&target)
+            shell_quote(target)
         ));
     }
 }
