@@ -74,6 +74,7 @@ impl Stopped {
     }
 
     /// Adds to the counter at each site at once, and waits until both have all recorded replies and the exact sum.
+    #[expect(clippy::print_stdout, reason = "a failure shows the differing replies")]
     pub(crate) fn check(&mut self) {
         let (key, sum) = EXACT;
         for site in &self.sites {
