@@ -42,6 +42,18 @@ fn bootstraps(site: &mut TestSite, answers: &[Hello], times: &[u64]) -> bool {
 }
 
 #[test]
+fn a_site_that_lists_only_itself_waits_for_no_other() {
+    let answers = [hello("a", &["a"])];
+    let mut alone = new_site("a", &["a"]);
+    // Every new data directory has this mark.
+    alone.mark_behind();
+    assert!(bootstraps(&mut alone, &answers, &[0, BETWEEN_ROUNDS]));
+
+    alone.at(10_000).step(Input::Tick);
+    assert!(alone.can_decide());
+}
+
+#[test]
 fn the_site_at_the_lowest_address_creates_the_cluster_after_two_rounds() {
     let answers = NAMES.map(|name| hello(name, &["c", "a", "b", "a"]));
     let mut first = new_site("a", &NAMES);

@@ -464,9 +464,10 @@ impl Readiness {
         if sources.replica.uses_shared_log() {
             return sources.is_shared_log_open;
         }
-        !others.is_empty()
-            || !self.awaited.is_empty()
-            || !is_early && sources.replica.settings().peers.is_empty()
+
+        let settings = sources.replica.settings();
+        let lists_only_itself = settings.peers.iter().all(|peer| *peer == settings.address);
+        !others.is_empty() || !self.awaited.is_empty() || !is_early && lists_only_itself
     }
 
     /// Returns true if all homes are other sites, and this site has everything that they reported. If a home later
