@@ -112,6 +112,13 @@ pub(super) fn drift(survey: &Survey) -> Vec<Finding> {
         let reporters = format!("Reported by {}.", servers.join(", "));
         finding.details.push(reporters);
         finding.fields.insert("subject".to_owned(), check.into());
+
+        // The server cannot know the address and the login with which it is reached.
+        let arguments = cure
+            .split('`')
+            .find_map(|it| it.strip_prefix("quipu home "));
+        finding.command = (arguments.zip(survey.sites.first()))
+            .map(|(arguments, site)| survey.command(&format!("home {arguments}"), &site.address));
         finding
     };
     servers.into_iter().map(finding).collect()

@@ -83,8 +83,8 @@ fn describe(difference: &Difference<'_>) -> Drift {
         "the keys {prefix}* have the mode {actual}, but by the setting `consistency` they would be {configured}"
     );
     let cure = format!(
-        "To follow the setting, run `quipu home {flag}--mode {configured}`. To keep the mode, write `{entry}` into the \
-         setting of all sites, and restart them."
+        "If you have just changed the setting, restart the remaining sites. To keep the mode, write `{entry}` into the \
+         setting of all sites, and restart them. To follow the setting, run `quipu home {flag}--mode {configured}`."
     );
     Drift::new(Check::Modes, problem, cure)
 }

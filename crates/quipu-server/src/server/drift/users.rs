@@ -78,8 +78,8 @@ fn compare_with(server: &Server, site: &Site) -> Option<Drift> {
         differing.join(", ")
     );
     let cure = if config.acl_file.is_some() {
-        "To follow the file, send ACL LOAD to this server. To keep the users in effect, send ACL SAVE, or copy the \
-         current file here."
+        "To keep the users in effect, copy the current file here, or send ACL SAVE. To give all sites the users of this \
+         file, send ACL LOAD to this server."
     } else {
         "To keep the users in effect, send CONFIG REWRITE. To follow the lines, change the users with ACL SETUSER."
     };
