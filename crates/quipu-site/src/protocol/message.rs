@@ -402,9 +402,10 @@ impl Hello {
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{FORMAT, OLDEST, Version};
+    use quipu_store::{FORMAT, OLDEST, Store, Version};
 
     use super::*;
+    use crate::settings::Settings;
     use crate::testing::TestSite;
 
     #[test]
@@ -418,7 +419,13 @@ mod tests {
     #[test]
     fn a_site_or_a_witness_of_an_older_release_is_refused_with_both_ways_to_upgrade() {
         for (role, newest) in [(Role::Voter, 4), (Role::Voter, 8), (Role::Witness, 8)] {
-            let mut paris = TestSite::new("paris");
+            // The cluster still writes the format of the previous release.
+            let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
+            let settings = Settings {
+                format: OLDEST_WRITTEN,
+                ..Settings::new("paris")
+            };
+            let mut paris = TestSite::open(store, settings, 7);
             let hello = Hello {
                 role,
                 formats: (OLDEST, newest),
