@@ -27,7 +27,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::error::{PemError, RandomError, TlsError};
 use super::pem::{self, explain_certificate_error};
-use super::validity::{self, Validity};
+use super::validity::{self, CertificateValidity};
 use crate::config::Config;
 use crate::config::network::{Tls, TlsRule};
 
@@ -74,7 +74,7 @@ impl TlsAcceptor {
 pub(crate) struct Certificates {
     acceptor: Option<TlsAcceptor>,
     connector: Option<TlsConnector>,
-    validities: Vec<Validity>,
+    validities: Vec<CertificateValidity>,
     /// The [`digest`] of the files from which these were read.
     digest: [u8; 32],
 }
@@ -133,7 +133,7 @@ impl Certificates {
         self.digest == digest(tls)
     }
 
-    pub(crate) fn validities(&self) -> &[Validity] {
+    pub(crate) fn validities(&self) -> &[CertificateValidity] {
         &self.validities
     }
 

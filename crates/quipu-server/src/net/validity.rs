@@ -11,7 +11,7 @@ use crate::config::network::{Tls, TlsRule};
 
 /// The use of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum CertificatePurpose {
     /// The server shows it to those who connect.
     Server,
     /// The server shows it when it connects to others.
@@ -20,7 +20,7 @@ pub(crate) enum Purpose {
     Authority,
 }
 
-impl Purpose {
+impl CertificatePurpose {
     /// Returns the name in metrics.
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -33,8 +33,8 @@ impl Purpose {
 
 /// The limits of a certificate, or of a chain of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Validity {
-    pub(crate) purpose: Purpose,
+pub(crate) struct CertificateValidity {
+    pub(crate) purpose: CertificatePurpose,
     pub(crate) file: PathBuf,
     /// The end of the validity, in seconds since 1970.
     pub(crate) not_after: i64,
@@ -43,11 +43,11 @@ pub(crate) struct Validity {
 }
 
 /// Reads the limits of the certificates that the settings name. Leaves out certificates that cannot be parsed.
-pub(super) fn read_all(tls: &Tls) -> Result<Vec<Validity>, TlsError> {
+pub(super) fn read_all(tls: &Tls) -> Result<Vec<CertificateValidity>, TlsError> {
     let has_links = tls.cluster != TlsRule::No;
     let files = [
-        (Purpose::Server, &tls.cert_file),
-        (Purpose::Client, &tls.client_cert_file),
+        (CertificatePurpose::Server, &tls.cert_file),
+        (CertificatePurpose::Client, &tls.client_cert_file),
     ];
 
     let mut all = Vec::new();
@@ -60,9 +60,9 @@ pub(super) fn read_all(tls: &Tls) -> Result<Vec<Validity>, TlsError> {
             continue;
         };
 
-        let is_client = purpose == Purpose::Client || tls.client_cert_file.is_none();
-        let missing_usage = missing_usage(own, purpose == Purpose::Server, is_client);
-        all.push(Validity {
+        let is_client = purpose == CertificatePurpose::Client || tls.client_cert_file.is_none();
+        let missing_usage = missing_usage(own, purpose == CertificatePurpose::Server, is_client);
+        all.push(CertificateValidity {
             purpose,
             file: file.clone(),
             not_after,
@@ -79,7 +79,7 @@ pub(super) fn read_all(tls: &Tls) -> Result<Vec<Validity>, TlsError> {
 
 /// Returns the limits of the authority that matters in a file or a directory: the only one, or the issuer of a loaded
 /// certificate. A bundle can have unrelated ones that have expired. Of several versions, the latest one counts.
-fn read_authority(path: &Path, issuers: &[Vec<u8>]) -> Option<Validity> {
+fn read_authority(path: &Path, issuers: &[Vec<u8>]) -> Option<CertificateValidity> {
     let encoded = read_authority_certificates(path).ok()?;
     let all: Vec<_> = encoded.iter().filter_map(|der| parse(der)).collect();
     let matters = |authority: &&X509Certificate<'_>| {
@@ -87,8 +87,8 @@ fn read_authority(path: &Path, issuers: &[Vec<u8>]) -> Option<Validity> {
         all.len() == 1 || issuers.iter().any(|issuer| issuer == name)
     };
 
-    Some(Validity {
-        purpose: Purpose::Authority,
+    Some(CertificateValidity {
+        purpose: CertificatePurpose::Authority,
         file: path.to_owned(),
         not_after: all.iter().filter(matters).map(end_of).max()?,
         missing_usage: None,

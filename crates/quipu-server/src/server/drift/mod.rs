@@ -16,7 +16,7 @@ use quipu_store::{AwaitedElection, ELECTED};
 
 use super::Server;
 use crate::clock::{delay, monotonic, wall};
-use crate::net::validity::{Purpose, Validity};
+use crate::net::validity::{CertificatePurpose, CertificateValidity};
 
 /// The interval at which the log is brought up to date.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -194,7 +194,7 @@ fn absent_failover(server: &Server) -> Option<Drift> {
 }
 
 /// Reports a certificate that has ended, or ends soon. `now` is in seconds since 1970.
-fn expiry(validity: &Validity, now: i64) -> Option<Drift> {
+fn expiry(validity: &CertificateValidity, now: i64) -> Option<Drift> {
     let when = match validity.not_after - now {
         RENEWAL_PERIOD.. => return None,
         ..0 => "has expired".to_owned(),
@@ -202,8 +202,10 @@ fn expiry(validity: &Validity, now: i64) -> Option<Drift> {
         seconds => format!("expires within {} days", seconds / SECONDS_PER_DAY + 1),
     };
     let (owner, option, users) = match validity.purpose {
-        Purpose::Authority => ("CA certificate", "--renew-ca", "each site and client"),
-        Purpose::Server | Purpose::Client => ("certificate", "--renew", "the site"),
+        CertificatePurpose::Authority => ("CA certificate", "--renew-ca", "each site and client"),
+        CertificatePurpose::Server | CertificatePurpose::Client => {
+            ("certificate", "--renew", "the site")
+        }
     };
 
     let problem = format!("the loaded {owner} `{}` {when}", validity.file.display());
@@ -214,7 +216,7 @@ fn expiry(validity: &Validity, now: i64) -> Option<Drift> {
     Some(Drift::new(Check::Certificate, problem, cure))
 }
 
-fn missing_usage(validity: &Validity) -> Option<Drift> {
+fn missing_usage(validity: &CertificateValidity) -> Option<Drift> {
     let usage = validity.missing_usage?;
     let file = validity.file.display();
     Some(Drift::new(
@@ -249,8 +251,8 @@ mod tests {
 
     #[test]
     fn a_certificate_is_reported_from_30_days_before_its_end() {
-        let validity = Validity {
-            purpose: Purpose::Server,
+        let validity = CertificateValidity {
+            purpose: CertificatePurpose::Server,
             file: "site.crt".into(),
             not_after: 100 * SECONDS_PER_DAY,
             missing_usage: None,

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::number::Number;
-use crate::protocol::is;
 
 /// The number of values of each half. Another event passes for a retry once in that many cases.
 const VALUES: u64 = (1 << 15) - 1;
@@ -66,6 +65,7 @@ const fn differ(one: u32, other: u32) -> bool {
 fn increment_of<A: AsRef<[u8]>>(call: &[A]) -> Option<(&[u8], &[u8], Number)> {
     let word = |at: usize| call.get(at).map(AsRef::as_ref);
     let amount = |at| Number::parse(word(at)?);
+    let is = |word: &[u8], keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
     let (name, key) = (word(0)?, word(1)?);
 
     Some(match () {

@@ -23,16 +23,16 @@ const PAGE_RUNS: usize = 256;
 #[derive(Clone)]
 pub(super) struct OpenRuns {
     /// At most two, the older one first.
-    generations: Vec<Generation>,
+    generations: Vec<CountGeneration>,
     seed: u64,
 }
 
 #[derive(Clone)]
-struct Generation {
+struct CountGeneration {
     /// The members, and the keys with the kind and the position of their increment.
     words: Table<()>,
     /// The pages of each incarnation that has any, in ascending order.
-    pages: Vec<(Incarnation, VecDeque<Page>)>,
+    pages: Vec<(Incarnation, VecDeque<CountPage>)>,
     /// The memory of the long words and of the runs, in bytes.
     bytes: usize,
     is_settling: bool,
@@ -40,7 +40,7 @@ struct Generation {
 
 /// The runs whose change numbers lie between `base` and that of the next page, in any order.
 #[derive(Clone)]
-struct Page {
+struct CountPage {
     base: u64,
     /// The lowest and the highest number.
     min: u64,
@@ -70,13 +70,13 @@ impl OpenRuns {
     pub(super) fn insert(&mut self, dot: Dot, amounts: &Amounts) {
         if matches!(
             &self.generations[..],
-            [] | [Generation {
+            [] | [CountGeneration {
                 is_settling: true,
                 ..
             }]
         ) {
             self.generations.reserve_exact(1);
-            self.generations.push(Generation {
+            self.generations.push(CountGeneration {
                 words: Table::new(self.seed),
                 pages: Vec::new(),
                 bytes: 0,
@@ -103,7 +103,7 @@ impl OpenRuns {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let contents: usize = self.generations.iter().map(Generation::memory).sum();
+        let contents: usize = self.generations.iter().map(CountGeneration::memory).sum();
         memory::of_vec(&self.generations) + contents
     }
 
@@ -126,7 +126,7 @@ impl OpenRuns {
     }
 }
 
-impl Generation {
+impl CountGeneration {
     fn get(&self, dot: Dot) -> Option<Amounts> {
         let (author, at) = self.find_page(dot)?;
         let mut runs = self.pages[author].1[at].iter();
@@ -156,7 +156,7 @@ impl Generation {
             Some(_) => None,
         };
         if let Some(base) = base {
-            pages.insert(next, Page::of(base, []));
+            pages.insert(next, CountPage::of(base, []));
             next += 1;
         }
 
@@ -205,7 +205,7 @@ impl Generation {
         let pages: usize = self.pages.iter().map(|(_, pages)| pages.capacity()).sum();
         self.words.memory(0, |()| 0)
             + memory::of_vec(&self.pages)
-            + pages * size_of::<Page>()
+            + pages * size_of::<CountPage>()
             + self.bytes
     }
 
@@ -293,7 +293,7 @@ impl Generation {
     }
 }
 
-impl Page {
+impl CountPage {
     fn of<'a>(base: u64, runs: impl IntoIterator<Item = (u64, &'a [u8])>) -> Self {
         let mut page = Self {
             base,
