@@ -204,6 +204,7 @@ struct Dependency {
     /// The package's own name, also where the manifest renames it.
     name: String,
     is_dev: bool,
+    is_optional: bool,
 }
 
 /// Returns the root of the workspace. Cargo runs a test in the directory of its package.
@@ -252,6 +253,7 @@ fn dependencies(package: &Package) -> Vec<Dependency> {
         .map(|entry| Dependency {
             name: entry.name.clone(),
             is_dev: entry.kind == DependencyKind::Development,
+            is_optional: entry.optional,
         })
         .collect()
 }
@@ -282,7 +284,7 @@ fn every_crate_depends_only_on_what_the_arrows_allow() {
 #[test]
 fn test_only_crates_are_only_dev_dependencies() {
     for (package, dependencies) in manifests() {
-        for Dependency { name, is_dev } in dependencies {
+        for Dependency { name, is_dev, .. } in dependencies {
             if (package.as_str(), name.as_str()) == ("quipu-lessons", "quipu-laws") {
                 continue;
             }
@@ -320,9 +322,13 @@ fn the_arrows_form_no_cycle() {
 fn no_crate_uses_a_forbidden_dependency() {
     let manifests = manifests();
     for (package, forbidden) in FORBIDDEN {
-        for Dependency { name, is_dev } in &manifests[package] {
+        for dependency in &manifests[package] {
+            let name = &dependency.name;
+            // A user who has JSON values already can enable their conversion into documents.
+            let is_conversion =
+                dependency.is_optional && (package, name.as_str()) == ("quipu-crdt", "serde_json");
             assert!(
-                *is_dev || !forbidden.contains(&name.as_str()),
+                dependency.is_dev || is_conversion || !forbidden.contains(&name.as_str()),
                 "{package} must not use {name}"
             );
         }
