@@ -63,11 +63,10 @@ fn every_quipu_command_in_a_shell_block_is_accepted() {
             .skip(1)
             .filter_map(|rest| rest.split("```").next());
 
-        // The values of shell variables are unknown here.
-        for line in blocks
-            .flat_map(str::lines)
-            .filter(|line| line.starts_with("quipu ") && !line.contains('$'))
-        {
+        // Shell variables and lists such as `site-{0,1}` are not expanded here.
+        for line in blocks.flat_map(str::lines).filter(|line| {
+            line.starts_with("quipu ") && !line.contains('$') && !line.contains("-{")
+        }) {
             count += 1;
             match Cli::try_parse_from(split_arguments(line)) {
                 Err(error)

@@ -119,7 +119,9 @@ fn a_program_gets_its_counterexample_or_its_coverage() {
     assert_eq!(wrong.code, Some(1), "{wrong:?}");
     assert!(wrong.line(">").contains("merge"), "{wrong:?}");
     assert!(
-        wrong.line("Wrong:").contains("shows 7, although removes"),
+        wrong
+            .line("Wrong:")
+            .contains("shows 7, although it was removed"),
         "{wrong:?}"
     );
     let report = dir.quipu(&format!("{command} --json")).json();
