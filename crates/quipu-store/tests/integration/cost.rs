@@ -5,6 +5,8 @@
 //!
 //! The other runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on
 //! the load of the machine, and include every loop, copy and allocation, so new code needs no counters.
+//! It takes minutes for each situation, so it runs only the quiet one, or the one that [`SITUATION`] names.
+//!
 //! `cost/cases.txt` has the commands.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
@@ -188,9 +190,7 @@ fn no_command_costs_more_than_redis_documents() {
         "the exceptions here and in the manual"
     );
 
-    let failures: Vec<_> = situations()
-        .flat_map(|situation| check_instructions(&cases, situation))
-        .collect();
+    let failures = check_instructions(&cases, situations().next().unwrap());
     assert!(
         failures.is_empty(),
         "with {SIZES:?} elements:\n{}",
