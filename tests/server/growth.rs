@@ -221,8 +221,10 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
     }
 
     let doctor = format!("doctor --server 127.0.0.1:{port} {DOCTOR_FLAGS}");
-    wait_for("a healthy cluster", || {
-        (run_quipu(&machines[0].1.dir, &doctor).0 == Some(0)).then_some(())
+    // No range has the three holders that failover needs.
+    wait_for("a cluster without any other problem", || {
+        let report = run_quipu(&machines[0].1.dir, &doctor).1;
+        (report.contains("failover has not begun") && report.contains("\n1 warning,")).then_some(())
     });
 
     let mut subscriber = machines[1].1.client(0);
