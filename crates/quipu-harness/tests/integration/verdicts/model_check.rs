@@ -179,10 +179,7 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
 /// This counter has no fence, and takes a missing key for an error.
 #[test]
 fn a_read_that_fails_hides_no_stale_read_at_another_node() {
-    let make = map_replies(NodeKind::Cas, |(), _, reply| match reply {
-        Reply::Counter(0) => Some(Reply::error(ErrorKind::Crash, "no such key")),
-        reply => Some(reply),
-    });
+    let make = swap_counter(Ack::WhenStored, Reads::RepeatedWithoutDefault(15));
     let limits = Limits {
         operations: 2,
         ..SHALLOW
