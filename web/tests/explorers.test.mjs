@@ -101,7 +101,7 @@ test("a counterexample opens where it goes wrong, and steps through the requests
   assert.match(await said(), /^n0 writes 1 to sum\s+n0's change adds page 1/);
 
   const changes = Array.from({ length: 60 }, (_, index) => ({ by: "n0", key: `<i>${index % 5}`, value: "x".repeat(80) }));
-  await show({ page: "", changes, story: [line("last", ["n0", 60, 60]), line("stale", ["n1", 30, 60], true)] });
+  await show({ ...STALE_STORY, changes, story: [line("last", ["n0", 60, 60]), line("stale", ["n1", 30, 60], true)] });
   assert.deepEqual(await figure.locator(".omitted").allTextContents(), ["pages 0 to 28", "pages 32 to 58"]);
   assert.equal(await figure.locator("i").count(), 0);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
