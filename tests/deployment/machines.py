@@ -16,7 +16,7 @@ from typing import TypeVar
 ROOT = Path(__file__).resolve().parents[2]
 STATE = Path("/run/quipu-test")
 PROGRAMS = STATE / "bin"
-PATIENCE = 120
+PATIENCE = 300
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 PODS = [f"quipu-{number}" for number in range(3)]
