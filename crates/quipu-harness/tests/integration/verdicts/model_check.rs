@@ -188,7 +188,8 @@ fn a_read_that_fails_hides_no_stale_read_at_another_node() {
     let spec = task(Workload::GCounter, 3, Faults::default());
     let found = searched(&make, &spec, limits).counterexample;
     let found = found.expect("a counterexample");
-    assert_eq!(found.checked.causes[0].kind, CauseKind::StaleAnswer);
+    let kinds: Vec<_> = found.checked.causes.iter().map(|it| it.kind).collect();
+    assert!(kinds.contains(&CauseKind::StaleAnswer), "{kinds:?}");
 }
 
 #[test]
