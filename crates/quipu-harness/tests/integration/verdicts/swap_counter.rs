@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quipu_harness::world::MakeNode;
 use quipu_node::{
-    Answer, Cx, ErrorKind, Event, KvError, KvRequest, Node, Reply, ReplyTo, Request, RpcId,
-    Service, Timer, Value,
+    Answer, Cx, Event, KvError, KvRequest, Node, Reply, ReplyTo, Request, RpcId, Service, Timer,
+    Value,
 };
 
 /// The moment of `add_ok`. The node always retries until the add is stored.
@@ -34,8 +34,6 @@ pub(crate) enum Reads {
     FencedWithLastSum,
     /// It reads this many more times.
     Repeated(u32),
-    /// Like `Repeated`, but a missing key is an error.
-    RepeatedWithoutDefault(u32),
     /// It reads in the background, and answers from memory.
     Polled,
     /// Like `Polled`, with a fence before each poll.
@@ -120,11 +118,6 @@ impl SwapCounter {
                 self.ask(cx, Step::ReadForAdd(delta), client);
             }
             Step::Fence => self.ask(cx, Step::Read { left: 0 }, client),
-            Step::Read { left: 0 }
-                if self.known == 0 && matches!(self.reads, Reads::RepeatedWithoutDefault(_)) =>
-            {
-                reply(cx, client, Reply::error(ErrorKind::Crash, "no such key"));
-            }
             Step::Read { left: 0 } => {
                 let error = match self.reads {
                     Reads::FencedButOff(error) if self.known > 20 => error,
@@ -143,9 +136,7 @@ impl Node for SwapCounter {
             Reads::Fenced | Reads::FencedButOff(_) | Reads::FencedWithLastSum => {
                 (Step::Fence, false)
             }
-            Reads::Repeated(left) | Reads::RepeatedWithoutDefault(left) => {
-                (Step::Read { left }, false)
-            }
+            Reads::Repeated(left) => (Step::Read { left }, false),
             Reads::Polled => (Step::Read { left: 0 }, true),
             Reads::PolledWithFence => (Step::Fence, true),
         };
