@@ -26,7 +26,7 @@ const TOKYO: usize = 1;
 const FORCED: bool = true;
 const HANDED_OVER: bool = false;
 
-/// What has passed between the sites.
+/// The record of the traffic between the sites.
 #[derive(Default)]
 struct Exchanged {
     /// The replies that have not been taken, by site and request.

@@ -1,4 +1,4 @@
-//! What a cluster remembers of the formats before 9, which this program only reads.
+//! A cluster's records from the formats before 9, which this program only reads.
 //!
 //! A site that starts on such data writes the newest format at once. The other members may still run an older release
 //! for a while: they keep no tombstones, and do not sign their messages in a shared log. So the site records the older

@@ -72,7 +72,7 @@ pub(super) struct HeadExtension<'a> {
     recent: Vec<&'a Bytes>,
 }
 
-/// What follows the [`SnapshotHead`].
+/// The data after the [`SnapshotHead`].
 #[derive(Default)]
 pub(super) struct HeadContent<'a> {
     pub(super) history: History,

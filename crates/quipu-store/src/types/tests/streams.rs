@@ -42,7 +42,7 @@ fn ids_read(streams: Reply) -> Vec<String> {
         .collect()
 }
 
-/// What a site does beside replicating.
+/// The work of a site besides replication.
 #[derive(Default)]
 struct SiteWork {
     /// The ids that a reader at this site has read.
