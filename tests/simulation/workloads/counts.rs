@@ -17,7 +17,8 @@
 //! - Another site has added to an expired sum without knowing the TTL, so the expired increments would come back.
 //! - The author of the extension is not among its members.
 //!
-//! A reset or an eviction can also remove the extension itself, and leave a concurrent TTL in force.
+//! A reset or an eviction can also remove the extension itself, and leave a concurrent TTL in force. That is either the
+//! original one, or its copy in an increment: what survives a removal keeps the TTL that its writer saw.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,6 +87,10 @@ struct Counter {
     seen_expired: u64,
     /// True if a command may have removed the extension, and left the TTL.
     may_lose_extension: bool,
+    /// The increments that have a copy of the TTL, because their site knew it, but not the extension.
+    with_ttl: u64,
+    /// The increments that a reset had not seen when it removed the extension.
+    survivors: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -102,6 +107,11 @@ struct TtlCommand {
 impl Counter {
     fn key(self) -> String {
         format!("count{}", self.number)
+    }
+
+    /// Returns true if a TTL may be in force, although a client has extended it.
+    const fn may_keep_ttl(self) -> bool {
+        self.may_lose_extension || self.with_ttl & self.survivors != 0
     }
 
     /// Returns the command that sets a late expiry, or removes it. Some fields have their own.
@@ -293,6 +303,7 @@ impl Cluster {
                 self.call(at, &format!("PEXPIREAT {} {expiry}", counter.key()));
             }
             self.counts.counters[counter.number].expiring |= by;
+            self.record_if_with_ttl(at, counter, by);
             let by_machine = &mut self.counts.expiring_by_machine;
             *by_machine.entry((counter.number, at)).or_default() |= by;
         }
@@ -403,6 +414,8 @@ impl Cluster {
             continued: 0,
             seen_expired: 0,
             may_lose_extension: false,
+            with_ttl: 0,
+            survivors: 0,
         };
         self.counts.counters.push(counter);
         counter
@@ -456,10 +469,26 @@ impl Cluster {
         let known = self.known_counts(at);
         if known.contains(&extender.event) {
             let keeps_ttl = !known.contains(&setter.event);
-            self.counts.counters[counter.number].may_lose_extension |= keeps_ttl;
+            let seen = self.counts.increments_among(counter.number, &known);
+            let stored = &mut self.counts.counters[counter.number];
+            stored.may_lose_extension |= keeps_ttl;
+            stored.survivors |= ALL & !seen;
         } else if counter.expiry <= Some(self.site(at).now()) {
             let seen = self.counts.increments_among(counter.number, &known);
             self.counts.counters[counter.number].seen_expired |= seen;
+        }
+    }
+
+    /// Records an increment from before the expiry, if its site knows only the original TTL.
+    fn record_if_with_ttl(&mut self, at: usize, counter: Counter, by: u64) {
+        let (Ttl::Extended, Some(setter)) = (counter.ttl, counter.setter) else {
+            return;
+        };
+
+        let known = self.known_counts(at);
+        let is_known = |command: TtlCommand| known.contains(&command.event);
+        if is_known(setter) && !counter.extender.is_some_and(is_known) {
+            self.counts.counters[counter.number].with_ttl |= by;
         }
     }
 
@@ -510,7 +539,7 @@ impl Cluster {
         let (certain, possible) = match (counter.ttl, setter, extender) {
             (Ttl::Repeated, ..) => (counter.expiring, counter.expiring),
             (_, None, _) => (0, 0),
-            (_, _, Some(extender)) if counter.may_lose_extension => (
+            (_, _, Some(extender)) if counter.may_keep_ttl() => (
                 0,
                 counter.expiring & (counter.seen_expired | !extender.seen),
             ),
