@@ -139,7 +139,7 @@ fn open_replica(directory: &Path, name: &str, keys: u32) -> Result<Likes> {
         for number in 0..keys {
             likes.add(me, key(number), 1)?;
         }
-        Ok::<_, Overflow>(likes.clone())
+        Ok::<_, Overflow>(())
     })?;
     Ok(replica)
 }
@@ -171,7 +171,8 @@ fn open_database(directory: &Path, keys: u32) -> Result<Connection> {
 }
 
 fn like(replica: &Likes, key: String) -> Result<()> {
-    Ok(replica.update(|likes, me| likes.add(me, key, 1))?)
+    replica.update(|likes, me| likes.add(me, key, 1))?;
+    Ok(())
 }
 
 fn key(number: u32) -> String {

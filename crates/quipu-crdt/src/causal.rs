@@ -6,6 +6,7 @@
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018; Bieniusa et al., *An
 //! optimized conflict-free replicated set*, 2012.
 
+mod journal;
 pub(crate) mod summary;
 mod transaction;
 
@@ -347,9 +348,10 @@ impl<'a> Writer<'a> {
 pub struct Causal<S> {
     pub(crate) store: S,
     pub(crate) context: CausalContext,
-    /// Every change of `store` must reach the backup and the summary too.
+    /// Every change of `store` must reach the backup, the summary and the journal too.
     backup: Backup<S>,
     summary: summary::Cache,
+    journal: journal::Journal,
 }
 
 impl<S> Causal<S> {
@@ -370,6 +372,7 @@ impl<S> Causal<S> {
             context,
             backup: Backup::default(),
             summary: summary::Cache::default(),
+            journal: journal::Journal::default(),
         }
     }
 }
@@ -531,16 +534,17 @@ impl<S: DotStore> Causal<S> {
         self.change_unchecked(replica, mutator)
     }
 
-    /// True if there is a backup or a summary, which later changes must update.
+    /// True if there is a backup, a summary or a journal, which later changes must update.
     #[inline]
     pub(crate) fn has_caches(&mut self) -> bool {
-        self.backup.exists() || self.summary.exists()
+        self.backup.exists() || self.summary.exists() || self.journal.exists()
     }
 
-    /// Repeats a local change in the backup and the summary.
+    /// Repeats a local change in the backup, the summary and the journal.
     #[inline]
     fn update_caches(&mut self, delta: &Self) {
         self.summary.invalidate(&delta.context);
+        self.journal.record(&delta.context);
         if self.backup.exists() {
             self.backup
                 .follow(&mut self.context, &delta.store, &delta.context);
@@ -610,6 +614,7 @@ impl<S> Deref for Causal<S> {
 impl<S: DotStore> Lattice for Causal<S> {
     fn join(&mut self, other: &Self) {
         self.summary.invalidate(&other.context);
+        self.journal.record(&other.context);
         self.backup
             .join(&self.context, &other.store, &other.context);
         self.store.join(&self.context, &other.store, &other.context);
@@ -637,6 +642,10 @@ impl<S: DotStore> Lattice for Causal<S> {
 
     fn is_bottom(&self) -> bool {
         self.context.is_bottom()
+    }
+
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        self.take_journal(earlier)
     }
 }
 

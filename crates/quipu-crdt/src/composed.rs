@@ -64,6 +64,12 @@ macro_rules! __lattice_by_parts {
             $($crate::Lattice::is_bottom(&self.$part))&&+
         }
 
+        fn take_changes(&mut self, earlier: &Self) -> ::core::option::Option<Self> {
+            let mut changes = Self::default();
+            $(changes.$part = $crate::Lattice::take_changes(&mut self.$part, &earlier.$part)?;)+
+            ::core::option::Option::Some(changes)
+        }
+
         fn tracks_replicas(&self) -> bool {
             $($crate::Lattice::tracks_replicas(&self.$part))||+
         }

@@ -51,6 +51,19 @@ pub trait Lattice: Clone + Default + PartialEq {
         !self.is_bottom()
     }
 
+    /// Returns the delta from `earlier` to this state, or `None` if this state lacks a part of `earlier`, as after an
+    /// assignment.
+    ///
+    /// `earlier` must include this state as it was at the previous call. A causal state then finds the delta in the time
+    /// that its changes took. Other states are compared as a whole.
+    #[doc(hidden)]
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        if self == earlier {
+            return Some(Self::default());
+        }
+        self.includes(earlier).then(|| self.difference(earlier))
+    }
+
     /// The join of two states, as a new one.
     #[must_use]
     fn joined(mut self, other: &Self) -> Self {

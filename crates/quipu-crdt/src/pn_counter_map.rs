@@ -412,6 +412,11 @@ impl<K: Clone + Ord> Lattice for PnCounterMap<K> {
     fn is_bottom(&self) -> bool {
         self.state.is_bottom()
     }
+
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        let state = self.state.take_changes(&earlier.state)?;
+        Some(Self { state })
+    }
 }
 
 impl<K: Clone + Ord> Versioned for PnCounterMap<K> {

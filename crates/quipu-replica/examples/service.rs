@@ -9,7 +9,7 @@ use std::{env, error::Error, thread, time::Duration};
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Router, body::Bytes, http::StatusCode};
-use quipu_crdt::{Cart, OrMapState, PnCounterMap, lattice};
+use quipu_crdt::{Cart, OrMapState, PnCounterMap, Writer, lattice};
 use quipu_replica::Replica;
 
 lattice! {
@@ -67,12 +67,8 @@ async fn likes(shop: App, Path(post): Path<String>) -> Reply<String> {
     reply(|| shop.read(|shop| format!("{}\n", shop.likes.get(&post))))
 }
 
-#[rustfmt::skip]
 async fn like(shop: App, Path(post): Path<String>) -> Reply<()> {
-    reply(|| shop.update(|shop, me| {
-        let delta = shop.likes.add(me, post, 1);
-        delta.map(|likes| Shop { likes, ..Shop::default() })
-    }))
+    reply(|| shop.update(|shop, me| shop.likes.add(me, post, 1).map(drop)))
 }
 
 async fn quantity(shop: App, Path((user, product)): Path<(String, String)>) -> Reply<String> {
@@ -80,12 +76,9 @@ async fn quantity(shop: App, Path((user, product)): Path<(String, String)>) -> R
     Ok(format!("{}\n", cart.unwrap_or_default().quantity(&product)))
 }
 
-#[rustfmt::skip]
 async fn add(shop: App, Path((user, product)): Path<(String, String)>) -> Reply<()> {
-    reply(|| shop.update(|shop, me| {
-        let delta = shop.carts.modify(me, user, |cart, writer| cart.add(writer, product, 1));
-        delta.map(|carts| Shop { carts, ..Shop::default() })
-    }))
+    let add = |cart: &mut Cart<_>, writer: &mut Writer| cart.add(writer, product, 1);
+    reply(|| shop.update(|shop, me| shop.carts.modify(me, user, add).map(drop)))
 }
 
 /// Makes a call that waits for the disk, without delaying other requests.

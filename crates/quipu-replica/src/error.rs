@@ -58,11 +58,11 @@ pub enum Error {
     )]
     Unreadable(DecodeError),
 
-    /// The update was undone, because its closure or an earlier one has made a change that its delta lacks.
+    /// The update was undone, because its closure has dropped a part of the state in a way that peers cannot follow.
     #[error(
-        "an update has made a change that its delta lacks; return the deltas of all changes, as in `first.joined(&second)`"
+        "an update has overwritten a state or removed a key of a BTreeMap; use the state's own methods, such as `clear`"
     )]
-    IncompleteDelta,
+    Overwritten,
 
     /// The bytes are not an intact request, or not the reply to the request that was sent.
     #[error(

@@ -81,8 +81,6 @@ fn state<T: State>(replica: &Replica<T>) -> T {
 
 #[cfg(test)]
 mod tests {
-    use std::panic::Location;
-
     use fastrand::Rng;
     use quipu_crdt::{PnCounterMap, wire};
 
@@ -101,7 +99,7 @@ mod tests {
         let (mut log, mut tail) = log::create(wire::encode(&Counts::default()));
         for key in ["tea", "milk", "tea"] {
             let add = |counts: &mut Counts| counts.add(id, key.into(), 3);
-            sides[1].update(0, Location::caller(), add).unwrap();
+            sides[1].update(add).unwrap();
             log.extend(tail.append(&sides[1].take_unwritten()));
         }
 

@@ -19,7 +19,6 @@
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018, for the numbered deltas.
 
 use std::mem;
-use std::panic::Location;
 
 use quipu_crdt::wire::{self, Encoded};
 use serde::{Deserialize, Serialize};
@@ -125,19 +124,15 @@ impl<T: State> Gossip<T> {
     }
 
     /// Makes a local change, as [`Draft::run`] describes.
-    pub(crate) fn update<E>(
+    pub(crate) fn update<R, E>(
         &mut self,
-        state_bytes: usize,
-        call_site: &'static Location<'static>,
-        change: impl FnOnce(&mut T) -> Result<T, E>,
-    ) -> Result<(), CallError<E>> {
-        let delta = self
-            .draft
-            .run(&self.state, state_bytes, call_site, change)?;
+        change: impl FnOnce(&mut T) -> Result<R, E>,
+    ) -> Result<R, CallError<E>> {
+        let (result, delta) = self.draft.run(&self.state, change)?;
         if !delta.value.is_bottom() {
             self.apply(self.session, delta);
         }
-        Ok(())
+        Ok(result)
     }
 
     /// Joins the changes of a message, and records its receipt. An error changes nothing.

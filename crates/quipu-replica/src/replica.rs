@@ -4,7 +4,6 @@
 //! thread writes the deltas of all others, without the lock. This is a group commit.
 
 use std::fmt;
-use std::panic::Location;
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
@@ -50,7 +49,6 @@ struct Core<T> {
     /// Missing while a thread writes, and after a failure.
     storage: Option<Storage>,
     durable: Position,
-    snapshot_bytes: usize,
     failure: Option<String>,
 }
 
@@ -107,7 +105,6 @@ impl<T: State> Replica<T> {
             limits,
             core: Mutex::new(Core {
                 gossip: Gossip::new(session, state, limits),
-                snapshot_bytes: storage.snapshot_bytes(),
                 storage: Some(storage),
                 durable: Position::default(),
                 failure: None,
@@ -122,39 +119,39 @@ impl<T: State> Replica<T> {
         })
     }
 
-    /// Changes the state, and returns when the change is durable. Concurrent updates share one flush.
+    /// Changes the state, and returns the closure's result when the change is durable. Concurrent updates share one flush.
     ///
-    /// The closure gets the state and this replica's ID. **It returns the delta of all its changes,** and only that
-    /// delta is stored and sent. It runs under the replica's lock, so it must not call the replica.
+    /// The closure gets the state and this replica's ID. It can make any number of changes, and can ignore their deltas.
+    /// It runs under the replica's lock, so it must not call the replica.
     ///
     /// ```
-    /// use quipu_crdt::{Lattice, Overflow, PnCounterMap};
+    /// use quipu_crdt::{Overflow, PnCounterMap};
     ///
     /// # let directory = tempfile::tempdir()?;
     /// let votes = quipu_replica::Replica::<PnCounterMap<String>>::open(&directory, "paris")?;
-    /// votes.update(|votes, me| {
-    ///     let taken = votes.add(me, "tea".into(), -1)?;
-    ///     let given = votes.add(me, "coffee".into(), 1)?;
-    ///     Ok::<_, Overflow>(taken.joined(&given))
+    /// let coffee = votes.update(|votes, me| {
+    ///     votes.add(me, "tea".into(), -1)?;
+    ///     votes.add(me, "coffee".into(), 1)?;
+    ///     Ok::<_, Overflow>(votes.get("coffee"))
     /// })?;
-    /// assert_eq!(votes.read(|votes| votes.len())?, 2);
+    /// assert_eq!(coffee, 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
     /// # Errors
-    /// An error or a panic of the closure undoes all its changes, which reads the whole state. So do
-    /// [`Error::Unwritable`], [`Error::Unreadable`] and [`Error::IncompleteDelta`]. Deltas are checked for completeness
-    /// in the first update from each place in the program, and in a sample of the later ones.
+    /// An error or a panic of the closure undoes all its changes, and the next update then copies the whole state. So do
+    /// [`Error::Unwritable`], [`Error::Unreadable`] and [`Error::Overwritten`].
     ///
     /// After any other error, the replica has [stopped](Error::Stopped), and the change may or may not be stored.
-    #[track_caller]
-    pub fn update<E>(
+    ///
+    /// # Cost
+    /// A `PnCounterMap` and the causal types, such as `OrMapState`, record their changes. Each update compares the other
+    /// types as a whole, which is slow for a large `BTreeMap`, `GSet` or `Text`.
+    pub fn update<R, E>(
         &self,
-        change: impl FnOnce(&mut T, ReplicaId) -> Result<T, E>,
-    ) -> Result<(), CallError<E>> {
-        let call_site = Location::caller();
-        let change = |state: &mut T| change(state, self.id());
-        self.durably(|core| core.gossip.update(core.snapshot_bytes, call_site, change))?
+        change: impl FnOnce(&mut T, ReplicaId) -> Result<R, E>,
+    ) -> Result<R, CallError<E>> {
+        self.durably(|core| core.gossip.update(|state| change(state, self.id())))?
     }
 
     /// Reads the state, and returns the closure's result once all that it has seen is durable.
@@ -311,7 +308,6 @@ impl<T: State> Replica<T> {
         match &result {
             Ok(()) => {
                 core.durable = head;
-                core.snapshot_bytes = storage.snapshot_bytes();
                 core.storage = Some(storage);
             }
             Err(error) => {

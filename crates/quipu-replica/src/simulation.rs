@@ -148,8 +148,8 @@ impl Simulation {
         self.updates += 1;
         let fails_halfway = self.rng.u8(..10) == 0;
 
-        let result = replica.update(|(counts, _), me| {
-            let added = counts.add(
+        let result = replica.update(|(counts, numbers), me| {
+            counts.add(
                 me,
                 number / UPDATES_PER_KEY,
                 1 << (number % UPDATES_PER_KEY),
@@ -157,7 +157,8 @@ impl Simulation {
             if fails_halfway {
                 return Err(Overflow);
             }
-            Ok((added, GSet::from_iter([number])))
+            numbers.add(number);
+            Ok(())
         });
         match result {
             Ok(()) => self.nodes[node].promised.extend([number]),

@@ -14,7 +14,7 @@ fn add_keys(replica: &Replica<Likes>, keys: u32) {
         for key in 0..keys {
             likes.add(me, key.to_string(), 1)?;
         }
-        Ok::<_, Overflow>(likes.clone())
+        Ok::<_, Overflow>(())
     };
     replica.update(add).unwrap();
 }

@@ -6,8 +6,8 @@ use std::thread;
 
 use quipu_crdt::text::Offset;
 use quipu_crdt::{
-    BoundedCounter, CartState, DocumentState, GSet, MvRegisterState, Overflow, ReplicaId, Text,
-    Versioned, lattice, path,
+    BoundedCounter, CartState, DocumentState, GSet, MvRegisterState, OrSetState, Overflow,
+    ReplicaId, Text, Versioned, lattice, path,
 };
 use quipu_replica::{CallError, Error, State};
 use serde::{Deserialize, Serialize};
@@ -119,7 +119,7 @@ fn threads_update_while_both_sides_call() {
 }
 
 #[test]
-fn an_error_a_panic_or_a_forgotten_delta_undoes_the_update() {
+fn an_error_a_panic_or_an_assignment_undoes_the_update() {
     let root = tempdir().unwrap();
     let paris = open::<Likes>(&root, "paris");
     let change_and = |end: fn() -> Result<Likes, Overflow>| {
@@ -137,14 +137,50 @@ fn an_error_a_panic_or_a_forgotten_delta_undoes_the_update() {
     assert!(catch_unwind(AssertUnwindSafe(|| change_and(|| panic!("a bug")))).is_err());
     like(&paris, 1);
     assert!(matches!(
-        change_and(|| Ok(Likes::default())),
-        Err(CallError::Replica(Error::IncompleteDelta))
+        paris.update(|likes, me| {
+            *likes = Likes::default();
+            likes.add(me, "post".into(), 100)
+        }),
+        Err(CallError::Replica(Error::Overwritten))
     ));
     like(&paris, 1);
 
     assert_eq!(likes(&paris), 3);
     drop(paris);
     assert_eq!(likes(&open(&root, "paris")), 3);
+}
+
+#[test]
+fn every_change_of_a_large_state_is_stored_whatever_the_closure_returns() {
+    type Mixed = (Likes, OrSetState<u32>, MvRegisterState<u32>, GSet<u32>);
+
+    let root = tempdir().unwrap();
+    let [paris, tokyo] = ["paris", "tokyo"].map(|name| open::<Mixed>(&root, name));
+    for step in 0..200 {
+        let change = |(likes, set, register, numbers): &mut Mixed, me| {
+            match step % 5 {
+                _ if step == 0 => (0..500).try_for_each(|key| set.add(me, key).map(drop))?,
+                0 => drop(set.remove(me, &step)),
+                1 => drop(set.add(me, step)?),
+                2 => drop(register.set(me, step)?),
+                3 => drop(likes.add(me, "post".into(), 1)?),
+                _ => drop(numbers.add(step)),
+            }
+            Ok::<_, Overflow>((
+                likes.clone(),
+                set.clone(),
+                register.clone(),
+                numbers.clone(),
+            ))
+        };
+
+        let replica = if step % 7 == 0 { &tokyo } else { &paris };
+        let changed = replica.update(change).unwrap();
+        assert_eq!(replica.read(Mixed::clone).unwrap(), changed, "{step}");
+        if step % 20 == 0 {
+            sync(&paris, &tokyo);
+        }
+    }
 }
 
 #[test]
@@ -188,8 +224,8 @@ fn a_read_shows_values_as_they_are_stored() {
     let root = tempdir().unwrap();
     let paris = open::<GSet<Tag>>(&root, "paris");
     for cached in 1..=3 {
-        let tags = GSet::from_iter([Tag { name: 'a', cached }]);
-        paris.update(|_, _| Ok::<_, Overflow>(tags)).unwrap();
+        let add = |tags: &mut GSet<_>, _| Ok::<_, Overflow>(tags.add(Tag { name: 'a', cached }));
+        paris.update(add).unwrap();
     }
     assert_eq!(paris.read(GSet::len).unwrap(), 1);
 }
