@@ -52,7 +52,7 @@ impl<K: Clone + Ord> Cart<K> {
     /// Closes an order, records its `due` lines as shipped, and returns the delta. A duplicate is not due these units again.
     ///
     /// Call it **when you decide to ship,** before you read the shipments again: see [`Cart::shipments`]. It also records
-    /// an order that was cancelled meanwhile. If `due` has some of the due units but not all, the rest becomes a new order.
+    /// an order that was cancelled meanwhile. If `due` has fewer than the due units, or none, the rest becomes a new order.
     ///
     /// # Errors
     /// [`CartError::NoSuchOrder`] if the order is unknown or already fulfilled, or [`CartError::Overflow`]; then nothing is
@@ -310,10 +310,6 @@ impl<K: Clone + Ord> Cart<K> {
         order: &Order<K>,
         shipment: &Shipment<K>,
     ) -> Option<(Order<K>, Contents<K>)> {
-        if shipment.due.iter().all(|line| line.quantity == 0) {
-            return None;
-        }
-
         let mut lines = Vec::new();
         let mut taken = CausalContext::default();
         let mut contents = Vec::new();

@@ -2,12 +2,13 @@
 //!
 //! 1. Records match by their ids, and only these matches can be moves. The id of an unchanged record without an id field
 //!    is its whole content, if that is unique. Sorting would otherwise write one record's fields into another.
-//! 2. Between the records that stay, an equal number of items match by their places, like the cells of a row.
-//! 3. Where the number differs, the items keep their order, and the fewest are inserted, removed or overwritten.
+//! 2. In a list of distinct strings, such as tags, equal strings match as far as they keep their order.
+//! 3. Between the items that stay, an equal number of items match by their places, like the cells of a row.
+//! 4. Where the number differs, the items keep their order, and the fewest are inserted, removed or overwritten.
 //!
 //! Any matching gives the writer the same value. It decides only which item a concurrent edit lands in.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 use core::iter::{successors, zip};
@@ -46,6 +47,11 @@ impl<'a> Matching<'a> {
         };
 
         matching.match_ids();
+        if are_distinct_strings(old) && are_distinct_strings(new) {
+            // A string that has kept its place comes first, so that no other one shifts past an unchanged cell of a row.
+            matching.match_gaps(Self::unchanged_in_place);
+            matching.match_gaps(Self::by_equality);
+        }
         matching.match_gaps(Self::by_edit_distance);
         matching.match_gaps(Self::by_place);
         matching
@@ -95,6 +101,22 @@ impl<'a> Matching<'a> {
     }
 
     #[inline]
+    fn unchanged_in_place(&self, old: &[usize], _: &[usize]) -> Vec<Pair> {
+        let is_unchanged = |at: &&usize| self.new.get(**at) == Some(&self.old[**at]);
+        old.iter()
+            .filter(is_unchanged)
+            .map(|at| (*at, *at))
+            .collect()
+    }
+
+    #[inline]
+    fn by_equality(&self, old: &[usize], new: &[usize]) -> Vec<Pair> {
+        let pairs = equal_items(&hashes(self.old, old), &hashes(self.new, new));
+        let indexes = |(from, to): Pair| (old[from], new[to]);
+        pairs.into_iter().map(indexes).collect()
+    }
+
+    #[inline]
     fn by_place(&self, old: &[usize], new: &[usize]) -> Vec<Pair> {
         if old.len() != new.len() {
             return Vec::new();
@@ -112,8 +134,7 @@ impl<'a> Matching<'a> {
             return Vec::new();
         }
 
-        let before: Vec<_> = old.iter().map(|from| hash(&self.old[*from])).collect();
-        let after: Vec<_> = new.iter().map(|to| hash(&self.new[*to])).collect();
+        let (before, after) = (hashes(self.old, old), hashes(self.new, new));
 
         // A changed object or list could be any of its removed neighbours.
         let is_certain = |&(from, to): &Pair| {
@@ -146,6 +167,17 @@ pub(super) fn id_of(item: &Json) -> Option<(&'static str, &Json)> {
 #[inline]
 pub(super) fn hash(value: &Json) -> u64 {
     digest(value, Numbers::Untyped)
+}
+
+fn hashes(items: &[Json], indexes: &[usize]) -> Vec<u64> {
+    indexes.iter().map(|at| hash(&items[*at])).collect()
+}
+
+fn are_distinct_strings(items: &[Json]) -> bool {
+    let mut seen = BTreeSet::new();
+    items
+        .iter()
+        .all(|item| matches!(item, Json::Text(_)) && seen.insert(hash(item)))
 }
 
 /// The items that stay or are overwritten when `old` becomes `new`, ascending.

@@ -115,6 +115,53 @@ fn the_cells_of_a_saved_row_stay_in_their_places() {
 }
 
 #[test]
+fn a_removed_tag_stays_removed_whatever_another_copy_adds_and_removes() {
+    for seed in seeds(40, 1_000) {
+        let rng = &mut Rng::with_seed(seed);
+        let tags: Vec<String> = (0..6).map(|number| format!("tag{number}")).collect();
+        let mut merged = save(&mut DocumentState::new(), "ada", json!(tags));
+        let start = merged.clone();
+
+        let mut expected = BTreeSet::from_iter(tags.clone());
+        for name in ["ada", "bob"] {
+            let mut copy = tags.clone();
+            expected.remove(&copy.remove(rng.usize(..copy.len())));
+            // A new tag in place of the removed one is an overwrite, which would conflict with that of the other copy.
+            if name == "ada" {
+                copy.insert(rng.usize(..=copy.len()), "new".into());
+                expected.insert("new".into());
+            }
+            merged.join(&save(&mut start.clone(), name, json!(copy)));
+        }
+
+        let Json::List(shown) = read(&merged) else {
+            panic!("the list is gone");
+        };
+        assert_eq!(shown.len(), expected.len());
+        assert!(
+            expected
+                .iter()
+                .all(|tag| shown.contains(&tag.as_str().into()))
+        );
+    }
+}
+
+#[test]
+fn no_name_shifts_past_an_unchanged_cell() {
+    let start = save(
+        &mut DocumentState::new(),
+        "ada",
+        json!(["a", "b", "c", "d"]),
+    );
+    let ada = save(&mut start.clone(), "ada", json!(["c", "b", "x", "y"]));
+    let bob = save(&mut start.clone(), "bob", json!(["a", "z", "c", "d"]));
+    assert_eq!(
+        read(&start.joined(&ada).joined(&bob)),
+        json!(["c", "z", "x", "y"]).into()
+    );
+}
+
+#[test]
 fn an_edit_follows_its_record_through_any_saved_list() {
     for seed in seeds(20, 500) {
         let rng = &mut Rng::with_seed(seed);

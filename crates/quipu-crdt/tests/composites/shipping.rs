@@ -72,7 +72,7 @@ fn goods_ship_once() {
                     }
                 }
                 _ => {
-                    shop.take_order(rng.u128(1..=4));
+                    shop.take_order(rng.u128(0..=4));
                     if rng.bool() {
                         shop.restart(&server);
                     }
