@@ -50,6 +50,17 @@ fn other_voters() {
 
 #[test]
 #[ignore = "slow: many seeds"]
+fn strong_reads() {
+    let profiles = READING.map(|profile| Profile {
+        workload: clients(&[Read, Read, Read, Pipeline]),
+        interval: 10,
+        ..profile
+    });
+    search(SEEDS, &profiles);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
 fn switches() {
     search(SEEDS, &SWITCHES);
 }
@@ -322,6 +333,30 @@ const WITNESSED: Profile = Profile {
     roles: &[Voter, Voter, Witness],
     ..USUAL
 };
+
+/// Faults after which a site lacks committed entries, and may not know that.
+const READING: [Profile; 6] = [
+    USUAL,
+    Profile {
+        name: "a deposed leader that reads",
+        faults: &[Pause, Pause, Isolate, HandOver, Heal],
+        ..STORM
+    },
+    Profile {
+        name: "a new leader that reads",
+        faults: &[Kill, Kill, PowerCut, HandOver],
+        downtimes: &[20, 300],
+        ..STORM
+    },
+    Profile {
+        name: "reads while the voters change",
+        roles: &[Voter; 5],
+        faults: &[Wipe, Forget, Split, Isolate, Heal, Heal, HandOver],
+        ..STORM
+    },
+    WITNESSED,
+    ON_SHARED_LOG,
+];
 
 const OTHER_VOTERS: [Profile; 16] = [
     Profile {

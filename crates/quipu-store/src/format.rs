@@ -34,5 +34,8 @@ pub(crate) const CHECKED_COUNTS: u8 = 10;
 /// The first format in which the writes of a duplicate count get the time of its first run.
 pub(crate) const BACKDATED_WRITES: u8 = 10;
 
+/// The first format whose voters report the ends of their logs, so that reads need no entry.
+pub(crate) const READ_ROUNDS: u8 = 10;
+
 /// The first format in which concurrent scores can merge by their absolute values.
 pub(crate) const ABSOLUTE_SCORES: u8 = 10;

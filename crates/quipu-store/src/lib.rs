@@ -68,6 +68,7 @@
 //! - `execute.rs`: the entry point for commands. `replay/`: applying the commands that a Redis replicates.
 //! - `digest.rs`: comparing a key between sites. `once.rs`: running a transaction that has an id.
 //! - `draft/`: the speculative store in which the leader of an elected home runs commands.
+//! - `strong_reads.rs`: the reads of strong keys that need no entry in that leader's log.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
 //! `store/tests.rs` checks random executions of three sites against a specification of counters.
@@ -94,6 +95,7 @@ mod replay;
 mod revisions;
 mod script;
 mod store;
+pub mod strong_reads;
 #[cfg(test)]
 mod testing;
 mod types;

@@ -340,6 +340,11 @@ impl RaftLog {
         change.map_or(&self.applied_voters, |(_, voters)| voters)
     }
 
+    /// Returns the voters as of the last applied entry.
+    pub(super) fn applied_voters(&self) -> &[Voter] {
+        &self.applied_voters
+    }
+
     pub(super) const fn is_changing_voters(&self) -> bool {
         !self.voter_changes.is_empty()
     }

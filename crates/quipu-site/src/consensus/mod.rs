@@ -8,6 +8,7 @@
 //!   is a write that any site accepts without the home.
 //! - **Any voter commits.** Acknowledgements go to all voters, which saves a follower one message delay.
 //! - **A witness votes without a log.** It stores one position.
+//! - **Any site obtains a read index,** by asking a majority.
 //!
 //! | file | content |
 //! |---|---|
@@ -18,6 +19,7 @@
 //! | `election.rs` | pre-votes and votes |
 //! | `leader.rs` | a leader's duties, and leadership transfer |
 //! | `replication.rs`, `stream.rs`, `commit.rs` | log replication, from a proposal to its commit |
+//! | `reads.rs` | reads without an entry |
 //! | `voters.rs`, `witness.rs` | the choice of voters, and the use of a witness |
 //! | `clock.rs` | the group's clock across leaders, and the uptime for timeouts |
 //!
@@ -31,6 +33,7 @@ mod heartbeat;
 mod host;
 mod leader;
 mod log;
+mod reads;
 mod record;
 mod replication;
 mod role;
@@ -52,6 +55,7 @@ use election::Elections;
 pub(crate) use host::RaftHost;
 pub(crate) use log::RaftEntry;
 pub use log::RaftLog;
+use reads::ReadRounds;
 use role::RaftRole;
 use stream::HeldEntries;
 
@@ -82,6 +86,7 @@ pub(crate) struct Raft {
     min_lag: u64,
     held: HeldEntries,
     acknowledgements: Acknowledgements,
+    reads: ReadRounds,
 }
 
 /// The state of the consensus at one site, for operators.
@@ -122,6 +127,7 @@ impl Raft {
             min_lag: 0,
             held: HeldEntries::default(),
             acknowledgements: Acknowledgements::default(),
+            reads: ReadRounds::default(),
         };
         debug!(term = %raft.term(), %applied, last = %raft.log.last(), "joining the consensus");
 
@@ -181,6 +187,10 @@ impl Raft {
                 self.campaign(host);
             }
             RaftMessage::Witness(position) => self.receive_position(position, host),
+            RaftMessage::ReadRound(round) => self.receive_read_round(from, round, host),
+            RaftMessage::LogEnd { voter, round, last } if voter.name == from => {
+                self.receive_log_end(voter, round, last);
+            }
             _ => {}
         }
 

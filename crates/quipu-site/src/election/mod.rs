@@ -7,7 +7,8 @@
 //!   snapshots and compaction work as for any other frame. Raft keeps only the unapplied entries.
 //!
 //! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
-//! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
+//! messages to the leader, and `routing.rs` carries them. `reads.rs` answers reads without the leader. `start.rs` finds
+//! the first voters.
 //!
 //! # Consequences
 //!
@@ -19,6 +20,7 @@
 
 mod host;
 mod leader;
+pub(crate) mod reads;
 mod routing;
 mod session;
 pub(crate) mod start;
@@ -26,7 +28,7 @@ pub(crate) mod start;
 mod tests;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ELECTED, Position, RaftGroupReport, Store, Term, Voter, draft};
+use quipu_store::{ELECTED, Position, RaftGroupReport, Store, Term, Voter, draft, strong_reads};
 
 use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
 use crate::home::Homes;
@@ -131,16 +133,26 @@ impl Election {
         }
     }
 
-    /// Returns true if the leader has work: requests of its own clients, or changed keys on which clients are
-    /// blocked.
+    /// Returns true if reads need a round, or if the leader has work: requests of its own clients, or changed keys on
+    /// which clients are blocked.
     #[inline]
     pub(crate) fn needs_poll(&self, homes: &Homes, store: &Store) -> bool {
         self.active().is_some_and(|Joined { raft, leader, .. }| {
-            leader.as_ref().is_some_and(|leader| {
+            let has_work = |leader: &Leader| {
                 homes.requests.has_unsent(NodeName::new(ELECTED))
                     || draft::has_changes(leader.draft(), store) && leader.has_work(raft, store)
-            })
+            };
+            homes.requests.has_new_reads() || leader.as_ref().is_some_and(has_work)
         })
+    }
+
+    /// Returns true if all sites answer read rounds. A witness has no say in the store's format.
+    pub(crate) fn has_read_rounds(&self, store: &Store) -> bool {
+        let of_witnesses = self.links.iter().map(|(_, hello)| hello.formats.1);
+        self.is_active
+            && of_witnesses
+                .chain([store.format()])
+                .all(strong_reads::is_supported)
     }
 
     /// Sends heartbeats, starts elections, and does the leader's periodic work.
@@ -476,6 +488,7 @@ impl Election {
         let route = self.active().and_then(Joined::route);
         peers.set_vacant(self.is_active && route.is_none(), cx.store);
         self.router.set_route(route, homes, &mut self.host, cx);
+        self.advance_reads(homes, peers, cx);
 
         let Some(Joined {
             group,
@@ -499,6 +512,16 @@ impl Election {
                     cx,
                 },
             );
+        }
+    }
+
+    fn advance_reads(&mut self, homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) {
+        let advance = |joined: &mut Joined, host: &mut Environment<'_, '_>| {
+            reads::advance(&mut joined.raft, homes, peers, host)
+        };
+        if self.with_raft(cx, advance) == Some(true) {
+            let next_hop = self.next_hop().filter(|name| *name != cx.name());
+            self.host.links_to_wake.extend(next_hop);
         }
     }
 

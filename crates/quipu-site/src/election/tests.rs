@@ -1,5 +1,6 @@
 //! Single scenarios of an elected home, such as a failover. `tests/simulation` searches their combinations.
 
+mod reads;
 mod stocks;
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
@@ -90,7 +91,10 @@ impl Cluster {
     /// Submits a request at a site, without running the cluster. Returns the site and the number of the request.
     fn ask(&mut self, at: usize, task: Task) -> (usize, u64) {
         let now = self.sites[at].now;
-        (at, self.sites[at].site.submit_request(task, now).unwrap())
+        (
+            at,
+            self.sites[at].site.submit_request(task, None, now).unwrap(),
+        )
     }
 
     fn outcome(&self, request: (usize, u64)) -> Option<&Outcome> {
@@ -288,7 +292,7 @@ fn clients_wait_five_seconds_for_a_leader_and_are_then_refused_at_once() {
     assert!(
         cluster.sites[2]
             .site
-            .submit_request(task("SETNX lock oslo"), now)
+            .submit_request(task("SETNX lock oslo"), None, now)
             .is_err()
     );
 }

@@ -270,7 +270,8 @@ impl Batches {
 
         let task = Arc::new(task);
         let number = if site.has_room_for(&task) {
-            site.submit_request(Arc::clone(&task), now)
+            let previous = self.sent.iter().rev().find_map(SentBatch::request);
+            site.submit_request(Arc::clone(&task), previous, now)
                 .map_err(|error| ForwardError::Unreachable(error.home))
         } else {
             Err(ForwardError::NoRoom)
@@ -296,10 +297,7 @@ impl Batches {
 
     /// Returns the number of the oldest batch's request, if it is in flight.
     pub(super) fn awaited_request(&self) -> Option<u64> {
-        match self.sent.front()?.status {
-            Status::InFlight(number) => Some(number),
-            Status::Ended(_) => None,
-        }
+        self.sent.front()?.request()
     }
 
     /// Records the outcome of a request. Returns false if no batch waits for it.
@@ -364,6 +362,16 @@ impl Batches {
         match &mut self.open {
             Some(batch) => &mut batch.slots,
             None => &mut self.sent.back_mut().expect("a batch is pending").slots,
+        }
+    }
+}
+
+impl SentBatch {
+    /// Returns the number of its request, if that is in flight.
+    const fn request(&self) -> Option<u64> {
+        match self.status {
+            Status::InFlight(number) => Some(number),
+            Status::Ended(_) => None,
         }
     }
 }

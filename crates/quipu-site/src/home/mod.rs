@@ -222,6 +222,20 @@ impl Homes {
         self.requests.send(home, cx);
     }
 
+    /// Runs a held request on this site's store, and ends it. Returns the size of its reply.
+    pub(crate) fn answer_held(
+        &mut self,
+        number: u64,
+        task: &Task,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) -> usize {
+        let reply = self.run(task, peers, cx);
+        let bytes = reply.len();
+        self.requests.end_held(number, reply, &mut self.blocked, cx);
+        bytes
+    }
+
     /// Runs this site's open requests whose home is now this site, and times out those whose home does not answer.
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if self.requests.is_empty() {

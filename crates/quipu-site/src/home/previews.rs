@@ -5,8 +5,7 @@
 //! request. If the leader's reply has the same digest, the result contains only a marker. Otherwise, as after a
 //! concurrent change, it contains the whole reply.
 //!
-//! Raft's read index would avoid the whole entry, but a read in a pipeline could then lose its reply while later writes
-//! commit.
+//! This serves the reads that need an entry, such as those between writes. `election/reads.rs` answers the others.
 
 use quipu_store::{CommandSpec, Recording, Store, digest_of_reply, elements_of, split_replies};
 

@@ -5,7 +5,7 @@
 //!
 //! Each home has a [`RequestQueue`]. A *recall* withdraws the requests of all blocked clients when
 //! the site stops. A key is *watched by version* if the home searches the frames that this site had not seen for
-//! changes of it: see `watch.rs`.
+//! changes of it: see `watch.rs`. A *held* request is in no queue, because this site may answer it: see `election/reads.rs`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +77,18 @@ pub(crate) struct Requests {
     last_recalled: u64,
     /// The number of forced moves when the requests were last assigned to homes.
     forced_moves: u64,
+    /// The held requests, each with the previous request of its connection.
+    held: BTreeMap<u64, Option<u64>>,
+    /// The last held request, if no read round covers it yet.
+    new_read: Option<u64>,
+}
+
+/// A held request.
+pub(crate) struct HeldRead {
+    pub(crate) number: u64,
+    pub(crate) task: Arc<Task>,
+    /// True if the earlier requests of its connection have ended.
+    pub(crate) is_next: bool,
 }
 
 /// A request of this site.
@@ -153,11 +165,18 @@ impl Requests {
     /// Opens a request, and returns its number.
     pub(crate) fn open(
         &mut self,
-        mut task: Arc<Task>,
+        task: Arc<Task>,
         store: &mut Store,
         replica: &Replica,
         now: Now,
     ) -> u64 {
+        let number = self.add(task, store.id().node, store, now);
+        self.schedule(number, store, replica);
+        number
+    }
+
+    /// Adds a request that is in no queue yet, and returns its number.
+    fn add(&mut self, mut task: Arc<Task>, home: NodeName, store: &mut Store, now: Now) -> u64 {
         if task
             .watched
             .as_ref()
@@ -174,7 +193,7 @@ impl Requests {
             size,
             since: now.monotonic,
             reachable_at: now.monotonic,
-            home: store.id().node,
+            home,
             sent_to: None,
             serial: None,
             resend_at: MonotonicTime::ZERO,
@@ -191,7 +210,6 @@ impl Requests {
             self.timed.insert(self.last);
         }
         self.open.insert(self.last, request);
-        self.schedule(self.last, store, replica);
         self.last
     }
 
@@ -492,6 +510,7 @@ impl Requests {
         self.queues
             .entry(request.home)
             .and_modify(|queue| queue.remove(number, request.resend_at));
+        self.held.remove(&number);
 
         // Only the home can tell whether a withdrawn request has run.
         let home = match request.withdrawal {
@@ -579,6 +598,7 @@ impl Requests {
         self.bytes -= request.size;
         self.preview_bytes -= request.previews.bytes();
         self.timed.remove(&number);
+        self.held.remove(&number);
         if let Some(serial) = request.serial {
             self.sent.remove(&serial);
         }
@@ -590,6 +610,74 @@ impl Requests {
             store.watches.unwatch(name);
         }
         Some(request)
+    }
+}
+
+/// Held requests.
+impl Requests {
+    /// Returns true unless `previous`, the last request of a connection, is on its way through a home.
+    pub(crate) fn may_hold_after(&self, previous: Option<u64>) -> bool {
+        previous.is_none_or(|it| self.held.contains_key(&it) || !self.open.contains_key(&it))
+    }
+
+    /// Opens a held request for the elected home, and returns its number.
+    pub(crate) fn hold(
+        &mut self,
+        task: Arc<Task>,
+        previous: Option<u64>,
+        store: &mut Store,
+        now: Now,
+    ) -> u64 {
+        let number = self.add(task, NodeName::new(ELECTED), store, now);
+        self.held.insert(number, previous);
+        self.new_read = Some(number);
+        number
+    }
+
+    /// Queues a held request for its home, and so the held ones before it on its connection.
+    pub(crate) fn release(&mut self, number: u64, store: &Store, replica: &Replica) {
+        let mut next = Some(number);
+        while let Some(number) = next
+            && let Some(previous) = self.held.remove(&number)
+        {
+            self.schedule(number, store, replica);
+            next = previous;
+        }
+    }
+
+    pub(crate) fn is_held(&self, number: u64) -> bool {
+        self.held.contains_key(&number)
+    }
+
+    pub(crate) const fn has_new_reads(&self) -> bool {
+        self.new_read.is_some()
+    }
+
+    /// Returns the number of the last held request, if one was opened since the previous call.
+    pub(crate) const fn take_new_reads(&mut self) -> Option<u64> {
+        self.new_read.take()
+    }
+
+    /// Returns the oldest held request, if its number is at most `last`.
+    pub(crate) fn next_held(&self, last: u64) -> Option<HeldRead> {
+        let (&number, previous) = self.held.first_key_value().filter(|(it, _)| **it <= last)?;
+        Some(HeldRead {
+            number,
+            task: Arc::clone(&self.open[&number].task),
+            is_next: previous.is_none_or(|previous| !self.open.contains_key(&previous)),
+        })
+    }
+
+    /// Ends a held request with the reply of this site.
+    pub(super) fn end_held(
+        &mut self,
+        number: u64,
+        reply: Vec<u8>,
+        blocked: &mut Blocked,
+        cx: &mut Cx<'_>,
+    ) {
+        self.close(number, blocked, cx.store);
+        cx.out.push(Effect::Answer(number, Outcome::Reply(reply)));
     }
 }
 

@@ -72,7 +72,9 @@ impl Pair {
 
     /// Submits a task at tokyo, and returns the number of its request.
     fn submit(&mut self, task: Task) -> u64 {
-        self.sites[TOKYO].submit_request(task, self.now).unwrap()
+        self.sites[TOKYO]
+            .submit_request(task, None, self.now)
+            .unwrap()
     }
 
     /// Submits a task at tokyo, delivers the request and its result, and returns the reply.
@@ -204,9 +206,13 @@ fn linked() -> [TestSite; 2] {
 fn a_cancelled_request_never_runs() {
     let [mut paris, mut tokyo] = linked();
     paris.store.set_home(b"", "tokyo", FORCED);
-    paris.submit_request(task("SETNX one 1"), NOW).unwrap();
+    paris
+        .submit_request(task("SETNX one 1"), None, NOW)
+        .unwrap();
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
-    let number = paris.submit_request(task("SETNX two 2"), NOW).unwrap();
+    let number = paris
+        .submit_request(task("SETNX two 2"), None, NOW)
+        .unwrap();
     let late = paris.send("tokyo", 1 << 20);
     paris.cancel_request(number);
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
@@ -221,7 +227,7 @@ fn a_former_home_does_not_answer_a_cancellation() {
         let [mut paris, mut tokyo] = linked();
         paris.store.set_home(b"", "tokyo", FORCED);
         tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
-        let number = paris.submit_request(task("LPOP jobs"), NOW).unwrap();
+        let number = paris.submit_request(task("LPOP jobs"), None, NOW).unwrap();
         // The request gets lost.
         paris.send("tokyo", 1 << 20);
 
@@ -244,7 +250,7 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.call("INCR n");
     for number in 1..3 {
-        assert_eq!(paris.submit_request(task("INCR n"), NOW), Ok(number));
+        assert_eq!(paris.submit_request(task("INCR n"), None, NOW), Ok(number));
         let (mut cx, homes, _) = paris.parts();
         homes.send_requests("tokyo".into(), &mut cx);
         let Some(Effect::Send(_, request)) = paris.out.pop() else {
@@ -293,7 +299,7 @@ fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
     paris.add_member("tokyo");
     paris.store.set_home(b"", "tokyo", FORCED);
     for line in ["QUIPU.HOME * tokyo FORCE", "SETNX two 2"] {
-        paris.submit_request(task(line), NOW).unwrap();
+        paris.submit_request(task(line), None, NOW).unwrap();
     }
     paris.store.set_home(b"", "paris", FORCED);
     let (mut cx, homes, peers) = paris.parts();

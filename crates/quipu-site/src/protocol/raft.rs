@@ -40,6 +40,17 @@ pub enum RaftMessage<'a> {
     TimeoutNow(Term),
     /// The leader has its log on disk up to this position. A witness stores the position instead of the entries.
     Witness(Position),
+    /// The sender has reads to answer, and asks for the end of the receiver's log. Since format 10.
+    ReadRound(u64),
+    /// The answer to a [`Self::ReadRound`]. A site that is loading sends none.
+    LogEnd {
+        /// The sender.
+        voter: Voter,
+        /// The number of the round.
+        round: u64,
+        /// The end of the sender's log when the question arrived.
+        last: Position,
+    },
 }
 
 impl RaftMessage<'_> {

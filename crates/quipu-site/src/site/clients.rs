@@ -21,6 +21,7 @@ use quipu_store::{CommandSpec, Database, ELECTED, ErrorReply, HomeMap, Mode, Out
 
 use super::{HomeUnreachable, Site};
 use crate::election::ElectionStatus;
+use crate::election::reads::only_reads;
 use crate::home::channels::{self, TopicHomes};
 use crate::home::executor::{self, Guard, TaskScope};
 use crate::home::readiness::{HomeState, Readiness, Sources};
@@ -162,7 +163,7 @@ impl Site {
     }
 
     /// Queues a task for its home, and returns the number of the request. A later [`Effect::Answer`] has the outcome.
-    /// The tasks for one home run in the order of these calls.
+    /// It runs after `previous`, the last request of its connection.
     ///
     /// # Errors
     /// [`HomeUnreachable`] if the home has no link or has timed out, or the task's key has no home. The commands do
@@ -170,6 +171,7 @@ impl Site {
     pub(crate) fn submit_request(
         &mut self,
         task: impl Into<Arc<Task>>,
+        previous: Option<u64>,
         now: Now,
     ) -> Result<u64, HomeUnreachable> {
         let task = task.into();
@@ -180,10 +182,20 @@ impl Site {
             });
         }
 
-        Ok(self
-            .homes
-            .requests
-            .open(task, &mut self.store, &self.replica, now))
+        let requests = &mut self.homes.requests;
+        if home == ELECTED
+            && only_reads(&task)
+            && requests.may_hold_after(previous)
+            && self.election.has_read_rounds(&self.store)
+        {
+            return Ok(requests.hold(task, previous, &mut self.store, now));
+        }
+
+        // A held read must not see the writes that follow it.
+        if let Some(previous) = previous {
+            requests.release(previous, &self.store, &self.replica);
+        }
+        Ok(requests.open(task, &mut self.store, &self.replica, now))
     }
 
     /// Cancels a request whose client has disconnected. No [`Effect::Answer`] follows. If the home has already popped
@@ -213,11 +225,12 @@ impl Site {
     /// Returns the site to which an open request is sent: its fixed home, the leader, or a relay. To send it without
     /// delay, the host steps [`Input::Writable`](crate::Input::Writable) for that site.
     ///
-    /// Returns `None` if the request has ended, or the elected home has no reachable leader.
+    /// Returns `None` if the request has ended or is held, or the elected home has no reachable leader.
     pub(crate) fn next_hop_of_request(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
             .home_of(number)
+            .filter(|_| !self.homes.requests.is_held(number))
             .and_then(|home| self.next_hop(home))
     }
 

@@ -253,7 +253,7 @@ impl Site {
         self.update_caught_up();
     }
 
-    /// Returns true if the host should step [`Input::Poll`] after a commit: the leader has work.
+    /// Returns true if the host should step [`Input::Poll`] after a commit: reads need a round, or the leader has work.
     #[inline]
     pub(crate) fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)

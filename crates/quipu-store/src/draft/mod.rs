@@ -47,8 +47,8 @@ use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
+use crate::strong_reads::has_no_other_clock;
 use crate::types::stock::SOLD_SUFFIX;
-use crate::types::{Fields, Kind, Stream};
 
 /// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys. The command's keys are
 /// copied from the source first. A read runs in the source instead if its reply is the same there.
@@ -121,20 +121,7 @@ fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: 
 
 /// Returns true if no reply about some content depends on the clock.
 fn is_timeless(content: Content<'_>) -> bool {
-    if content.expiry() != NEVER || content.part().is_some_and(Fields::has_expiries) {
-        return false;
-    }
-
-    match content.kind() {
-        // Consumers have idle times.
-        Some(Kind::Stream) => content
-            .part()
-            .is_some_and(|stream: &Stream| stream.count_consumers() == 0),
-        Some(Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll) => {
-            true
-        }
-        _ => false,
-    }
+    content.expiry() == NEVER && has_no_other_clock(content)
 }
 
 /// Loads the keys that a command uses without declaring them.

@@ -67,6 +67,8 @@ pub(crate) enum Work {
     ReadClock,
     /// Appends to strong logs or reads them, without waiting for the connection's earlier replies.
     Pipeline,
+    /// Reads a strong log on a new connection.
+    Read,
     /// Appends to a log or reads it in a script.
     Script,
     /// Reads the site's own replica of a log, and of the counter that transactions change.
@@ -235,6 +237,12 @@ impl Cluster {
                 );
             }
             Work::Pipeline => (0..self.rng.u8(1..4)).for_each(|_| self.send_pipelined(at)),
+            Work::Read => {
+                let (key, connection) =
+                    (self.draw(&[LIST, STRING]), self.clients.new_connection_id());
+                let (index, line) = self.clients.logs.invoke(key, false, at, connection);
+                self.submit(at, Purpose::Accesses(vec![index], false), &[&line]);
+            }
             Work::Script => {
                 let connection = self.clients.new_connection_id();
                 let (index, line) =
