@@ -5,7 +5,8 @@
 # which takes longer than it saves.
 # It needs bash: dash drops environment variables with a hyphen in their name, such as CARGO_BIN_EXE_maelstrom-counter.
 for argument; do
-    if [ "$argument" = --test ]; then
+    # The server's simulator is a test program, but runs far longer than it compiles.
+    if [ "$argument" = --test ] && [ "$CARGO_CRATE_NAME" != faults ]; then
         exec "$@" -C opt-level=0
     fi
 done
@@ -15,7 +16,7 @@ options=(-C lto=off)
 # The list must contain the workspace's dependencies of each entry: at this level, a crate calls the copies of generic code
 # that its dependencies have already compiled.
 case "$CARGO_CRATE_NAME" in
-    quipu_crdt | quipu_harness | quipu_histories | quipu_lua | quipu_maelstrom | quipu_node | quipu_rdb | quipu_sim | \
+    faults | quipu_crdt | quipu_harness | quipu_histories | quipu_lua | quipu_maelstrom | quipu_node | quipu_rdb | quipu_sim | \
         quipu_site | quipu_store | quipu_study)
         options+=(-C opt-level=s -C debug-assertions=on)
         ;;

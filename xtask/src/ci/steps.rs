@@ -287,9 +287,9 @@ fn clippy_on(root: &Path, selection: &[&str]) -> Result<()> {
         .args(["--", "-D", "warnings"]))
 }
 
-/// Step `proofs`: checks the proofs, unless they and their checker are those of the latest release.
+/// Step `proofs`: checks the proofs, unless they are those of the latest release. The release suite always checks them.
 fn unreleased_proofs(root: &Path) -> Result<()> {
-    let paths = ["proofs", ":(exclude)proofs/*.md", "xtask/src/verify/proofs"];
+    let paths = ["proofs", ":(exclude)proofs/*.md"];
     if previous::is_as_released(root, &paths) {
         println!(
             "the proofs are those of the latest release; `cargo xtask proofs` checks them again"
