@@ -13,7 +13,7 @@ pub(super) struct Introduction {
     peers: Vec<String>,
     /// The flag with which other sites join.
     join_flag: &'static str,
-    /// The password option of `redis-cli`, or an empty string.
+    /// The options with which `redis-cli` logs in.
     login: &'static str,
     /// The command that the message suggests.
     example: &'static str,
@@ -40,11 +40,7 @@ impl Introduction {
             } else {
                 "--peer"
             },
-            login: if config.password.is_some() {
-                " -a PASSWORD"
-            } else {
-                ""
-            },
+            login: login(config),
             example: if config.is_witness() {
                 "INFO replication"
             } else if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
@@ -103,6 +99,17 @@ impl Introduction {
             "site {site} listens on {endpoint}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
             data.display()
         )
+    }
+}
+
+/// Returns the options with which `redis-cli` logs in, or an empty string.
+pub(super) const fn login(config: &Config) -> &'static str {
+    if config.password.is_some() {
+        " -a PASSWORD"
+    } else if config.acl_file.is_some() || !config.users.is_empty() {
+        " --user USER -a PASSWORD"
+    } else {
+        ""
     }
 }
 

@@ -282,11 +282,7 @@ fn introduction(config: &Config, plan: &Holding) -> String {
     let ports: Vec<String> = indexes
         .map(|index| port.saturating_add(index).to_string())
         .collect();
-    let login = if config.password.is_some() {
-        " -a PASSWORD"
-    } else {
-        ""
-    };
+    let login = super::introduction::login(config);
 
     format!(
         "{} processes listen on {host}, ports {}\ndata   {} (fsync {})\ntry    redis-cli -c -p {}{login} INCR likes:42",
