@@ -29,6 +29,11 @@ pub(super) fn provide(root: &Path, names: &str) -> Result<()> {
                 Tool::Debian("redis-server", "redis-server"),
                 Tool::Debian("redis-benchmark", "redis-tools"),
             ]),
+            "etcd" => needed.extend([
+                Tool::Unpacked("etcd", "etcd-server"),
+                Tool::Debian("etcdctl", "etcd-client"),
+                Tool::Debian("h2load", "nghttp2-client"),
+            ]),
             "taskset" => needed.push(Tool::Debian("taskset", "util-linux")),
             "valgrind" => needed.push(Tool::Debian("valgrind", "valgrind")),
             "valkey" => needed.push(Tool::Conda("valkey-server")),

@@ -5,7 +5,7 @@
 //! Tables go to stdout, and progress to stderr.
 //!
 //! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`,
-//!   `counting.rs`, `views.rs`: the parts, each with a table of `bench/README.md`.
+//!   `counting.rs`, `views.rs`, `strong/`: the parts, each with a table of `bench/README.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
@@ -22,6 +22,7 @@ mod redis;
 mod scale;
 mod servers;
 mod shapes;
+mod strong;
 mod valkey;
 mod views;
 
@@ -43,6 +44,7 @@ Usage: cargo xtask bench server [PART]... [OPTIONS]
 Parts (default: all, over an hour):
   redis      INCR beside Redis without persistence; the bytes between sites
   valkey     21 workloads beside Valkey, both with a replica and a sync each second
+  strong     The recommended configuration, with failover, strong keys, TLS and users, beside Valkey and etcd
   memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
   counting   Memory of leaderboards, HyperLogLogs and windows with three writers; CPU time of PFCOUNT, BITCOUNT and relatives
   views      CPU time, memory and link bytes of the recipe for views, beside Valkey; needs 6 GB of memory
@@ -57,7 +59,7 @@ Parts (default: all, over an hour):
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey, counting, scale and decisions, 9 for home and plain, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey, strong, counting, scale and decisions, 9 for home and plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --rate N         Requests per second for latency (default: 20000)
@@ -77,9 +79,10 @@ Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 12] = [
+const PARTS: [(&str, Part); 13] = [
     ("redis", redis::measure),
     ("valkey", valkey::measure),
+    ("strong", strong::measure),
     ("memory", memory::measure),
     ("counting", counting::measure),
     ("views", views::measure),
@@ -151,12 +154,15 @@ impl Options {
         }
         if self.valkey.is_none()
             && [
-                "valkey", "memory", "counting", "views", "scale", "latency", "large",
+                "valkey", "strong", "memory", "counting", "views", "scale", "latency", "large",
             ]
             .iter()
             .any(|part| self.has_part(part))
         {
             needs.push("valkey");
+        }
+        if self.has_part("strong") {
+            needs.push("etcd");
         }
         if self.has_part("plain") {
             needs.push("valgrind");

@@ -163,30 +163,9 @@ impl Server {
         let commands_before = self.info("total_commands_processed")?;
         let errors_before = self.info("total_error_replies")?;
 
-        let mut command = Command::new("taskset");
-        command
-            .args(["--cpu-list", load.cores])
-            .arg(program)
-            .arg("--csv");
-        let Load {
-            connections,
-            pipeline,
-            requests,
-            keyspace,
-            ..
-        } = load;
-        let port = self.port.into();
-        for (flag, value) in [
-            ("-p", port),
-            ("-c", connections),
-            ("-P", pipeline),
-            ("-n", requests),
-            ("-r", keyspace),
-        ] {
-            command.args([flag, &value.to_string()]);
-        }
-        let printed = command.args(args).try_run_expecting(&[0], LOAD_TIMEOUT)?;
+        let rate = run_benchmark(program, self.port, load, args)?;
 
+        let requests = load.requests;
         let commands = self.info("total_commands_processed")? - commands_before;
         let errors = self.info("total_error_replies")? - errors_before;
         if commands < requests.into() || errors > 0.0 {
@@ -195,14 +174,7 @@ impl Server {
                 args[0]
             );
         }
-
-        // A CSV row has the command, the rate and six latencies. The command may contain commas, so count backwards.
-        let rate = printed
-            .lines()
-            .filter_map(|row| parse_number(row.rsplit("\",\"").nth(6)?))
-            .next_back();
-        let rate = rate.filter(|rate| rate.is_finite());
-        rate.with_context(|| format!("redis-benchmark printed no result: {printed}"))
+        Ok(rate)
     }
 
     /// Writes the key `replicated`, and waits until a replica has that write and all previous ones.
@@ -234,6 +206,40 @@ impl Server {
         let what = format!("a server that {what}");
         self.inner.process.try_until(&what, attempt)?
     }
+}
+
+/// Runs `redis-benchmark` or a compatible program, and returns the requests per second.
+pub(super) fn run_benchmark(program: &Path, port: u16, load: Load, args: &[&str]) -> Result<f64> {
+    let mut command = Command::new("taskset");
+    command
+        .args(["--cpu-list", load.cores])
+        .arg(program)
+        .arg("--csv");
+    let Load {
+        connections,
+        pipeline,
+        requests,
+        keyspace,
+        ..
+    } = load;
+    for (flag, value) in [
+        ("-p", port.into()),
+        ("-c", connections),
+        ("-P", pipeline),
+        ("-n", requests),
+        ("-r", keyspace),
+    ] {
+        command.args([flag, &value.to_string()]);
+    }
+    let printed = command.args(args).try_run_expecting(&[0], LOAD_TIMEOUT)?;
+
+    // A CSV row has the command, the rate and six latencies. The command may contain commas, so count backwards.
+    let rate = printed
+        .lines()
+        .filter_map(|row| parse_number(row.rsplit("\",\"").nth(6)?))
+        .next_back();
+    let rate = rate.filter(|rate| rate.is_finite());
+    rate.with_context(|| format!("redis-benchmark printed no result: {printed}"))
 }
 
 /// Starts two sites that replicate to each other. The second one shares its core with the benchmark.
