@@ -176,6 +176,22 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
     assert_eq!(found.symptom(), "n0 fails to serve `add 8`");
 }
 
+/// A node that has never asked the store lags behind the creation of the key, so its read fails.
+#[test]
+fn a_read_that_fails_hides_no_stale_read_at_another_node() {
+    let make = swap_counter(Ack::WhenStored, Reads::RepeatedWithoutDefault(15));
+    let limits = Limits {
+        operations: 2,
+        ..SHALLOW
+    };
+
+    let spec = task(Workload::GCounter, 3, Faults::default());
+    let found = searched(&make, &spec, limits).counterexample;
+    let found = found.expect("a counterexample");
+    let kinds: Vec<_> = found.checked.causes.iter().map(|it| it.kind).collect();
+    assert!(kinds.contains(&CauseKind::StaleAnswer), "{kinds:?}");
+}
+
 #[test]
 fn executions_share_the_starts_of_nodes_and_the_search_says_what_it_covered() {
     let make = swap_counter(Ack::WhenStored, Reads::Fenced);

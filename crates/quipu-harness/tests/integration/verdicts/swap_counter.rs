@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quipu_harness::world::MakeNode;
 use quipu_node::{
-    Answer, Cx, Event, KvError, KvRequest, Node, Reply, ReplyTo, Request, RpcId, Service, Timer,
-    Value,
+    Answer, Cx, ErrorKind, Event, KvError, KvRequest, Node, Reply, ReplyTo, Request, RpcId,
+    Service, Timer, Value,
 };
 
 /// The moment of `add_ok`. The node always retries until the add is stored.
@@ -34,6 +34,8 @@ pub(crate) enum Reads {
     FencedWithLastSum,
     /// It reads this many more times.
     Repeated(u32),
+    /// Like `Repeated`, but a missing key is an error. n0 creates the key when it starts.
+    RepeatedWithoutDefault(u32),
     /// It reads in the background, and answers from memory.
     Polled,
     /// Like `Polled`, with a fence before each poll.
@@ -118,6 +120,11 @@ impl SwapCounter {
                 self.ask(cx, Step::ReadForAdd(delta), client);
             }
             Step::Fence => self.ask(cx, Step::Read { left: 0 }, client),
+            Step::Read { left: 0 }
+                if result.is_err() && matches!(self.reads, Reads::RepeatedWithoutDefault(_)) =>
+            {
+                reply(cx, client, Reply::error(ErrorKind::Crash, "no such key"));
+            }
             Step::Read { left: 0 } => {
                 let error = match self.reads {
                     Reads::FencedButOff(error) if self.known > 20 => error,
@@ -136,12 +143,18 @@ impl Node for SwapCounter {
             Reads::Fenced | Reads::FencedButOff(_) | Reads::FencedWithLastSum => {
                 (Step::Fence, false)
             }
-            Reads::Repeated(left) => (Step::Read { left }, false),
+            Reads::Repeated(left) | Reads::RepeatedWithoutDefault(left) => {
+                (Step::Read { left }, false)
+            }
             Reads::Polled => (Step::Read { left: 0 }, true),
             Reads::PolledWithFence => (Step::Fence, true),
         };
 
+        let creates_key =
+            matches!(self.reads, Reads::RepeatedWithoutDefault(_)) && cx.me().as_str() == "n0";
+
         match event {
+            Event::Start { .. } if creates_key => self.ask(cx, Step::Swap(0), None),
             Event::Start { .. } | Event::Timer(_) if is_polling => {
                 self.ask(cx, read, None);
                 cx.set_timer(Duration::from_millis(300), Timer::Round(0));
