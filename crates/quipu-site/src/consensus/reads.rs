@@ -27,10 +27,10 @@ use crate::protocol::RaftMessage;
 pub(super) struct ReadRounds {
     /// The number of the latest round. The first one is random, so that no answer to an earlier process fits.
     latest: Option<u64>,
-    open: VecDeque<Round>,
+    open: VecDeque<ReadRound>,
 }
 
-struct Round {
+struct ReadRound {
     number: u64,
     /// The caller's number for the last read that the round covers.
     last_read: u64,
@@ -53,7 +53,7 @@ impl Raft {
         let number = self.reads.latest.unwrap_or_else(|| host.random(1 << 62)) + 1;
         self.reads.latest = Some(number);
 
-        self.reads.open.push_back(Round {
+        self.reads.open.push_back(ReadRound {
             number,
             last_read,
             deadline: self.uptime.now().saturating_add(self.options.timeout),

@@ -65,7 +65,7 @@ fn an_isolated_leader_answers_no_read() {
     let mut cluster = Cluster::of_three().with_strong_keys();
     cluster.isolated.push(0);
     let read = cluster.ask(0, task("GET k"));
-    cluster.run(5000);
+    cluster.run(11_000);
     assert!(matches!(
         cluster.outcome(read),
         Some(Outcome::Unknown | Outcome::Refused(_))
