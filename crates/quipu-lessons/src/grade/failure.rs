@@ -18,10 +18,9 @@ use crate::lab::background::remove_background;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::steps::Steps;
 use crate::lab::trim::shorten;
-use crate::plain::wrapped;
 
-/// The columns at which the steps of a story are wrapped.
-const WIDTH: usize = 100;
+/// The maximum width of a value that is printed below its step.
+const MAX_VALUE_WIDTH: usize = 100;
 /// The maximum width of all nodes' values side by side.
 const MAX_VALUES_WIDTH: usize = 35;
 /// The maximum number of steps that are printed.
@@ -304,12 +303,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
     for step in shown {
         let mark = if step.guilty { '>' } else { ' ' };
         let values = row(&|node| step.values.get(node).cloned().unwrap_or_default());
-        lines.extend(wrapped(
-            &format!("{mark} {:>8.1} ms  {values}", step.at),
-            &step.text,
-            WIDTH,
-            "",
-        ));
+        lines.push(format!("{mark} {:>8.1} ms  {values}{}", step.at, step.text));
 
         if columns.is_empty()
             && let Some(message) = step.messages.first()
@@ -320,7 +314,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
                 "{:17}{} now shows {}",
                 "",
                 message.to,
-                printable(value, WIDTH)
+                printable(value, MAX_VALUE_WIDTH)
             ));
         }
     }

@@ -142,6 +142,7 @@ impl SearchCommand {
             return self.program.run(bin, common);
         }
 
+        self.program.warn_unused();
         match self.node {
             Some(kind) => self.run_one(kind),
             None if self.from_zero || self.settings != SettingFlags::default() => {

@@ -77,8 +77,8 @@ impl Failure {
         } else {
             (
                 "stale-reads",
-                "Only a change that a node sends after the read has arrived, and whose answer it awaits, brings it up \
-                 to date. Reading again does not",
+                "Reading again does not help. A node is up to date only if it changes the store after the client has \
+                 asked, and waits for the answer",
             )
         };
         let sentence = format!("Stale read: seq-kv answered {node} from an old state. {reason}");

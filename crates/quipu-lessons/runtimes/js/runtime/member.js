@@ -275,6 +275,7 @@ class Context {
 
   /** Answers a client's request, or sends a message back to the node that an event came from. */
   reply(event, body) {
+    if (body === undefined) throw new TypeError("`cx.reply` takes the event and the answer, as in `cx.reply(event, { type: \"add_ok\" })`.");
     const request = event[REQUEST];
     if (request === undefined) return this.send(event.from, event[CALL] === undefined ? body : { ...body, in_reply_to: event[CALL] });
     if (!this.isOpen(request)) throw new Error(`The request \`${event.type}\` was already answered.`);

@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::commands::test::prepare_for_search;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
-use crate::terminal::{Paint, ProgressLine, print_line, print_text};
+use crate::terminal::{Paint, ProgressLine, eprint_text, print_line, print_text};
 use crate::test_flags::name_parser;
 
 /// The flags of a search of a program.
@@ -83,6 +83,25 @@ pub(super) struct CommonFlags {
 }
 
 impl ProgramSearchFlags {
+    /// Warns about each of these flags in a search of built-in nodes. Clap accepts them beside a flag that excludes `--bin`.
+    pub(super) fn warn_unused(&self) {
+        for (name, is_given) in [
+            ("workload", self.workload.is_some()),
+            ("faults", !self.faults.is_empty()),
+            ("max-faults", self.max_faults.is_some()),
+            ("starts", self.starts.is_some()),
+            ("current-reads", self.current_reads),
+            ("step-timeout", self.step_timeout.is_some()),
+        ] {
+            if is_given {
+                eprint_text(format!(
+                    "warning: --{name} has no effect without --bin. A built-in counter gets every order of messages, \
+                     and --lose adds timeouts."
+                ));
+            }
+        }
+    }
+
     pub(super) fn run(&self, bin: &Path, common: CommonFlags) -> Result<Status, Exit> {
         let spec = self.spec(common.nodes)?;
         let faults = self.max_faults.unwrap_or(Limits::QUICK.faults);
