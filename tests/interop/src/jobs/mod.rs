@@ -34,7 +34,7 @@ const REDELIVERING_QUEUES: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
 /// Queues whose workers exit when a command on keys fails, and expect a service manager to restart them. With
 /// `--outages`, the workers of all other queues must survive.
-const EXITING_QUEUES: [&str; 0] = [];
+const EXITING_QUEUES: [&str; 3] = ["celery", "laravel", "rq"];
 
 /// Runs the queues, and returns a table. Fails, with the table, if a queue exceeds its [`tolerance`].
 pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<String> {
