@@ -94,7 +94,7 @@ class Growing:
             for place in range(cores):
                 wait_until(redis.Redis(port=port + place).ping)
             rate = self.rate(port, "--cluster", "-n", "20000", "-c", "20", "eval", SCRIPT, "1", "k{tag}")
-        print(f"scripts a second with --cores {cores}: {rate:.0f}", flush=True)
+        print(f"| scripts a second with `--cores {cores}` | {rate:.0f} |", flush=True)
 
     def increments(self, pipeline: int, count: int) -> None:
         with self.servers(f"pipeline{pipeline}", [], []) as ports:
@@ -104,7 +104,7 @@ class Growing:
             rate = self.rate(ports[0], *load)
         messages = (self.folder / f"pipeline{pipeline}").glob("**/quipu-0/msgs/*.blk")
         size = sum(file.stat().st_size for file in messages) / count
-        print(f"INCR a second through a log, {pipeline} at a time: {rate:.0f}, {size:.0f} bytes each", flush=True)
+        print(f"| `INCR` a second through a log, pipeline {pipeline} | {rate:.0f}, {size:.0f} bytes each |", flush=True)
 
     def delay(self, *, has_log: bool) -> None:
         with self.servers(f"delay{has_log}", [], [], has_log=has_log) as ports:
@@ -118,7 +118,7 @@ class Growing:
                     pass
                 times.append(1000 * (time.perf_counter() - begin))
         way = "a log" if has_log else "links"
-        print(f"SET until another site shows it, through {way}: {statistics.median(times):.1f} ms", flush=True)
+        print(f"| `SET` until another site shows it, through {way} | {statistics.median(times):.1f} ms |", flush=True)
 
     def move(self) -> None:
         holds = [["--ranges", "2", "--hold", held] for held in ("0-1", "0")]
@@ -130,7 +130,7 @@ class Growing:
             servers = ["--server", f"127.0.0.1:{ports[0]}", "--to", f"127.0.0.1:{ports[1]}"]
             subprocess.run([self.quipu, "move", "1", *servers], check=True, stdout=subprocess.DEVNULL)
             took = time.perf_counter() - begin
-        print(f"move of a range with {before // 2} counters: {took:.1f} s", flush=True)
+        print(f"| move of a range with {before // 2} counters | {took:.1f} s |", flush=True)
 
 
 def is_open(port: int) -> bool:
@@ -146,6 +146,7 @@ def main() -> None:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="quipu-growing-") as folder:
         growing = Growing(options.quipu, options.benchmark, Path(folder))
+        print("| measurement | result |\n|---|---|")
         growing.cores(1)
         growing.cores(2)
         growing.increments(1, 200_000)

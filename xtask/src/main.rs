@@ -75,6 +75,9 @@ Tasks:
   setup           Install the tools of these tests: Redis, NATS, Prometheus, Node, Python, cargo-nextest and others
   setup check     Only install the tools of `check`
   prebuild        After `setup check`: compile the course's simulator, so that `check` need not
+  bench results [TEXT]...
+                  Measure every result of bench/README.md, and write it there with the commit and the machine (over an
+                  hour, on an idle machine); TEXT selects results by a part of their command
   bench challenge Measure the time until the verdict on right and wrong counters (about 3 minutes)
   bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::measurement::{Row, Target, machine, table};
+use crate::measurement::{Row, Target, machine, report};
 
 const SOURCES: &str = "crates/quipu/tests/cli/foreign_counters";
 
@@ -46,9 +46,7 @@ pub(crate) fn measure(root: &Path) -> Result<String> {
         ));
     }
 
-    print!("{}", table(&rows));
-    ensure!(rows.iter().all(Row::is_met), "a target is missed");
-    Ok("all targets met".into())
+    report(&rows)
 }
 
 /// Builds a counter in a new directory, and returns the seconds from then until its verdict.

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::measurement::{Row, Target, cpu_times, machine, table};
+use crate::measurement::{Row, Target, cpu_times, machine, report};
 
 /// Runs every benchmark and prints the table. Fails if a target is missed.
 pub(crate) fn measure(root: &Path) -> Result<String> {
@@ -36,17 +36,7 @@ pub(crate) fn measure(root: &Path) -> Result<String> {
     rows.push(startup_time(&counter)?);
     rows.push(throughput(&counter)?);
 
-    print!("{}", table(&rows));
-    let missed: Vec<_> = rows
-        .iter()
-        .filter(|row| !row.is_met())
-        .map(|row| row.name.as_str())
-        .collect();
-    if missed.is_empty() {
-        Ok("all targets met".into())
-    } else {
-        Err(anyhow!("missed: {}", missed.join("; ")))
-    }
+    report(&rows)
 }
 
 /// Measures the milliseconds per seed of the g-counter test with partitions, in virtual time, on one core.

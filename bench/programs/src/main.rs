@@ -13,6 +13,7 @@
 //! | [`harness`] | the simulator, the harness and the counter |
 //! | [`server`] | `quipu serve` beside Redis and Valkey |
 //! | [`pauses`] | the wait of a client beside long commands of others |
+//! | [`results`] | writing the published results into `bench/README.md` |
 //! | [`measurement`] | the result table and CPU timers |
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
@@ -26,6 +27,7 @@ mod challenge;
 mod harness;
 mod measurement;
 mod pauses;
+mod results;
 mod server;
 
 use std::path::Path;
@@ -33,12 +35,16 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
 
+use measurement::MissedTargets;
+
 /// A benchmark with its options.
 enum Benchmark<'a> {
     Challenge,
     Harness,
     /// The field is a part of the names of the selected rows.
     Pauses(Option<&'a str>),
+    /// The field has parts of the selected commands.
+    Results(Vec<&'a str>),
     Server(server::Options),
     ServerHelp,
 }
@@ -48,6 +54,7 @@ impl<'a> Benchmark<'a> {
         Ok(match args {
             ["challenge"] => Self::Challenge,
             ["harness"] => Self::Harness,
+            ["results", filters @ ..] => Self::Results(filters.to_vec()),
             ["pauses"] => Self::Pauses(None),
             ["pauses", part] => Self::Pauses(Some(part)),
             ["server", rest @ ..] if rest.contains(&"--help") || rest.contains(&"-h") => {
@@ -72,7 +79,7 @@ impl<'a> Benchmark<'a> {
             Self::Harness => vec!["release-build", "checkers-build"],
             Self::Pauses(_) => vec!["redis", "taskset", "release-build"],
             Self::Server(options) => options.needs(),
-            Self::ServerHelp => Vec::new(),
+            Self::Results(_) | Self::ServerHelp => Vec::new(),
         }
     }
 
@@ -82,6 +89,7 @@ impl<'a> Benchmark<'a> {
             Self::Challenge => challenge::measure(root),
             Self::Harness => harness::measure(root),
             Self::Pauses(part) => pauses::measure(root, *part),
+            Self::Results(filters) => results::update(root, filters),
             Self::Server(options) => server::run(options),
             Self::ServerHelp => Ok(server::HELP.trim_end().to_owned()),
         }
@@ -107,7 +115,11 @@ fn main() -> ExitCode {
         }
         Ok(Err(failure)) => {
             eprintln!("{failure:#}");
-            ExitCode::FAILURE
+            if failure.is::<MissedTargets>() {
+                ExitCode::from(MissedTargets::EXIT_CODE)
+            } else {
+                ExitCode::FAILURE
+            }
         }
         Err(mistake) => {
             eprintln!("error: {mistake:#}");

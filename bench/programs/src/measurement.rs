@@ -1,9 +1,10 @@
 //! The result table and the CPU timers that the benchmarks share.
 
-use std::fmt::Write as _;
+use std::error::Error;
+use std::fmt::{self, Display, Write as _};
 use std::fs;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 /// One measurement, as a row of the table.
 pub(crate) struct Row {
@@ -47,6 +48,32 @@ impl Row {
             Target::AtLeast(limit) => self.median >= limit,
         }
     }
+}
+
+/// The failure of a benchmark whose results are correct, but miss the targets with these names.
+#[derive(Debug)]
+pub(crate) struct MissedTargets(pub(crate) Vec<String>);
+
+impl MissedTargets {
+    pub(crate) const EXIT_CODE: u8 = 3;
+}
+
+impl Display for MissedTargets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\nmissed: {}", self.0.join("; "))
+    }
+}
+
+impl Error for MissedTargets {}
+
+/// Prints the rows, and returns the last line of the output. Fails if a target is missed.
+pub(crate) fn report(rows: &[Row]) -> Result<String> {
+    print!("{}", table(rows));
+
+    let missed = rows.iter().filter(|row| !row.is_met());
+    let missed: Vec<String> = missed.map(|row| row.name.clone()).collect();
+    ensure!(missed.is_empty(), MissedTargets(missed));
+    Ok("all targets met".into())
 }
 
 /// Formats the rows as a Markdown table.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, anyhow};
 use quipu_testkit::scratch_dir;
 
-use crate::measurement::{Row, Target, machine, table};
+use crate::measurement::{Row, Target, machine, report};
 use crate::server::{Client, Server, start_quipu, start_redis};
 
 /// The number of rounds. Each round measures both servers.
@@ -135,13 +135,7 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
         ));
     }
 
-    print!("{}", table(&rows));
-    let missed = rows.iter().filter(|row| !row.is_met()).count();
-    if missed == 0 {
-        Ok("no client waits longer than with Redis".into())
-    } else {
-        Err(anyhow!("{missed} targets missed"))
-    }
+    report(&rows)
 }
 
 /// Fills a server, runs the operation, and returns the probe's maximum latency in milliseconds.

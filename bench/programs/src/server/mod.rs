@@ -5,7 +5,7 @@
 //! Tables go to stdout, and progress to stderr.
 //!
 //! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`,
-//!   `counting.rs`, `views.rs`, `strong/`: the parts, each with a table of `bench/README.md`.
+//!   `counting.rs`, `views.rs`, `strong/`: the parts, each of which prints a table.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
@@ -34,10 +34,10 @@ use quipu_testkit::{scratch_dir, tool};
 pub(crate) use client::Client;
 pub(crate) use servers::{Server, start_quipu, start_redis};
 
-use crate::measurement::machine;
+use crate::measurement::{MissedTargets, machine};
 
 pub(crate) const HELP: &str = "\
-Measure `quipu serve` beside Redis and Valkey, and print the tables of bench/README.md. Use a quiet machine with two cores.
+Measure `quipu serve` beside Redis and Valkey. Use a quiet machine with two cores.
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
@@ -73,7 +73,7 @@ Examples:
   cargo xtask bench server latency --rate 50000
   cargo xtask bench server large --megabytes 128 --program ~/.cargo/bin/quipu
 
-Exit codes: 0 all targets are met, 1 a target was missed or a result was wrong, 2 invalid command line.
+Exit codes: 0 all targets are met, 1 a result was wrong, 2 invalid command line, 3 a target was missed.
 ";
 
 /// Measures one part, prints its table, and returns the targets that it has missed.
@@ -231,7 +231,7 @@ pub(crate) fn run(options: &Options) -> Result<String> {
             Ok("\nall results are correct; the numbers of --quick mean little".into())
         }
         [] => Ok("\nall results are correct, and no target was missed".into()),
-        _ => Err(anyhow!("\nmissed: {}", missed.join("; "))),
+        _ => Err(MissedTargets(missed).into()),
     }
 }
 
@@ -281,7 +281,7 @@ impl Table {
     }
 }
 
-const NO_ROW: &str = "--only matches no row of this part; bench/README.md has their names";
+const NO_ROW: &str = "--only matches no row of this part; a run with --quick prints their names";
 
 fn median(samples: impl Iterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = samples.collect();
