@@ -81,7 +81,7 @@ class Engine {
   }
 
   /**
-   * Runs every short execution of a program in a task. Returns the clauses of the `coverage`, and the shortest wrong execution: as
+   * Searches short executions of a program in a task. Returns the clauses of the `coverage`, and the shortest wrong execution: as
    * `failure`, or as `deferred` if the test runs come first.
    */
   search(program, task) {

@@ -302,7 +302,7 @@ export interface Explored extends Progress {
   first?: Report | null;
 }
 
-/** The result of the search of every short execution. */
+/** The result of the search of short executions. */
 export interface Searched {
   /** The executions that were searched, in clauses without a full stop. */
   coverage: string[];

@@ -28,7 +28,7 @@ const SEEDS = { javascript: 1000, python: 100 };
 
 /** @type {Record<import("./types.d.ts").Stage, string>} */
 const STAGES = {
-  search: "Trying every short execution …",
+  search: "Searching short executions …",
   runs: "Running tests with random requests …",
   scenes: "Checking the requirements of the task …",
   shrinking: "A run fails. Looking for the shortest failing run …",

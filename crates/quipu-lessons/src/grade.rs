@@ -2,7 +2,7 @@
 //!
 //! A node solves a task if it passes three parts, the shortest first:
 //!
-//! 1. [`search`] runs every short execution. Its counterexample is the best explanation that a failure can have. The
+//! 1. [`search`] runs short executions. Its counterexample is the best explanation that a failure can have. The
 //!    challenges begin with the same search.
 //! 2. Test runs with fixed seeds add a long random load, with faults.
 //! 3. *Scenes* are scripted runs that check the demands of the task's text, such as the use of a lock.
@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `rules` | the rules in `task.json`, and their description |
 //! | `subject` | the node under test, and its world |
-//! | `search` | every short execution |
+//! | `search` | short executions |
 //! | `runs` | test runs, and the shrinking of one that fails |
 //! | `failure`, `story` | a short failing run, and its sentences |
 //! | `inputs` | the messages of that run, for the course's figure |

@@ -70,7 +70,7 @@ pub fn replay(given: &str, replay: &str) -> Result<String, JsError> {
     to_json(&serde_json::from_str::<Replay>(replay)?.messages(&subject)?)
 }
 
-/// Runs every short execution of the learner's node in a task. The result has the clauses of its `coverage`, and the
+/// Searches short executions of the learner's node in a task. The result has the clauses of its `coverage`, and the
 /// shortest wrong execution as `failure`, or as `deferred` if it is to be shown only once the test runs have passed.
 #[wasm_bindgen]
 pub fn search(task: &str) -> Result<String, JsError> {

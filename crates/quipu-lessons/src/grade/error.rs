@@ -19,7 +19,7 @@ pub enum SubjectError {
     Interpreter(String),
     /// Two runs with the same seed had different results.
     Unrepeatable,
-    /// The search of all short executions could not start or simulate a node, for this reason.
+    /// The search of short executions could not start or simulate a node, for this reason.
     Unusable(String),
     /// The temporary directory for a program's files could not be created.
     #[cfg(not(target_family = "wasm"))]

@@ -1,4 +1,4 @@
-//! The demands of a task's text that neither its test runs nor the search of all short executions check.
+//! The demands of a task's text that neither its test runs nor the search of short executions check.
 //!
 //! A node can return correct values without doing the task: with a leader instead of compare-and-swap, or with a tick
 //! (the period of its timer) that is 500 times as fast. Each requirement has a scene that returns the reason why a node
@@ -103,7 +103,7 @@ impl Requirement {
         match self {
             Self::SeparateMemory => shared_memory(stage),
             Self::LossRecovery => unrepeated_message(stage),
-            // The search of all short executions checks these.
+            // The search of short executions checks these.
             Self::Duplicates | Self::Reordering | Self::CurrentReads => Ok(None),
             Self::Forwarding => unforwarded_update(stage),
             Self::IdleBudget => idle_messages(stage),

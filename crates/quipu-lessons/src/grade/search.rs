@@ -1,4 +1,4 @@
-//! The first part of every grading: the search of all short executions. Tasks and challenges share it.
+//! The first part of every grading: the search of short executions. Tasks and challenges share it.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ impl Searched {
     }
 }
 
-/// Searches all short executions of a node, and tells the story of the shortest wrong one. `label` names the node.
+/// Searches short executions of a node, and tells the story of the shortest wrong one. `label` names the node.
 pub fn search(
     launcher: &dyn Launcher,
     label: &str,
@@ -75,7 +75,7 @@ pub fn search(
     })
 }
 
-/// Searches all short executions of a node in a task. Returns `None` if the task's workload cannot be searched.
+/// Searches short executions of a node in a task. Returns `None` if the task's workload cannot be searched.
 pub fn search_task(
     subject: &Subject,
     rules: &Rules,
