@@ -3,6 +3,7 @@
 mod authentication;
 mod load;
 mod older_format;
+mod strong_reads;
 
 use std::ffi::OsString;
 
