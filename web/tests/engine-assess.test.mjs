@@ -86,10 +86,6 @@ for (const [name, does, source, reason] of AT_THE_EDGES) {
   });
 }
 
-test("locks: a node that swaps the sum itself is told to keep the lock", async () => {
-  assert.match((await assess("locks", attempt("swaps the sum itself"))).unmet.join("\n"), /do not take turns/);
-});
-
 test("gossip: a node that sends only its own counts to a random peer is told to forward", async () => {
   const source = task("gossip").solution.javascript
     .replace("up: s.up, down: s.down", "up: { [cx.me]: s.up[cx.me] }, down: { [cx.me]: s.down[cx.me] }");

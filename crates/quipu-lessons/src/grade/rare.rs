@@ -1,12 +1,7 @@
-//! Scenes for situations that a test run reaches rarely or never.
-//!
-//! Each function returns the reason why the node fails in its scene, or `None` if it passes.
-
-use quipu_harness::text::printable;
-use serde_json::json;
+//! The scene for a situation that a test run never reaches: a node that has run for a long time.
 
 use super::SubjectError;
-use super::stage::{LATENCY, PRECONDITION_FAILED, Stage, read};
+use super::stage::{LATENCY, Stage, read};
 use super::updates::{includes_update, update};
 
 /// The seconds after which `update_after_uptime` sends its later updates.
@@ -35,29 +30,5 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, S
             "After {UPTIME} seconds, n0 loses one of its own updates. Look for a number that grows with every message, \
              until it overflows or is too large to increment."
         )
-    }))
-}
-
-/// Checks that an edit beyond the end of an empty text is refused.
-pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
-    let requests = [
-        json!({ "type": "insert", "position": 1, "text": "a" }),
-        json!({ "type": "delete", "position": 0, "length": 1 }),
-    ];
-    let (clients, recording) = stage.play(stage.cluster(LATENCY), |player| {
-        let clients = requests.clone().map(|body| player.request(100.0, 0, body));
-        player.await_replies(&clients, 1100.0);
-        clients
-    })?;
-
-    Ok(requests.iter().zip(clients).find_map(|(request, client)| {
-        let answer = recording.reply_body(client);
-        (answer["type"] != "error" || answer["code"] != PRECONDITION_FAILED).then(|| {
-            format!(
-                "The text was empty, and the answer to `{request}` was `{}`. Refuse an edit beyond the end of the text \
-                 with the error {PRECONDITION_FAILED}, as the starting code does.",
-                printable(&answer.to_string(), 160)
-            )
-        })
     }))
 }

@@ -33,8 +33,6 @@ pub(super) enum Requirement {
     CurrentReads,
     /// The sum changes only by compare-and-swap.
     CompareAndSwap,
-    /// The nodes take turns to change the sum.
-    Lock,
     /// Messages contain the total of each node's own adds.
     CountPerNode,
     /// Messages contain increments and decrements as separate totals.
@@ -49,8 +47,6 @@ pub(super) enum Requirement {
     IdleBudget,
     /// A node still accepts updates after it has run for a long time.
     Uptime,
-    /// An edit beyond the end of the text is refused.
-    Positions,
     /// Updates take effect although the nodes' clocks differ.
     SkewedClocks,
     /// A node that was cut off for minutes brings nothing back.
@@ -108,7 +104,6 @@ impl Requirement {
             Self::Forwarding => unforwarded_update(stage),
             Self::IdleBudget => idle_messages(stage),
             Self::Uptime => rare::update_after_uptime(stage),
-            Self::Positions => rare::position_beyond_end(stage),
             Self::SkewedClocks => edges::skewed_clocks(stage),
             Self::LongAbsence => edges::long_absence(stage),
             Self::SimilarValues => edges::similar_values(stage),
@@ -117,11 +112,6 @@ impl Requirement {
                 stored::swaps_sum(stage)?,
                 "The store never refused an outdated sum, although twelve adds arrived at once. Keep the sum in the \
                  store, and change it only with compare-and-swap.",
-            ),
-            Self::Lock => unless(
-                stored::locks_sum(stage)?,
-                "The nodes do not take turns to change one sum in the store. Keep the lock, and let only its holder \
-                 change the sum.",
             ),
             Self::CountPerNode => unless(
                 replicated::sends_totals(stage)?,

@@ -106,7 +106,7 @@ pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, SubjectErro
 
 /// True if several nodes take turns to change one sum: each change builds on the previous one, none is refused, and the
 /// nodes coordinate through other writes or messages.
-pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, SubjectError> {
+pub(super) fn locks_sum(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let (_, recording) = contention(stage)?;
     let coordinates = recording.between_nodes().next().is_some()
         || calls(recording)
