@@ -141,17 +141,38 @@ fn simultaneous_drains() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn moves_of_voters() {
-    let profile = Profile {
-        name: "moves and drains with an elected home",
+    // A range that is drained to two holders has a fixed home, whose decisions survive a power cut only with
+    // `--fsync always`.
+    let synced = Profile {
+        name: "moves, drains and power cuts with an elected home",
         ranges: 2,
         roles: &[Voter; 4],
         uses_shared_log: true,
+        durabilities: &[Durability::Synced],
         latencies: &[1, 10],
         duration: 10_000,
         faults: MOVES_AND_KILLS,
         ..USUAL
     };
-    search(SEEDS / 2, &[profile]);
+    let unsynced = Profile {
+        name: "moves and drains with an elected home",
+        durabilities: USUAL.durabilities,
+        faults: &[
+            MoveRange,
+            MoveRange,
+            Drain,
+            DrainTwo,
+            FailLayout,
+            LoseAnnouncements,
+            Kill,
+            Kill,
+            Stop,
+            Isolate,
+            Heal,
+        ],
+        ..synced
+    };
+    search(SEEDS / 2, &[synced, unsynced]);
 }
 
 /// A scenario: NATS begins to fail at about the time at which two servers are drained. Random faults follow.
