@@ -344,6 +344,11 @@ fn a_suggested_command_has_the_login_and_the_tls_flags_but_no_password() {
             "127.0.0.1:PORT --user admin --requirepass admin-password",
             "127.0.0.1",
         ),
+        // This user may not run the fix.
+        (
+            "127.0.0.1:PORT --user doctor --requirepass doctor-password",
+            "127.0.0.1",
+        ),
         (
             "rediss://admin:admin-password@127.0.0.1:PORT",
             "rediss://127.0.0.1",

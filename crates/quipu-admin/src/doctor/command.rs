@@ -7,8 +7,13 @@ use super::survey::Survey;
 /// The address that commands use without `--server`.
 const DEFAULT_SERVER: &str = "127.0.0.1:6379";
 
+/// Returns the user who can repair what `user` has found. The user `doctor` of `deploy/users.acl` can change nothing.
+fn repairing_user(user: &str) -> &str {
+    if user == "doctor" { "admin" } else { user }
+}
+
 impl Survey {
-    /// Returns the `quipu` command with these `arguments` for the server at `address`. It has the user and the TLS
+    /// Returns the `quipu` command with these `arguments` for the server at `address`. It has a user and the TLS
     /// settings of the survey, but never a password.
     pub(super) fn command(&self, arguments: &str, address: &str) -> String {
         let access = self.access.as_ref();
@@ -21,7 +26,8 @@ impl Survey {
         let mut flags = vec![("--server", (server != DEFAULT_SERVER).then_some(server))];
         if let Some(access) = access {
             let in_url = Some(&access.server.user).filter(|user| !user.is_empty());
-            flags.push(("--user", in_url.or(access.user.as_ref()).cloned()));
+            let user = in_url.or(access.user.as_ref());
+            flags.push(("--user", user.map(|user| repairing_user(user).to_owned())));
             for (flag, file) in [
                 ("--cacert", &access.cacert),
                 ("--cert", &access.cert),
