@@ -172,8 +172,8 @@ test("an add that is acknowledged before the store has it is refused", async () 
 test("a text must survive a long uptime, and refuse edits beyond its end", async () => {
   const adding = await assess("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest + event.newest"));
   assert.match(adding.unmet.join("\n"), /grows with every message/);
-  const unchecked = await assess("text", mutated("text", "end > shown.length", "false"));
-  assert.match(unchecked.unmet.join("\n"), /"delete".*beyond the end/);
+  const unchecked = await explain(mutated("text", "end > shown.length", "false"), task("text"));
+  assert.match(unchecked.text, /acknowledged "delete 1 at 1" but removed 0 characters/);
 });
 
 /** @type {(name: string, source: string) => Promise<string>} */
