@@ -268,8 +268,8 @@ pub(crate) fn key_for_element<'a>(
     (!key.starts_with(RESERVED)).then_some((key, field))
 }
 
-/// Returns the `BY` and `GET` patterns of a call that contain `*`, and all elements of its key. Together they name
-/// the other keys that the call may read. Both are empty if there is no such pattern, or if the call is invalid.
+/// Returns the `BY` and `GET` patterns of a call that contain `*`, and the elements to which it may apply them. Together
+/// they name the other keys that the call may read. Both are empty if there is no such pattern, or if the call is invalid.
 pub(crate) fn patterns_and_elements<'a>(
     store: &Store,
     database: Database,
@@ -282,17 +282,21 @@ pub(crate) fn patterns_and_elements<'a>(
     let patterns: Vec<_> = sort
         .by
         .into_iter()
-        .chain(sort.gets)
+        .chain(sort.gets.iter().copied())
         .filter(|text| text.contains(&b'*'))
         .collect();
     if patterns.is_empty() {
         return Default::default();
     }
 
-    let content = store.get(&database.name_of(args[0]));
-    let elements = content
-        .and_then(|content| elements(content, |len| 0..len).ok())
-        .unwrap_or_default();
+    // The selection is known in advance unless it depends on weights in other keys.
+    let key = database.name_of(args[0]);
+    let has_weights = sort.by.is_some_and(|pattern| pattern.contains(&b'*'));
+    let elements = match store.get(&key) {
+        Some(content) if has_weights => elements(content, |len| 0..len),
+        _ => sort.select(store, &key),
+    };
+    let elements = elements.unwrap_or_default();
     (
         patterns,
         elements.into_iter().map(Cow::into_owned).collect(),
