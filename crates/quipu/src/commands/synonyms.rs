@@ -36,30 +36,9 @@ pub(super) fn resolve(mut arguments: Vec<OsString>) -> Vec<OsString> {
             ("search", "--nemesis") => "--faults",
             _ => continue,
         };
-        let kinds = match own_flag {
-            "--nemesis" => nemesis_kinds(value),
-            _ => value.to_owned(),
-        };
-        if word.contains('=') {
-            arguments[index] = format!("{own_flag}={kinds}").into();
-        } else {
-            arguments[index] = own_flag.into();
-            if kinds != value {
-                arguments[index + 1] = kinds.into();
-            }
-        }
+        arguments[index] = word.replacen(flag, own_flag, 1).into();
     }
     arguments
-}
-
-/// Replaces the faults of a search by those that cause them in a test.
-fn nemesis_kinds(faults: &str) -> String {
-    let kinds = faults.split(',').map(|fault| match fault {
-        "loss" => "partition",
-        "store-loss" => "store-partition",
-        other => other,
-    });
-    kinds.collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -86,7 +65,6 @@ mod tests {
                 "challenge 4 --faults kill,pause",
                 "challenge 4 --nemesis kill,pause",
             ),
-            ("test --faults kill,loss", "test --nemesis kill,partition"),
             (
                 "search --node-count 3 --nemesis kill",
                 "search --nodes 3 --faults kill",

@@ -149,7 +149,7 @@ fn a_name_in_the_wrong_place_gets_a_suggestion() {
         ("learn cas", "did you mean `compare-and-swap`?"),
         ("check 4", "`quipu new 4 --lang go`"),
         ("test g-counter", "`-w g-counter`"),
-        ("test --nemesis loss", "`--loss 0.05`"),
+        ("test --faults loss", "`--loss 0.05`"),
     ] {
         expect_usage_error(&dir, args, error);
     }
