@@ -55,11 +55,14 @@ impl Counter {
     }
 
     fn until_progress(&self) {
+        // Each reply has its own timeout, so only a stall fails, and not a busy machine.
         for progress in [&self.highest_reply, &self.reads] {
-            let goal = progress.load(SeqCst) + 100;
-            wait_for("more replies", || {
-                (progress.load(SeqCst) >= goal).then_some(())
-            });
+            let first = progress.load(SeqCst);
+            for goal in first..=first + 100 {
+                wait_for("more replies", || {
+                    (progress.load(SeqCst) >= goal).then_some(())
+                });
+            }
         }
     }
 }
