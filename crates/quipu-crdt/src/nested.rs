@@ -18,8 +18,15 @@
 //! Alice's claim is alive, so she has made no later edit. Bob's receipt is alive, so the value includes that edit. She
 //! needs both, because deltas that arrive out of order can remove either one first.
 //!
-//! A delta repeats the claims of the others, so that a replica that removes the snapshot removes them too. A map hides a
-//! value of which only claims are left.
+//! A delta repeats the claims that it has receipts for, so that a replica that removes the snapshot removes them too. A map
+//! hides a value of which only claims are left.
+//!
+//! *Restarts.* An edit writes no receipt for another incarnation of its own node, or each delta would grow with each start.
+//! That claim has then *lapsed*: it stays in the state, and is not sent again. If its replica is still running, it takes a
+//! second inner id. The lapsed claim shows the others that it has returned, and they renew its claim from then on.
+//!
+//! *Why a delta holds the whole state.* A removal leaves no tombstone, so only the delta of a concurrent edit can bring the
+//! value back.
 //!
 //! *Encoding.* Claims and receipts are snapshots of the empty state, so release 0.1.5 reads the same value.
 //!
@@ -80,9 +87,9 @@ const PAYLOAD: u64 = u64::MAX >> 2;
 /// **Each edit copies the state, and its delta holds all of it.** Use this type for small values. For small deltas,
 /// use [`dot_store!`](crate::dot_store).
 ///
-/// The metadata grows with the replicas that the state itself has entries for, and not with their edits. There are two
-/// exceptions, after which these replicas add new ids to the state: a removal that loses to a concurrent edit, and an
-/// edit by release 0.1.5.
+/// A delta also has a few entries for each node that has written to the state. They grow neither with edits nor with
+/// restarts. A writer adds a new id to the state after a removal that loses to a concurrent edit, and once if it takes
+/// turns with another replica of the same name.
 ///
 /// # Limits
 /// The rights of a [`BoundedCounter`](crate::BoundedCounter) belong to a fixed replica id, so it cannot be nested.
@@ -118,6 +125,15 @@ enum Role {
     Receipt,
 }
 
+/// A claim to the inner id that the replica of `dot` has used from its dot counter `since` on.
+#[derive(Clone, Copy)]
+struct Claim {
+    dot: Dot,
+    since: u64,
+}
+
+type Claims = BTreeMap<ReplicaId, Claim>;
+
 /// The reason why a [`Nested`] state was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -141,9 +157,10 @@ impl<T: Lattice> Nested<T> {
     ) -> Result<Self, NestedError<E>> {
         let next = writer.next_dot()?;
         let mut claims = self.proven_claims();
+        let mut lapsed = self.lapsed_claims(&claims);
         let own_claim = claims.remove(&next.replica);
         let since = own_claim
-            .map(|(_, since)| since)
+            .map(|claim| claim.since)
             .or_else(|| self.since_of_snapshot(next.replica))
             .unwrap_or(next.counter.get());
 
@@ -158,25 +175,41 @@ impl<T: Lattice> Nested<T> {
             claims.clear();
         }
 
+        claims.retain(|replica, claim| {
+            let is_renewed = replica.node != next.replica.node || lapsed.contains_key(replica);
+            if !is_renewed {
+                lapsed.insert(*replica, *claim);
+            }
+            is_renewed
+        });
+        // A late receipt can prove a lapsed claim, so no earlier claim to the id of this edit may stay.
+        lapsed.retain(|replica, claim| (*replica, claim.since) != (next.replica, since));
+
         let needs_claim = own_claim.is_some() || state.difference(&before).tracks_replicas();
 
         let mut entries = DotFun::of(writer.dot()?, Entry { since, state });
-        for (claim, since) in claims.into_values() {
-            entries.insert(writer.dot()?, Entry::empty(receipt_for(claim)));
-            entries.insert(claim, Entry::empty(CLAIM | since));
+        for claim in claims.into_values() {
+            entries.insert(writer.dot()?, Entry::empty(receipt_for(claim.dot)));
+            entries.insert(claim.dot, Entry::empty(CLAIM | claim.since));
         }
         if can_claim && needs_claim {
             entries.insert(writer.dot()?, Entry::empty(CLAIM | since));
         }
 
+        let delta = entries.clone();
+        for claim in lapsed.into_values() {
+            entries.insert(claim.dot, Entry::empty(CLAIM | claim.since));
+        }
+
         for (dot, _) in self.entries.iter() {
-            match entries.get(dot) {
-                Some(_) => writer.resend(dot),
-                None => writer.forget(dot),
+            if delta.get(dot).is_some() {
+                writer.resend(dot);
+            } else if entries.get(dot).is_none() {
+                writer.forget(dot);
             }
         }
         self.entries = entries;
-        Ok(self.clone())
+        Ok(Self { entries: delta })
     }
 
     /// The state. It is borrowed, except after concurrent edits, whose states are joined on each call.
@@ -191,8 +224,8 @@ impl<T: Lattice> Nested<T> {
         value
     }
 
-    /// The newest claim of each replica whose edit the value includes, as its dot and its `since`.
-    fn proven_claims(&self) -> BTreeMap<ReplicaId, (Dot, u64)> {
+    /// The newest claim of each replica whose edit the value includes.
+    fn proven_claims(&self) -> Claims {
         // An entry proves something only while its snapshot is alive, which it then follows without a gap.
         let mut receipts = BTreeSet::new();
         let mut successor = None;
@@ -215,12 +248,34 @@ impl<T: Lattice> Nested<T> {
 
         // Dots ascend, so a replica's newest claim remains.
         let mut proven = BTreeMap::new();
-        for (dot, claim) in self.with_role(Role::Claim) {
-            if receipts.contains(&receipt_for(dot)) {
-                proven.insert(dot.replica, (dot, claim.since & PAYLOAD));
+        for claim in self.claims() {
+            if receipts.contains(&receipt_for(claim.dot)) {
+                proven.insert(claim.dot.replica, claim);
             }
         }
         proven
+    }
+
+    /// The oldest claim of each replica to an id that it has no `proven` claim to.
+    fn lapsed_claims(&self, proven: &Claims) -> Claims {
+        let mut lapsed = BTreeMap::new();
+        for claim in self.claims() {
+            let replica = claim.dot.replica;
+            if proven
+                .get(&replica)
+                .is_none_or(|it| it.since != claim.since)
+            {
+                lapsed.entry(replica).or_insert(claim);
+            }
+        }
+        lapsed
+    }
+
+    fn claims(&self) -> impl Iterator<Item = Claim> {
+        self.with_role(Role::Claim).map(|(dot, entry)| Claim {
+            dot,
+            since: entry.since & PAYLOAD,
+        })
     }
 
     /// The `since` of a replica's live snapshot, which is proof enough. Release 0.1.5 wrote no claims.

@@ -32,6 +32,10 @@ fn increment(counts: &mut Counts, name: &str) -> Counts {
         .expect("few edits")
 }
 
+fn incarnation(number: u64) -> ReplicaId {
+    ReplicaId::new(replica("alice").node, number)
+}
+
 fn recoded<T: DeserializeOwned>(state: &impl Serialize) -> T {
     postcard::from_bytes(&postcard::to_allocvec(state).expect("encodes")).expect("decodes")
 }
@@ -70,14 +74,18 @@ fn no_edit_is_lost_in_a_few_executions() {
 #[test]
 #[ignore = "slow: many random cases"]
 fn no_edit_is_lost() {
-    assert_no_edit_is_lost(10..60);
+    assert_no_edit_is_lost(10..200);
 }
 
 /// Mixes edits with removals, late deltas and edits of release 0.1.5.
 fn assert_no_edit_is_lost(seeds: Range<u64>) {
     for seed in seeds {
         let mut rng = Rng::with_seed(seed);
-        let mut replicas = NAMES.map(|name| (replica(name), Map::new()));
+        let ids = match seed % 2 {
+            0 => NAMES.map(replica),
+            _ => [1, 2, 3].map(incarnation),
+        };
+        let mut replicas = ids.map(|id| (id, Map::new()));
         let mut deltas = Vec::new();
         let mut all = Edits::default();
 
@@ -202,11 +210,50 @@ fn restarts_do_not_grow_a_delta_whose_state_has_no_entries_for_them() {
     let mut clock = HybridClock::new(1000);
     let mut sizes = Vec::new();
     for start in 1..50 {
-        let id = ReplicaId::new(replica("alice").node, start);
+        let id = incarnation(start);
         let delta = todos.edit(id, 1, |(title, _), id| title.set(id, &mut clock, start, 7));
         sizes.push(wire::encode(&delta.unwrap()).len());
     }
     assert!(sizes[48] <= sizes[1] + 4, "{sizes:?}");
+}
+
+#[test]
+fn restarts_add_nothing_to_a_delta_but_the_entries_of_its_state() {
+    let mut counts = Counts::new();
+    increment(&mut counts, "bob");
+
+    let mut overheads = Vec::new();
+    for start in 1..=100 {
+        let delta = counts.edit(incarnation(start), 1, |count, id| count.increment(id, 1));
+        let state = wire::encode(&*counts.get(&1).unwrap().value());
+        overheads.push(wire::encode(&delta.unwrap()).len() - state.len());
+    }
+    assert!(overheads[99] <= overheads[1] + 4, "{overheads:?}");
+
+    counts.delete(replica("bob"), &1);
+    assert_eq!(counts.store(), Counts::new().store());
+}
+
+#[test]
+fn running_replicas_of_one_name_take_at_most_two_ids_each() {
+    for seed in super::seeds(4, 100) {
+        let mut rng = Rng::with_seed(seed);
+        let mut replicas = [1, 2, 3, 4, 5].map(|number| (incarnation(number), Counts::new()));
+        for _ in 0..150 {
+            let peer = replicas[rng.usize(..5)].1.clone();
+            let (id, counts) = &mut replicas[rng.usize(..5)];
+            counts.join(&peer);
+            counts
+                .edit(*id, 1, |count, id| count.increment(id, 1))
+                .unwrap();
+        }
+
+        let states = replicas.iter().map(|(_, counts)| counts);
+        let all = states.fold(Counts::new(), Lattice::joined);
+        let count = all.get(&1).unwrap().value();
+        assert_eq!(count.value(), 150);
+        assert!(count.iter().count() <= 10, "{count:?}");
+    }
 }
 
 #[test]
