@@ -15,6 +15,7 @@ mod moves;
 mod node;
 mod position;
 mod read;
+mod records;
 mod view;
 #[cfg(feature = "serde")]
 pub(crate) mod wire;
@@ -85,6 +86,8 @@ const MAX_DOTS_PER_CHANGE: u64 = 1 << 48;
 /// | both insert several items at one index of a list | the items of one, then those of the other |
 /// | Alice [removes a record](Document::remove_item), Bob edits or moves it | no record |
 /// | Alice omits a record from a copy, or empties its container; Bob edits it | no record |
+/// | Alice replaces a record by one with another id, Bob edits the old one | Alice's record, without Bob's edit |
+/// | each replaces a record by one with an id of its own | a conflict of the two whole records |
 /// | Alice [moves an item](Document::move_item), Bob edits it | the edited item, at its new index |
 /// | both move one item | the item once, where the larger [`ReplicaId`] put it |
 ///
@@ -115,10 +118,6 @@ const MAX_DOTS_PER_CHANGE: u64 = 1 << 48;
 /// become one, and their first values add up. If a second replica continues a run of list items, a third one
 /// may insert its items in between at the same time. For text that is edited by character, use a
 /// [`Text`](crate::Text).
-///
-/// Releases before 0.1.5 refuse to decode a document that holds changes of `move_item`, `remove_item`, `set_timed` or
-/// `ensure`, or of most calls of `set` with an object or a list. Release 0.1.5 reads and relays all of them, but may show
-/// edits of removed fields, and defaults that have yielded.
 ///
 /// *Source:* Kleppmann and Beresford, *A Conflict-Free Replicated JSON Datatype*, 2017; as nested dot stores,
 /// Almeida, Shoker and Baquero, 2018.
@@ -242,7 +241,7 @@ impl Document {
         check_writable(path.len(), value)?;
         let (list, index) = split_index(path)?;
         if index == 0
-            && defaults::was_ensured(writer.context_mut(), list)
+            && defaults::was_ensured(self, writer.context_mut(), list)
             && self.find(list).is_none()
         {
             return self.set(writer, list, &Json::List([value.clone()].into()));
@@ -399,10 +398,10 @@ impl Document {
         Causal::of(Self::default(), defaults::overruled(self, later))
     }
 
-    /// True if the document holds a move, a stamp, a default or a removal rule.
+    /// See [`AnyState::revision`](crate::dynamic::AnyState::revision).
     #[cfg(feature = "dynamic")]
-    pub(crate) fn has_annotations(&self) -> bool {
-        self.fields.values().any(Node::has_annotations)
+    pub(crate) fn revision(&self) -> u8 {
+        self.fields.values().map(Node::revision).fold(0, u8::max)
     }
 
     #[inline]
@@ -442,8 +441,12 @@ impl Document {
         }
 
         let stamp = Stamp::new(time, writer.replica(), edit.written_values());
+        let key = match path.last() {
+            Some(Step::Key(key)) => Some(*key),
+            _ => None,
+        };
         Ok(self.update_at(writer, path, true, &mut |node, writer| {
-            edit.apply(node, writer, stamp)
+            edit.apply(node, key, writer, stamp)
         })?)
     }
 

@@ -34,6 +34,9 @@ pub(crate) const CHECKED_COUNTS: u8 = 10;
 /// The first format in which the writes of a duplicate count get the time of its first run.
 pub(crate) const BACKDATED_WRITES: u8 = 10;
 
+/// The first format whose documents store a record apart from the one that it has replaced.
+pub(crate) const SEPARATE_RECORDS: u8 = 10;
+
 /// The first format whose voters report the ends of their logs, so that reads need no entry.
 pub(crate) const READ_ROUNDS: u8 = 10;
 

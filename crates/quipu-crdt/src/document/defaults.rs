@@ -27,6 +27,7 @@ use core::num::NonZeroU64;
 use super::annotation::Stamp;
 use super::digest::{Numbers, combine, digest, digest_key};
 use super::node::{Assignment, Node};
+use super::records::Fields;
 use super::{Document, DocumentError, Json, Outcome, Position, Step};
 use crate::{CausalContext, Dot, DotStore, Lattice, NodeName, OrMap, ReplicaId, Writer};
 
@@ -130,7 +131,7 @@ impl Node {
             }
         }
 
-        let Some((fields, items, steps)) = self.inner.as_deref() else {
+        let Some((fields, items, steps, _)) = self.inner.as_deref() else {
             return dots;
         };
         for item in items.values().filter(|item| item.link().is_some()) {
@@ -170,12 +171,24 @@ pub(super) fn is_virtual(replica: ReplicaId) -> bool {
 
 /// True if `ensure` has ever applied to this path of keys.
 #[inline]
-pub(super) fn was_ensured(seen: &CausalContext, path: &[Step<'_>]) -> bool {
-    let location = path.iter().try_fold(0, |location, step| match step {
-        Step::Key(key) => Some(digest_key(location, key)),
-        Step::At(_) => None,
-    });
-    location.is_some_and(|location| seen.contains(path_gate(location)))
+pub(super) fn was_ensured(document: &Document, seen: &CausalContext, path: &[Step<'_>]) -> bool {
+    let mut location = 0;
+    for (depth, step) in path.iter().enumerate() {
+        let Step::Key(key) = step else {
+            return false;
+        };
+        let record = document.find(&path[..depth]).and_then(Node::record);
+        location = field_location(location, record, key);
+    }
+    seen.contains(path_gate(location))
+}
+
+/// The hash of a field's path. It includes the id under which the field is stored, because a dot belongs to one node.
+#[inline]
+fn field_location(object: u64, record: Option<&str>, key: &str) -> u64 {
+    // The complement keeps an id apart from a field of the same name.
+    let fields = record.map_or(object, |id| digest_key(!object, id));
+    digest_key(fields, key)
 }
 
 /// The dots to remove, so that the defaults of `first` stay visible when it is joined with the changes in `later`.
@@ -213,13 +226,15 @@ fn add_overruled(first: &Node, later: &Node, dots: &mut CausalContext) {
         }
     }
 
-    let (Some((_, first_items, _)), Some((fields, items, _))) =
+    let (Some((_, first_items, ..)), Some((_, items, ..))) =
         (first.inner.as_deref(), later.inner.as_deref())
     else {
         return;
     };
-    let fields = fields
-        .iter()
+    let fields = later
+        .stored_fields(first.record())
+        .into_iter()
+        .flat_map(Fields::iter)
         .filter_map(|(key, later)| Some((first.field(key)?, later)));
     let items = items
         .iter()
@@ -303,9 +318,13 @@ impl Builder<'_> {
             [Step::Key(key), ref rest @ ..]
                 if delta.is_object() || old.is_some_and(Node::is_object) =>
             {
-                let old = old.and_then(|old| old.stored_field(key));
-                let child = self.field(old, digest_key(location, key), rest, value)?;
-                delta.with_inner(|(fields, _, _)| fields.insert_new(key.into(), child));
+                let record = old.and_then(Node::record);
+                let old = old.and_then(|old| old.stored_field(record, key));
+                let child = self.field(old, field_location(location, record, key), rest, value)?;
+
+                let mut fields = Fields::default();
+                fields.insert_new(key.into(), child);
+                delta.init_fields(record, fields);
             }
             [Step::At(index), ref rest @ ..] => {
                 let item = old.ok_or(DocumentError::NoSuchPlace)?.item(index)?;
@@ -344,9 +363,9 @@ impl Builder<'_> {
             && (is_new || old.is_some_and(|old| old.has_assignment(&Assignment::Object)))
         {
             for (key, value) in values {
-                let old = old.and_then(|old| old.stored_field(key));
+                let old = old.and_then(|old| old.stored_field(None, key));
                 let child = self.missing_parts(old, digest_key(location, key), value)?;
-                delta.with_inner(|(fields, _, _)| fields.insert_new(key.clone(), child));
+                delta.with_inner(|(fields, ..)| fields.insert_new(key.clone(), child));
             }
         }
         Ok(delta)
@@ -382,7 +401,7 @@ impl Builder<'_> {
 
         if let Json::Object(values) = value {
             for (key, value) in values {
-                if let Some(field) = old.stored_field(key) {
+                if let Some(field) = old.stored_field(None, key) {
                     self.remove_yielded(field, digest_key(location, key), value)?;
                 }
             }
@@ -445,7 +464,7 @@ fn add_items(list: &mut Node, writer: &mut Writer<'_>, location: u64, values: &[
         list.assignments.insert(item_gate(hash), MARK);
 
         let link = writer.dot()?;
-        let mut item = Node::build(writer, value, Stamp::default(), false)?;
+        let mut item = Node::build(writer, value, Stamp::default(), None)?;
         item.assignments.insert(link, Assignment::Time(hash));
 
         let key =

@@ -13,7 +13,7 @@ use alloc::{format, vec};
 
 use super::annotation::{Flag, Stamp};
 use super::digest::{Numbers, float_bits};
-use super::matching::{Matching, hash, id_of};
+use super::matching::Matching;
 use super::node::{Assignment, Node};
 use super::{DocumentError, Json, Outcome, Position, SetUntypedError, Step};
 use crate::Writer;
@@ -107,8 +107,8 @@ impl<'a> Planner<'a> {
     #[inline]
     fn compare(&mut self, old: &Node, new: &'a Json) -> Result<Edit<'a>, SetUntypedError> {
         Ok(match (old.alternatives().first(), new) {
-            (Some(Assignment::Object), Json::Object(fields))
-                if has_children(new) && !has_another_id(old, new) =>
+            (Some(Assignment::Object | Assignment::Record(_)), Json::Object(fields))
+                if has_children(new) && !old.has_another_id(new, self.numbers) =>
             {
                 self.compare_fields(old, fields)?
             }
@@ -170,7 +170,7 @@ impl<'a> Planner<'a> {
             .collect();
         let Matching {
             sources, unmoved, ..
-        } = Matching::of(&values, new);
+        } = Matching::of(&values, new, self.numbers);
         self.keeps_something |= !unmoved.is_empty();
 
         let mut items = Vec::with_capacity(new.len());
@@ -254,31 +254,37 @@ impl Edit<'_> {
         }
     }
 
-    /// Changes the node that this edit was planned for.
+    /// Changes the node that this edit was planned for. It has a `key` unless it is an item of a list.
     #[inline]
-    pub(super) fn apply(&self, node: &mut Node, writer: &mut Writer<'_>, stamp: Stamp) -> Outcome {
+    pub(super) fn apply(
+        &self,
+        node: &mut Node,
+        key: Option<&str>,
+        writer: &mut Writer<'_>,
+        stamp: Stamp,
+    ) -> Outcome {
         match self {
             Self::Keep => Ok(()),
             Self::OverwriteScalars(edit) => {
-                edit.apply(node, writer, stamp)?;
+                edit.apply(node, key, writer, stamp)?;
                 node.remove_scalars(writer);
                 Ok(())
             }
             Self::Replace {
                 value,
                 hides_fragments,
-            } => node.assign(writer, value, stamp, *hides_fragments),
+            } => node.assign(writer, key, value, stamp, *hides_fragments),
             Self::Object { fields, removed } => {
                 // The differences alone are no record, so they must not show after any kind of concurrent removal.
                 node.hide_fragments(writer)?;
 
                 for (key, edit) in fields {
                     node.update_field(writer, key, &mut |field, writer| {
-                        edit.apply(field, writer, stamp)
+                        edit.apply(field, Some(key), writer, stamp)
                     })?;
                 }
                 for key in removed {
-                    node.remove_field(writer, key);
+                    node.remove_field(writer, key)?;
                 }
                 Ok(())
             }
@@ -322,7 +328,7 @@ fn apply_items(
                 .as_ref()
                 .map_or((&position, stamp.of_item()), |key| (key, stamp));
             list.update_item(writer, key, &mut |item, writer| {
-                edit.apply(item, writer, stamp)
+                edit.apply(item, None, writer, stamp)
             })?;
         }
         left = Some(position);
@@ -335,16 +341,6 @@ const fn replace(value: &Json, hides_fragments: bool) -> Edit<'_> {
         value,
         hides_fragments,
     }
-}
-
-/// True if both are records, and their ids differ.
-#[inline]
-fn has_another_id(old: &Node, new: &Json) -> bool {
-    let Some((key, id)) = id_of(new) else {
-        return false;
-    };
-    let old_id = old.field(key).map(|field| field.value().resolved());
-    old_id.is_some_and(|old_id| old_id != Json::Null && hash(&old_id) != hash(id))
 }
 
 const fn is_collection(value: &Json) -> bool {

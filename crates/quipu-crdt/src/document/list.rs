@@ -50,7 +50,7 @@ impl Node {
     ) -> Outcome {
         let key = self.position_before(index, writer.next_dot()?)?;
         self.update_item(writer, &key, &mut |item, writer| {
-            item.assign(writer, value, Stamp::default(), false)
+            item.assign(writer, None, value, Stamp::default(), false)
         })
     }
 
@@ -121,7 +121,7 @@ impl Node {
         change: impl FnOnce(&mut OrMap<Position, Self>) -> R,
     ) -> R {
         self.hideable -= self.count_hideable(keys);
-        let result = self.with_inner(|(_, items, _)| change(items));
+        let result = self.with_inner(|(_, items, ..)| change(items));
         self.hideable += self.count_hideable(keys);
         result
     }
@@ -130,7 +130,7 @@ impl Node {
     #[inline]
     pub(super) fn add_item(&mut self, key: Position, item: Self) {
         self.hideable += usize::from(item.is_hideable());
-        self.with_inner(|(_, items, _)| items.insert_new(key, item));
+        self.with_inner(|(_, items, ..)| items.insert_new(key, item));
     }
 
     /// True if a list may hide this item.
@@ -218,12 +218,12 @@ impl Node {
         }
 
         let found = match (self.inner.as_deref(), &self.moves) {
-            (Some((_, items, _)), Some(moves)) if self.hideable == 0 => {
+            (Some((_, items, ..)), Some(moves)) if self.hideable == 0 => {
                 let slots = around(moves.order().iter(), index);
                 slots.map(|slots| slots.map(|slot| Some(Item::at(slot?, items.get(&slot?.key)?))))
             }
             // The stored order is the visible one, and both ends are found in O(log n).
-            (Some((_, items, _)), None) if self.hideable == 0 => {
+            (Some((_, items, ..)), None) if self.hideable == 0 => {
                 around(items.iter().map(Item::unmoved), index)
             }
             _ => around(self.items().into_iter(), index),

@@ -15,9 +15,7 @@ use core::iter::{successors, zip};
 
 use super::Json;
 use super::digest::{Numbers, digest, digest_key};
-
-/// The fields that identify a record. Records with different ids never match.
-const ID_FIELDS: [&str; 3] = ["id", "_id", "uuid"];
+use super::records::id_of;
 
 /// The largest table of edit distances. Longer lists are aligned by their equal items alone.
 const MAX_TABLE_CELLS: usize = 1 << 20;
@@ -37,7 +35,7 @@ pub(super) struct Matching<'a> {
 
 impl<'a> Matching<'a> {
     #[inline]
-    pub(super) fn of(old: &'a [Json], new: &'a [Json]) -> Self {
+    pub(super) fn of(old: &'a [Json], new: &'a [Json], numbers: Numbers) -> Self {
         let mut matching = Self {
             sources: vec![None; new.len()],
             unmoved: Vec::new(),
@@ -46,7 +44,7 @@ impl<'a> Matching<'a> {
             is_taken: vec![false; old.len()],
         };
 
-        matching.match_ids();
+        matching.match_ids(numbers);
         if are_distinct_strings(old) && are_distinct_strings(new) {
             // A string that has kept its place comes first, so that no other one shifts past an unchanged cell of a row.
             matching.match_gaps(Self::unchanged_in_place);
@@ -58,9 +56,11 @@ impl<'a> Matching<'a> {
     }
 
     #[inline]
-    fn match_ids(&mut self) {
-        let identity =
-            |item| id_of(item).map_or_else(|| hash(item), |(key, id)| digest_key(hash(id), key));
+    fn match_ids(&mut self, numbers: Numbers) {
+        let identity = |item| match id_of(item) {
+            Some((key, id)) => digest_key(digest(id, numbers), key),
+            None => hash(item),
+        };
         let [old, new] =
             [self.old, self.new].map(|items| items.iter().map(identity).collect::<Vec<_>>());
 
@@ -152,20 +152,8 @@ impl<'a> Matching<'a> {
     }
 }
 
-/// The name and the value of a record's id field. Null is no id.
 #[inline]
-pub(super) fn id_of(item: &Json) -> Option<(&'static str, &Json)> {
-    let Json::Object(fields) = item else {
-        return None;
-    };
-    let mut ids = ID_FIELDS
-        .iter()
-        .filter_map(|key| Some((*key, fields.get(*key)?)));
-    ids.find(|(_, id)| **id != Json::Null)
-}
-
-#[inline]
-pub(super) fn hash(value: &Json) -> u64 {
+fn hash(value: &Json) -> u64 {
     digest(value, Numbers::Untyped)
 }
 

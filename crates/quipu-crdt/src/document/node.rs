@@ -22,14 +22,16 @@ use alloc::vec::Vec;
 use super::annotation::{Flag, Stamp};
 use super::fragments::Fragments;
 use super::moves::Moves;
+use super::records::{Fields, Replaced};
 use super::{DocumentError, Float, ItemId, Json, Outcome, Position, Step};
 use crate::{CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, ResettableCounter, Writer};
 
-/// Fields by key, items by position, and the steps of a counter.
+/// Fields by key, items by position, the steps of a counter, and the fields of [records](super::records) by id.
 pub(super) type Inner = (
-    OrMap<String, Node>,
+    Fields,
     OrMap<Position, Node>,
     ResettableCounter,
+    OrMap<String, Node>,
 );
 
 /// A join makes received positions share their prefixes with known ones only if one of them has more segments than
@@ -68,6 +70,8 @@ pub(crate) enum Assignment {
     Move(ItemId, Position),
     /// Annotation: this list hides all fragments except these.
     Whole(Fragments),
+    /// An object whose fields are stored under this id.
+    Record(String),
 }
 
 /// A change of a node. It must change nothing if it fails.
@@ -91,32 +95,41 @@ impl Node {
         node
     }
 
-    /// Creates the node of a value. With `hides_fragments`, it gets the rules for fragments, and so do the containers
+    /// Creates the node of a value. At a `replaced` location, it gets the rules for fragments, and so do the containers
     /// that a concurrent edit can reach by their keys.
     #[inline]
     pub(super) fn build(
         writer: &mut Writer<'_>,
         value: &Json,
         stamp: Stamp,
-        hides_fragments: bool,
+        replaced: Option<Replaced<'_>>,
     ) -> Result<Self, DocumentError> {
         let mut node = Self::default();
-        if hides_fragments {
+        if replaced.is_some() {
             node.set_flag(writer, Flag::Whole)?;
         }
-        node.add_assignment(writer, Assignment::of(value)?, stamp)?;
+
+        let record = replaced.and_then(|replaced| replaced.record_for(value));
+        let record = record.as_deref();
+        let assignment = match record {
+            Some(id) => Assignment::Record(id.into()),
+            None => Assignment::of(value)?,
+        };
+        node.add_assignment(writer, assignment, stamp)?;
 
         match value {
             Json::Object(values) => {
+                let mut fields = Fields::default();
                 for (key, value) in values {
-                    let is_collection = matches!(value, Json::Object(_) | Json::List(_));
-                    let field =
-                        Self::build(writer, value, stamp, hides_fragments && is_collection)?;
-                    node.with_inner(|(fields, _, _)| fields.insert_new(key.clone(), field));
+                    let replaced = replaced
+                        .filter(|_| matches!(value, Json::Object(_) | Json::List(_)))
+                        .map(|replaced| replaced.field(record, key));
+                    fields.insert_new(key.clone(), Self::build(writer, value, stamp, replaced)?);
                 }
+                node.init_fields(record, fields);
             }
             Json::List(values) => {
-                if hides_fragments {
+                if replaced.is_some() {
                     node.hide_item_fragments(writer)?;
                 }
 
@@ -124,7 +137,7 @@ impl Node {
                 for value in values {
                     let key = Position::between(last.as_ref(), None, writer.next_dot()?);
                     let key = key.ok_or(DocumentError::Overflow)?;
-                    let item = Self::build(writer, value, stamp.of_item(), false)?;
+                    let item = Self::build(writer, value, stamp.of_item(), None)?;
                     node.add_item(key.clone(), item);
                     last = Some(key);
                 }
@@ -135,17 +148,21 @@ impl Node {
         Ok(node)
     }
 
-    /// Replaces everything in this node by `value`. A node that has hidden fragments continues to.
+    /// Replaces everything in this node, which is under `key`, by `value`. A node that has hidden fragments continues to.
     #[inline]
     pub(super) fn assign(
         &mut self,
         writer: &mut Writer<'_>,
+        key: Option<&str>,
         value: &Json,
         stamp: Stamp,
         hides_fragments: bool,
     ) -> Outcome {
         let had_rule = self.has_flag(Flag::Whole) || self.item_rules().next().is_some();
-        let node = Self::build(writer, value, stamp, hides_fragments || had_rule)?;
+        let old = Some(&*self);
+        let replaced = (hides_fragments || had_rule).then_some(Replaced { key, old });
+
+        let node = Self::build(writer, value, stamp, replaced)?;
         writer.forget_all(&self.dots());
         *self = node;
         Ok(())
@@ -201,7 +218,9 @@ impl Node {
         key: &str,
         change: &mut Change<'_>,
     ) -> Outcome {
-        self.with_inner(|(fields, _, _)| edit_child(fields, writer, key.into(), change))
+        self.update_fields(writer, &mut |fields, writer| {
+            edit_child(fields, writer, key.into(), change)
+        })
     }
 
     /// Removes the field or item at `step`. Concurrent edits in it stay as a fragment.
@@ -209,7 +228,7 @@ impl Node {
     pub(super) fn remove(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Outcome {
         self.find(&[step]).ok_or(DocumentError::NoSuchPlace)?;
         match step {
-            Step::Key(key) => self.remove_field(writer, key),
+            Step::Key(key) => self.remove_field(writer, key)?,
             Step::At(index) => {
                 let key = self.item(index)?.key.clone();
                 self.remove_stored_item(writer, &key);
@@ -231,8 +250,7 @@ impl Node {
                 {
                     self.hide_fragments(writer)?;
                 }
-                self.remove_field(writer, key);
-                Ok(())
+                self.remove_field(writer, key)
             }
             Step::At(index) => {
                 let key = self.item(index)?.key.clone();
@@ -243,8 +261,11 @@ impl Node {
     }
 
     #[inline]
-    pub(super) fn remove_field(&mut self, writer: &mut Writer<'_>, key: &str) {
-        self.with_inner(|(fields, _, _)| fields.reset_key(writer, key));
+    pub(super) fn remove_field(&mut self, writer: &mut Writer<'_>, key: &str) -> Outcome {
+        self.update_fields(writer, &mut |fields, writer| {
+            fields.reset_key(writer, key);
+            Ok(())
+        })
     }
 
     #[inline]
@@ -258,7 +279,7 @@ impl Node {
     #[inline]
     pub(super) fn add_step(&mut self, writer: &mut Writer<'_>, step: i128) -> Outcome {
         let step = i64::try_from(step).map_err(|_| DocumentError::NotWritable)?;
-        self.with_inner(|(_, _, steps)| steps.add(writer, step))?;
+        self.with_inner(|(_, _, steps, _)| steps.add(writer, step))?;
         Ok(())
     }
 
@@ -291,19 +312,26 @@ impl Node {
         result
     }
 
-    /// True if this node, or one below it, has an annotation.
+    /// The [revision](crate::dynamic::AnyState::revision) of the encoding that this node and those below it need.
     #[cfg(feature = "dynamic")]
-    pub(super) fn has_annotations(&self) -> bool {
-        let mut children = self
-            .inner
-            .iter()
-            .flat_map(|inner| inner.0.values().chain(inner.1.values()));
-        self.moves.is_some()
-            || self
-                .assignments
-                .iter()
-                .any(|(_, entry)| entry.is_annotation())
-            || children.any(Self::has_annotations)
+    pub(super) fn revision(&self) -> u8 {
+        let mut revision = u8::from(self.moves.is_some());
+        for (_, entry) in self.assignments.iter() {
+            match entry {
+                Assignment::Record(_) => return 3,
+                _ if entry.is_annotation() => revision = 1,
+                _ => {}
+            }
+        }
+
+        match self.inner.as_deref() {
+            None => revision,
+            Some((.., records)) if !records.is_empty() => 3,
+            Some((fields, items, ..)) => {
+                let children = fields.values().chain(items.values());
+                children.map(Self::revision).fold(revision, u8::max)
+            }
+        }
     }
 
     /// A node with a part of each store.
@@ -332,9 +360,10 @@ impl Node {
     ) -> Vec<Position> {
         let mut received = Cow::Borrowed(&other.1);
         let mut changed = Vec::new();
-        self.with_inner(|(fields, items, steps)| {
+        self.with_inner(|(fields, items, steps, records)| {
             fields.join(ours, &other.0, theirs);
             steps.join(ours, &other.2, theirs);
+            records.join(ours, &other.3, theirs);
 
             if received.keys().any(|key| key.depth() > MAX_UNSHARED_DEPTH) {
                 received = Cow::Owned(with_shared_prefixes(&received, items));
@@ -427,7 +456,12 @@ impl Assignment {
 
     #[inline]
     pub(super) const fn is_container(&self) -> bool {
-        matches!(self, Self::Object | Self::List | Self::Counter)
+        self.is_object() || matches!(self, Self::List | Self::Counter)
+    }
+
+    #[inline]
+    pub(super) const fn is_object(&self) -> bool {
+        matches!(self, Self::Object | Self::Record(_))
     }
 
     pub(super) const fn is_annotation(&self) -> bool {

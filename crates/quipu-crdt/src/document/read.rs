@@ -9,6 +9,7 @@ use core::cmp::Reverse;
 use super::annotation::{Flag, Stamp};
 use super::defaults::{is_default_assignment, is_virtual};
 use super::node::{Assignment, Node};
+use super::records::Fields;
 use super::{Document, Json, Step};
 use crate::Dot;
 
@@ -69,23 +70,23 @@ impl Node {
 
     #[inline]
     pub(super) fn field(&self, key: &str) -> Option<&Self> {
-        self.stored_field(key)
+        self.stored_field(self.record(), key)
             .filter(|field| self.is_object() && self.filter().shows(field))
     }
 
-    /// The node of a field, even if it is hidden.
-    #[inline]
-    pub(super) fn stored_field(&self, key: &str) -> Option<&Self> {
-        self.inner.as_ref()?.0.get(key)
-    }
-
-    /// The visible fields, ascending.
+    /// The visible fields of the preferred object, ascending.
     #[inline]
     pub(super) fn fields(&self) -> impl Iterator<Item = (&str, &Self)> {
+        self.fields_of(self.record())
+    }
+
+    /// The visible fields under a record's id, or the node's own.
+    #[inline]
+    fn fields_of(&self, record: Option<&str>) -> impl Iterator<Item = (&str, &Self)> {
         let filter = self.filter();
-        self.inner
-            .iter()
-            .flat_map(|inner| inner.0.iter())
+        self.stored_fields(record)
+            .into_iter()
+            .flat_map(Fields::iter)
             .filter(move |(_, field)| filter.shows(field))
             .map(|(key, field)| (key.as_str(), field))
     }
@@ -116,7 +117,7 @@ impl Node {
         let mut all: Vec<_> = unstamped.chain(assigned).collect();
         all.sort_unstable();
         all.dedup_by_key(|(value, _)| *value);
-        all.sort_unstable_by_key(|(value, stamp)| (*stamp, *value));
+        all.sort_unstable_by_key(|(value, stamp)| (*stamp, !value.is_object(), *value));
         all.into_iter().map(|(value, _)| value).collect()
     }
 
@@ -124,8 +125,8 @@ impl Node {
     #[inline]
     pub(super) fn value_of(&self, alternative: &Assignment) -> Json {
         match alternative {
-            Assignment::Object => self
-                .fields()
+            Assignment::Object | Assignment::Record(_) => self
+                .fields_of(alternative.record())
                 .map(|(key, field)| (key, field.value()))
                 .collect(),
             Assignment::List => self.items().iter().map(|item| item.node.value()).collect(),
@@ -166,7 +167,8 @@ impl Node {
 
     #[inline]
     pub(super) fn is_object(&self) -> bool {
-        self.has_container(&Assignment::Object)
+        self.assigned().any(|(_, value)| value.is_object())
+            || self.has_container(&Assignment::Object)
     }
 
     #[inline]
@@ -186,15 +188,15 @@ impl Node {
             (Assignment::List, _) if self.moves.is_some() || self.item_rules().next().is_some() => {
                 true
             }
-            (Assignment::List, Some((_, items, _))) => items
+            (Assignment::List, Some((_, items, ..))) => items
                 .values()
                 .any(|item| item.link().is_none() && item.exists()),
-            (Assignment::Object, Some(_)) => self.fields().any(|(_, field)| {
+            (Assignment::Object, Some(_)) => self.fields_of(None).any(|(_, field)| {
                 field
                     .active_default()
                     .is_none_or(|default| default.is_edited)
             }),
-            (Assignment::Counter, Some((_, _, steps))) => {
+            (Assignment::Counter, Some((_, _, steps, _))) => {
                 steps.spans().any(|((replica, ..), _)| !is_virtual(replica))
             }
             _ => false,
@@ -205,7 +207,7 @@ impl Node {
     /// The sum of the steps, without the first values of hidden defaults.
     #[inline]
     fn count(&self) -> i128 {
-        let Some((_, _, steps)) = self.inner.as_deref() else {
+        let Some((_, _, steps, _)) = self.inner.as_deref() else {
             return 0;
         };
         if !self

@@ -50,7 +50,7 @@ impl<'a> DocumentView<'a> {
         };
 
         match node.alternatives().first() {
-            Some(Assignment::Object) => Self::object(node.fields()),
+            Some(Assignment::Object | Assignment::Record(_)) => Self::object(node.fields()),
             Some(Assignment::List) => {
                 let items = node.items().into_iter();
                 ViewContent::List(
@@ -80,13 +80,12 @@ impl<'a> DocumentView<'a> {
             own = moves.entries.dots().ranges().fold(own, hash);
         }
 
-        node.inner.as_deref().map_or(own, |(fields, items, steps)| {
-            let steps = steps.spans().map(|(span, _)| span);
-            steps.fold(
-                items.spans().fold(fields.spans().fold(own, hash), hash),
-                hash,
-            )
-        })
+        let Some((fields, items, steps, records)) = node.inner.as_deref() else {
+            return own;
+        };
+        let children = fields.spans().chain(records.spans()).chain(items.spans());
+        let steps = steps.spans().map(|(span, _)| span);
+        children.chain(steps).fold(own, hash)
     }
 
     #[inline]

@@ -1,8 +1,10 @@
 //! The encoding of documents: nested nodes, with a limit on their depth.
 //!
-//! A [`Node`] holds everything at one location of a document. Its *parts* are its assignments, fields, items and steps.
+//! A [`Node`] holds everything at one location of a document. Its *parts* are its assignments, fields, items, steps
+//! and records.
 
 use alloc::borrow::Cow;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 use core::marker::PhantomData;
@@ -14,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::fragments::Fragments;
 use super::node::{Assignment, Inner, Node};
 pub(crate) use super::position::wire::{Written, WrittenSegment};
+use super::records::Fields;
 use super::{Document, Position};
 use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
@@ -28,12 +31,13 @@ enum Part {
     Fields,
     Items,
     Steps,
+    Records,
 }
 
 impl Serialize for Document {
     /// Serializes as a map from keys to nodes: `{"a": {"is": [[dot, {"int": 1}]]}}`. The node of an object
     /// has `fields`. The node of a list has `items`, pairs of a position and a node. The node of a counter
-    /// has `steps`.
+    /// has `steps`. An object that has replaced one with another id has its fields in `records`, under its id.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.fields.serialize(serializer)
     }
@@ -95,10 +99,22 @@ impl Serialize for Items<'_> {
     }
 }
 
+/// Serializes records as a map from their ids to their fields.
+struct Records<'a>(&'a OrMap<String, Node>);
+
+impl Serialize for Records<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let none = Fields::default();
+        let records = self.0.iter();
+        serializer
+            .collect_map(records.map(|(id, node)| (id, node.stored_fields(None).unwrap_or(&none))))
+    }
+}
+
 impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let none = Inner::default();
-        let (fields, items, steps) = self.inner.as_deref().unwrap_or(&none);
+        let (fields, items, steps, records) = self.inner.as_deref().unwrap_or(&none);
         let mut assignments = Cow::Borrowed(&self.assignments);
         for (dot, entry) in self.moves.iter().flat_map(|moves| moves.entries.iter()) {
             assignments.to_mut().insert(dot, entry.clone());
@@ -108,7 +124,14 @@ impl Serialize for Node {
         let has_fields = !fields.is_empty();
         let has_items = !items.is_empty();
         let has_steps = !steps.is_empty();
-        let parts = [has_assignments, has_fields, has_items, has_steps];
+        let has_records = !records.is_empty();
+        let parts = [
+            has_assignments,
+            has_fields,
+            has_items,
+            has_steps,
+            has_records,
+        ];
         let len = parts.into_iter().map(usize::from).sum();
 
         let mut map = serializer.serialize_map(Some(len))?;
@@ -123,6 +146,9 @@ impl Serialize for Node {
         }
         if has_steps {
             map.serialize_entry(&Part::Steps, steps)?;
+        }
+        if has_records {
+            map.serialize_entry(&Part::Records, &Records(records))?;
         }
         map.end()
     }
@@ -150,7 +176,7 @@ impl<'de> Visitor<'de> for NodeSeed {
     type Value = Node;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the parts of a node: `is`, `fields`, `items`, `steps`")
+        f.write_str("the parts of a node: `is`, `fields`, `items`, `steps`, `records`")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
@@ -182,6 +208,13 @@ impl<'de> Visitor<'de> for NodeSeed {
                 Part::Steps => {
                     inner.2 = map.next_value()?;
                     inner.2.dots()
+                }
+                Part::Records => {
+                    inner.3 = map.next_value_seed(MapSeed {
+                        value: RecordSeed { field: deeper },
+                        key: PhantomData,
+                    })?;
+                    inner.3.dots()
                 }
             };
 
@@ -216,6 +249,24 @@ fn take_moves(entries: &mut DotFun<Assignment>) -> DotFun<Assignment> {
         entries.remove(dot);
     }
     moves
+}
+
+/// Decodes the fields of a record.
+#[derive(Clone, Copy)]
+struct RecordSeed {
+    field: NodeSeed,
+}
+
+impl<'de> DeserializeSeed<'de> for RecordSeed {
+    type Value = Node;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
+        let seed = MapSeed {
+            value: self.field,
+            key: PhantomData,
+        };
+        seed.deserialize(deserializer).map(Node::of_fields)
+    }
 }
 
 /// Decodes the items of a list.

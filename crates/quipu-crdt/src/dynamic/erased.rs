@@ -193,11 +193,10 @@ impl<C: Codec> Erased for Typed<C> {
             return 2;
         }
 
-        let document = state.downcast_ref::<Causal<Document>>();
-        u8::from(
-            self.as_cart().is_some_and(|cart| cart.has_decrements())
-                || document.is_some_and(|document| document.has_annotations()),
-        )
+        match state.downcast_ref::<Causal<Document>>() {
+            Some(document) => document.store().revision(),
+            None => u8::from(self.as_cart().is_some_and(|cart| cart.has_decrements())),
+        }
     }
 }
 

@@ -346,8 +346,9 @@ impl AnyState {
     /// | revision | read by | adds |
     /// |---|---|---|
     /// | 0 | all releases with `AnyState` | |
-    /// | 1 | 0.1.5 and later | the changes under "Limits" of [`Cart`] and [`Document`](crate::Document) |
+    /// | 1 | 0.1.5 and later | decrements in a [`Cart`]; moves, times, defaults and removal rules in a [`Document`](crate::Document) |
     /// | 2 | 0.1.6 and later | `PnCounterMap` |
+    /// | 3 | 0.1.7 and later | records in a document that are stored apart from those that they replace |
     pub fn revision(&self) -> u8 {
         match &self.0 {
             Shape::Single(state) => state.revision(),

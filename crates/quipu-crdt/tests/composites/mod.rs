@@ -13,6 +13,7 @@ mod nested;
 mod or_map;
 mod orders;
 mod pn_counter_map;
+mod replaced_records;
 mod resettable_counter;
 mod retire;
 mod shipping;

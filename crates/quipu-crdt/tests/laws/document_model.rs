@@ -269,7 +269,7 @@ fn random_value(rng: &mut Rng, depth: u8) -> Json {
 }
 
 fn random_key(rng: &mut Rng) -> &'static str {
-    ["a", "b"][rng.usize(..2)]
+    ["a", "id"][rng.usize(..2)]
 }
 
 /// Makes any change at any path. A `set` must read back, and a removal must take only its target.
@@ -294,7 +294,7 @@ fn random_change(document: &mut DocumentState, id: ReplicaId, rng: &mut Rng) -> 
         5 => document.remove(id, &path),
         6 => {
             let others = |document: &DocumentState| -> BTreeMap<_, _> {
-                let keys = ["a", "b"]
+                let keys = ["a", "id"]
                     .into_iter()
                     .filter(|key| Step::Key(key) != path[0]);
                 keys.map(|key| (key, document.get(&path![key]))).collect()

@@ -42,6 +42,11 @@ macro_rules! transfers {
             }
         }
 
+        /// Fails if some site cannot read the value yet.
+        fn check_format(store: &Store, value: &Value) -> Result {
+            $($(#[$only])* types::$content::check_dump(store, value)?;)*
+            Ok(())
+        }
 
         /// Writes a value under a key without content.
         fn write_value(store: &mut Store, key: &[u8], value: &Value) {
@@ -106,6 +111,7 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         store.now()
     };
     let value = read_value(content, version, now).ok_or(MALFORMED)?;
+    check_format(store, &value)?;
 
     store.reset_key(key);
     let expiry = if is_absolute {

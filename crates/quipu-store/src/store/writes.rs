@@ -29,6 +29,11 @@ pub(crate) trait Portable {
     /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
     fn copy_to(&self, store: &mut Store, key: &[u8]);
 
+    /// Fails if a value of `RESTORE` has this type, and some site cannot read it yet.
+    fn check_dump(_: &Store, _: &Value) -> Result {
+        Ok(())
+    }
+
     /// Writes a value of `RESTORE`. Returns `None` if it has another type.
     fn write_dump(_: &mut Store, _key: &[u8], _: &Value) -> Option<()> {
         None
