@@ -23,6 +23,7 @@ pub mod json;
 pub mod measure;
 pub mod row;
 pub mod run;
+pub mod summary;
 pub mod table;
 
 use std::fmt;

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use quipu_bench::measure::{Meter, cpu_seconds};
 use quipu_bench::row::Row;
 use quipu_bench::run::{Plan, measure};
-use quipu_bench::{Error, cases, json, table};
+use quipu_bench::{Error, cases, json, summary, table};
 
 const HELP: &str = include_str!("../help.txt");
 
@@ -20,8 +20,18 @@ struct Options {
     quick: bool,
     rounds: Option<usize>,
     json: Option<PathBuf>,
-    list: bool,
+    output: Output,
     help: bool,
+}
+
+/// The form in which the rows are printed.
+#[derive(Default, PartialEq)]
+enum Output {
+    #[default]
+    Tables,
+    Summary,
+    /// Their names, without measuring.
+    List,
 }
 
 fn main() -> ExitCode {
@@ -58,7 +68,8 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, Error> {
         match arg.as_str() {
             "-h" | "--help" => options.help = true,
             "--quick" => options.quick = true,
-            "--list" => options.list = true,
+            "--list" => options.output = Output::List,
+            "--summary" => options.output = Output::Summary,
             "--json" => options.json = Some(value()?.into()),
             "--rounds" => {
                 let text = value()?;
@@ -91,7 +102,7 @@ fn run(options: &Options) -> Result<bool, Error> {
         return Err(Error::Usage("no row matches; --list prints all".into()));
     }
 
-    if options.list {
+    if options.output == Output::List {
         for row in &rows {
             let libraries: Vec<&str> = row.entries.iter().map(|entry| entry.library).collect();
             println!("{}  [{}]", row.name(), libraries.join(", "));
@@ -107,7 +118,11 @@ fn run(options: &Options) -> Result<bool, Error> {
     let measured = measure_all(rows, &plan)?;
 
     println!("{}; {} rounds\n", machine(), plan.rounds);
-    println!("{}", table::render(&cases::GROUPS, &measured));
+    if options.output == Output::Summary {
+        println!("{}", summary::render(&measured));
+    } else {
+        println!("{}", table::render(&cases::GROUPS, &measured));
+    }
     if let Some(path) = &options.json {
         let document = format!("{:#}\n", json::document(&plan, &measured));
         std::fs::write(path, document)

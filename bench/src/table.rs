@@ -154,7 +154,7 @@ fn format_measurement(measurement: &Measurement, unit: Unit) -> String {
 pub fn format_value(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Time if value < 999.5 => format!("{} ns", three_digits(value)),
-        Unit::Time if value < 999.5e3 => format!("{} us", three_digits(value / 1e3)),
+        Unit::Time if value < 999.5e3 => format!("{} µs", three_digits(value / 1e3)),
         Unit::Time if value < 999.5e6 => format!("{} ms", three_digits(value / 1e6)),
         Unit::Time => format!("{} s", three_digits(value / 1e9)),
         Unit::Bytes if value < 9_999.5 => format!("{value:.0} B"),
@@ -166,7 +166,7 @@ pub fn format_value(value: f64, unit: Unit) -> String {
 }
 
 /// Formats a value with up to two decimals, which gives three significant digits from 1 to 999.
-fn three_digits(value: f64) -> String {
+pub(crate) fn three_digits(value: f64) -> String {
     let after_point = match value {
         small if small < 9.995 => 2,
         middle if middle < 99.95 => 1,
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn values_have_three_digits_and_a_unit_that_suits_them() {
         assert_eq!(format_value(0.412, Unit::Time), "0.41 ns");
-        assert_eq!(format_value(51_630.0, Unit::Time), "51.6 us");
+        assert_eq!(format_value(51_630.0, Unit::Time), "51.6 µs");
         assert_eq!(format_value(999_600.0, Unit::Time), "1.00 ms");
         assert_eq!(format_value(6.99e9, Unit::Time), "6.99 s");
         assert_eq!(format_value(106_243.0, Unit::Bytes), "106 kB");
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(lines[0], "## Counters");
         assert_eq!(
             lines[4],
-            "| join | 1.00 us ±10% | 3.00 us ±10% | ≥ 9.00 s (once) | 3.00x             | fastest, ≤ 500 ns | NO  |"
+            "| join | 1.00 µs ±10% | 3.00 µs ±10% | ≥ 9.00 s (once) | 3.00x             | fastest, ≤ 500 ns | NO  |"
         );
     }
 }

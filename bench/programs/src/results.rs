@@ -31,7 +31,7 @@ struct Block<'a> {
 
 /// Measures the results whose command contains one of `filters`, or all if there are none.
 ///
-/// The page is saved after each result, so a failure loses none of the earlier ones.
+/// The page is saved after each result, and a failed command does not stop the others.
 pub(crate) fn update(root: &Path, filters: &[&str]) -> Result<String> {
     let origin = format!("Measured at commit {} on {}.", commit(root)?, machine());
     let path = root.join(PAGE);
@@ -40,6 +40,7 @@ pub(crate) fn update(root: &Path, filters: &[&str]) -> Result<String> {
     let is_selected =
         |command: &str| filters.is_empty() || filters.iter().any(|text| command.contains(text));
     let mut updated = 0;
+    let mut failed = Vec::new();
     for index in 0..blocks(&page)?.len() {
         let Block { command, content } = blocks(&page)?.swap_remove(index);
         if !is_selected(command) {
@@ -47,8 +48,14 @@ pub(crate) fn update(root: &Path, filters: &[&str]) -> Result<String> {
         }
 
         eprintln!("\n== {command}");
-        let tables = tables_in(&run(root, command)?);
-        ensure!(!tables.is_empty(), "`{command}` has printed no table");
+        let tables = match measure(root, command) {
+            Ok(tables) => tables,
+            Err(error) => {
+                eprintln!("{error:#}");
+                failed.push(command.to_owned());
+                continue;
+            }
+        };
 
         let text = format!("\n{tables}\n{origin} Command: `{command}`\n\n");
         page.replace_range(content, &text);
@@ -56,15 +63,30 @@ pub(crate) fn update(root: &Path, filters: &[&str]) -> Result<String> {
         updated += 1;
     }
 
+    ensure!(
+        failed.is_empty(),
+        "these commands have failed, so {PAGE} keeps their earlier results:\n{}",
+        failed.join("\n")
+    );
     ensure!(updated > 0, "no command in {PAGE} contains such a text");
     Ok(format!(
         "{updated} results are written to {PAGE}; check the text beside them, and the headlines in README.md"
     ))
 }
 
+/// Runs the command of a result, and returns its tables.
+fn measure(root: &Path, command: &str) -> Result<String> {
+    let tables = tables_in(&run(root, command)?);
+    ensure!(!tables.is_empty(), "`{command}` has printed no table");
+    Ok(tables)
+}
+
 /// Returns the current commit. Fails if the measured code differs from it.
 fn commit(root: &Path) -> Result<String> {
-    let changes = run(root, "git status --porcelain -- ':!*.md'")?;
+    let changes = run(
+        root,
+        "git status --porcelain -- ':!*.md' ':!crates/quipu-study/report'",
+    )?;
     ensure!(
         changes.is_empty(),
         "a result names its commit, so commit these changes first:\n{changes}"
