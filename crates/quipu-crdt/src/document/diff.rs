@@ -68,7 +68,13 @@ pub(super) fn plan<'a>(
     let alternatives = old.alternatives();
     let losers = alternatives.get(1..).unwrap_or_default();
 
-    if has_children(new) && !losers.iter().any(|value| value.is_container()) {
+    // A copy of one record leaves the others alone. A conflict of different kinds of containers needs a replacement.
+    let is_object = alternatives.first().is_some_and(|value| value.is_object());
+    let has_other_kinds = losers
+        .iter()
+        .any(|value| value.is_container() && !(is_object && value.is_object()));
+
+    if has_children(new) && !has_other_kinds {
         // A default stays one, so that a later release of the application can add fields to it.
         let keeps_something = old.active_default().is_some();
         let mut planner = Planner {
@@ -80,7 +86,7 @@ pub(super) fn plan<'a>(
         if planner.keeps_something {
             return Ok(match edit {
                 Edit::Replace { .. } => edit,
-                _ if losers.is_empty() => edit,
+                _ if losers.iter().all(|value| value.is_container()) => edit,
                 _ => Edit::OverwriteScalars(edit.into()),
             });
         }

@@ -36,7 +36,10 @@ fn edit(
     at: &[Step<'_>],
     number: i64,
 ) -> Result<i64, DocumentError> {
-    let id = id_of(&document.get(at).expect("a record").resolved());
+    let copy = document.get(at).expect("a record").resolved();
+    let id = id_of(&copy);
+    assert!(document.set(me, at, copy)?.is_bottom());
+
     let field = number.to_string();
 
     document.set_timed(me, &[at, &path![field.as_str()]].concat(), true, 1)?;
@@ -136,6 +139,25 @@ fn two_replacements_with_one_id_merge() {
 
     let expected = json!({ "a": { "id": 2, "x": 1, "y": 1 } });
     assert_eq!(ada.joined(&bob).value(), expected.into());
+}
+
+#[test]
+fn a_copy_of_a_record_in_a_conflict_writes_only_what_differs() {
+    let start = saved(&DocumentState::new(), "ada", json!({ "id": 1 }));
+    let winner = saved(&start, "ada", json!({ "id": 2, "tags": [7] }));
+    let both = saved(&start, "bob", json!({ "id": 3 })).joined(&winner);
+
+    let ada = saved(&both, "ada", json!({ "id": 2, "tags": [7], "x": 1 }));
+    let bob = saved(&both, "bob", json!({ "id": 2, "tags": [7], "y": 1 }));
+
+    let expected = [
+        json!({ "id": 2, "tags": [7], "x": 1, "y": 1 }),
+        json!({ "id": 3 }),
+    ];
+    assert_eq!(
+        ada.joined(&bob).get(&path!["a"]),
+        Some(Json::Conflict(expected.map(Json::from).into()))
+    );
 }
 
 #[test]
