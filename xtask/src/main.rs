@@ -98,8 +98,7 @@ Tasks:
   proofs          Check every proof with Coq, and list every theorem with its assumptions (2 minutes);
                   `proofs --bless` updates the specification that is extracted from them
   engines         Start PostgreSQL, Redis, etcd and NATS, and run the suite of quipu-engines on each; installs missing
-                  programs. `engines --report` measures them and writes crates/quipu-study/report/engines.md
-                  (minutes, on a quiet machine)
+                  programs
   clients [NAME]... [--runs one-site,loopback,distant,control]
                   Race popular Python, JavaScript, Ruby and PHP packages at two sites of `quipu serve`, and print the results
                   for tests/interop/README.md; installs missing packages. NAME selects scripts by a part of their path
@@ -190,10 +189,6 @@ fn main() -> ExitCode {
         ["engines"] => {
             exit_code(engines::check(&root()).map(|()| "the engines conform".to_owned()))
         }
-        ["engines", "--report"] => exit_code(
-            engines::report(&root())
-                .map(|()| "crates/quipu-study/report/engines.md was updated".to_owned()),
-        ),
         ["clients" | "jobs" | "sentinel", ..] => run_delegated(INTEROP, &args),
         ["dist"] => exit_code(dist::make(&root())),
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),

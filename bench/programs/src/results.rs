@@ -83,10 +83,7 @@ fn measure(root: &Path, command: &str) -> Result<String> {
 
 /// Returns the current commit. Fails if the measured code differs from it.
 fn commit(root: &Path) -> Result<String> {
-    let changes = run(
-        root,
-        "git status --porcelain -- ':!*.md' ':!crates/quipu-study/report'",
-    )?;
+    let changes = run(root, "git status --porcelain -- ':!*.md'")?;
     ensure!(
         changes.is_empty(),
         "a result names its commit, so commit these changes first:\n{changes}"

@@ -1,4 +1,4 @@
-//! `cargo xtask engines`: tests and measures `quipu-engines` on real PostgreSQL, Redis, etcd and NATS servers.
+//! `cargo xtask engines`: tests `quipu-engines` on real PostgreSQL, Redis, etcd and NATS servers.
 
 use std::path::Path;
 
@@ -34,30 +34,4 @@ pub(crate) fn check_all(root: &Path) -> Result<()> {
         .args(command_line)
         .args(["--test=cli", "engines::"]))?;
     check(root)
-}
-
-/// Measures all engines and writes the page into `crates/quipu-study/report`. Its results depend on the machine
-/// and its load, so no check compares them with the committed page.
-pub(crate) fn report(root: &Path) -> Result<()> {
-    let quipu = [
-        "--release",
-        "--package",
-        "quipu",
-        "--bin",
-        "quipu",
-        "--features",
-        "engines",
-    ];
-    let compare = [
-        "compare",
-        "--engine",
-        "all",
-        "--rounds",
-        "3",
-        "--seconds",
-        "1",
-        "--out",
-        "crates/quipu-study/report",
-    ];
-    run(cargo(root).arg("run").args(quipu).arg("--").args(compare))
 }
