@@ -37,6 +37,9 @@ pub(crate) const BACKDATED_WRITES: u8 = 10;
 /// The first format whose documents store a record apart from the one that it has replaced.
 pub(crate) const SEPARATE_RECORDS: u8 = 10;
 
+/// The first format that removes a large hash or sorted set with a packed list of its sums.
+pub(crate) const PACKED_REMOVALS: u8 = 10;
+
 /// The first format whose voters report the ends of their logs, so that reads need no entry.
 pub(crate) const READ_ROUNDS: u8 = 10;
 

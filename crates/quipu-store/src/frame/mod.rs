@@ -159,7 +159,7 @@ impl Frame {
     /// client. Such a frame adds no value to a store that lacks its keys.
     pub fn writes_values(&self) -> bool {
         let writes = |change: &Change<'_>| match change {
-            Change::Expiry { .. } | Change::Free { .. } => false,
+            Change::Expiry { .. } | Change::Free { .. } | Change::ClearMaps { .. } => false,
             Change::Flush => true,
             _ => change.key() != RESERVED,
         };

@@ -5,7 +5,7 @@
 //!
 //! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
 //! - `packed.rs`: compact keys in a snapshot. `prefetch.rs`: loading the next keys into the CPU cache.
-//! - `expired.rs`: expired values in a key that also has newer ones.
+//! - `expired.rs`: expired values in a key that also has newer ones. `large_maps.rs`: removing a large hash or sorted set.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: the keys that remember ids.
 //! - `contested.rs`: the ids of transactions that several sites have run.
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
@@ -22,6 +22,7 @@ mod fields;
 mod hlls;
 mod ids;
 mod increments;
+mod large_maps;
 mod moves;
 mod object;
 mod packed;
@@ -409,6 +410,9 @@ impl Keyspace {
             let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
             if is_large && author.has_seen_all(history) {
                 object.parts.remove_large(&mut lazy_free);
+            }
+            if change.clears_maps() {
+                object.remove_seen(author, history, &mut lazy_free);
             }
 
             let has_cells = object.all_parts().any(|part| part.end() > 1);

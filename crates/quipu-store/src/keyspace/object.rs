@@ -373,6 +373,7 @@ impl Object {
                 }
             }
             Change::Free { .. } => self.apply_free(change, author, env),
+            Change::ClearMaps { seen, .. } => self.clear_maps(seen, author, env),
             _ => {}
         }
     }

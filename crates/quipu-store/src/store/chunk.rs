@@ -48,7 +48,7 @@ pub(super) struct ChunkBuilder<'a> {
     pub(super) packed: Vec<u8>,
     /// The other keys, each with the range of its cells to be copied.
     pub(super) keys: Vec<(&'a [u8], Content<'a>, Range<u32>)>,
-    pub(super) tombstones: Vec<&'a Batch>,
+    pub(super) tombstones: Vec<Cow<'a, Batch>>,
 }
 
 impl ChunkBuilder<'_> {

@@ -615,7 +615,11 @@ impl Store {
                 .record(change, author, &self.history, self.now);
         }
         // Count the deleted keys for `Lookups::removed`.
-        let removes = !is_reapplied && matches!(change, Change::Clear { .. } | Change::Free { .. });
+        let removes = !is_reapplied
+            && matches!(
+                change,
+                Change::Clear { .. } | Change::Free { .. } | Change::ClearMaps { .. }
+            );
         let before = removes.then(|| self.keys.len());
         self.keys.apply(change, author, &self.history);
         if let Some(before) = before {

@@ -6,14 +6,18 @@
 //! Values are *set aside* if an expiry hides them while the key shows newer ones.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::causal::{Dot, History, Incarnation};
+use crate::collections::Container;
 use crate::keyspace::{Content, View};
 use crate::number::Number;
+use crate::types::packed_sums::PackedSumsWriter;
+use crate::types::removed_sum::Place;
 use crate::types::{Fields, FreedIncrements, Scalar, SeenSum, SeenSums, SortedSet, Target};
 
 /// [`SeenSums`], owned while the store changes.
@@ -98,6 +102,31 @@ impl<'a> SumReader<'a> {
     ) -> OwnedIncrements {
         let members = sorted_sets(content).flat_map(SortedSet::incremented);
         self.matching_sums(members.map(|(member, scalar)| (Some(member), scalar)), test)
+    }
+
+    /// Returns the sums in all fields and scores of a key, for each incarnation.
+    pub(super) fn in_maps(&self, content: Content<'_>) -> Vec<(ReplicaId, PackedSumsWriter)> {
+        if !content.has(&|dot| dot.incarnation() != self.me) {
+            return Vec::new();
+        }
+
+        let mut lists = BTreeMap::<Incarnation, PackedSumsWriter>::new();
+        let mut add = |place: Place<'_>, scalar: &Scalar| {
+            for SeenSum { incarnation, total } in scalar.seen_sums(self.me) {
+                lists.entry(incarnation).or_default().push(place, &total);
+            }
+        };
+        for (field, scalar) in hashes(content).flat_map(Fields::counters) {
+            add(Place::Field(Bytes::new(&field)), &scalar);
+        }
+        for (member, scalar) in sorted_sets(content).flat_map(SortedSet::incremented) {
+            add(Place::Score(Bytes::new(&member)), &scalar);
+        }
+
+        let lists = lists.into_iter();
+        lists
+            .map(|(of, list)| (self.history.id(of), list))
+            .collect()
     }
 
     /// Returns the sums in the scores of some members.
@@ -221,6 +250,17 @@ pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
     let sums = increments.iter();
     sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))
         .collect()
+}
+
+/// Returns true if a key has a large hash or sorted set with increments.
+pub(super) fn has_many_sums(content: Content<'_>) -> bool {
+    hashes(content).any(|fields| fields.is_large() && fields.has_increments())
+        || sorted_sets(content).any(|set| set.is_large() && set.has_increments())
+}
+
+/// Returns the hash of a key, and the one that an expiry has set aside.
+fn hashes(content: Content<'_>) -> impl Iterator<Item = &Fields> {
+    content.with_expired().filter_map(Content::part)
 }
 
 /// Returns the sorted set of a key, and the one that an expiry has set aside.

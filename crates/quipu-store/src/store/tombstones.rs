@@ -13,6 +13,7 @@
 //! of a sum may have left no tombstone. A merge then removes the whole sum: the increments that only this directory
 //! had stay lost, and no others return.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -24,8 +25,10 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::sums::{OwnedIncrements, SumReader};
 use super::{RETURN_WINDOW_MS, Store};
 use crate::causal::{Author, Dot, History, Version};
+use crate::collections::Either;
 use crate::keyspace::{Content, Keyspace, Object};
 use crate::types::Change;
+use crate::types::packed_sums::{PackedSums, decode_all};
 use crate::types::raft_group::ELECTED;
 use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
 
@@ -44,6 +47,12 @@ struct Tombstone<'a> {
     sum: RemovedSum<'a>,
 }
 
+impl Tombstone<'_> {
+    fn appended_to(&self, bytes: Vec<u8>) -> Vec<u8> {
+        postcard::to_extend(self, bytes).expect("a vector has room")
+    }
+}
+
 /// Tombstones that one incarnation has made for the sums of another.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Batch {
@@ -56,6 +65,10 @@ pub(super) struct Batch {
     /// The encoded tombstones.
     #[serde(with = "serde_bytes")]
     bytes: Vec<u8>,
+    /// If this is set, the bytes are [`PackedSums`] instead. They are removed from this key, up to this change number.
+    /// Most batches are freed before a snapshot needs their tombstones.
+    #[serde(skip)]
+    packed: Option<(NameDigest, u64)>,
 }
 
 impl Batch {
@@ -65,13 +78,32 @@ impl Batch {
     }
 
     fn decode(&self) -> impl Iterator<Item = postcard::Result<Tombstone<'_>>> {
-        let mut rest = &self.bytes[..];
-        std::iter::from_fn(move || {
-            let bytes = Some(std::mem::take(&mut rest)).filter(|bytes| !bytes.is_empty())?;
-            Some(postcard::take_from_bytes(bytes).map(|(tombstone, after)| {
-                rest = after;
-                tombstone
-            }))
+        let Some((key, until)) = self.packed else {
+            return Either::Small(decode_all(&self.bytes));
+        };
+
+        let tombstone = move |(place, total)| Tombstone {
+            key,
+            sum: RemovedSum {
+                place,
+                until,
+                total,
+            },
+        };
+        Either::Large(decode_all(&self.bytes).map(move |sum| sum.map(tombstone)))
+    }
+
+    /// Returns the batch as a snapshot stores it.
+    fn unpacked(&self) -> Cow<'_, Self> {
+        if self.packed.is_none() {
+            return Cow::Borrowed(self);
+        }
+
+        let tombstones = self.decode().flatten();
+        Cow::Owned(Self {
+            bytes: tombstones.fold(Vec::new(), |bytes, it| it.appended_to(bytes)),
+            packed: None,
+            ..*self
         })
     }
 }
@@ -94,6 +126,9 @@ impl Tombstones {
         history: &History,
         now: u64,
     ) {
+        if let Change::ClearMaps { key, seen } = change {
+            return self.add_packed(key, seen, author, history, now);
+        }
         removed_sums(change, author, history, &mut |of, sum| {
             self.add(change.key(), of, sum, history.wire_id(author.dot), now);
         });
@@ -123,12 +158,18 @@ impl Tombstones {
     }
 
     /// Returns about `room` bytes of batches for a snapshot, and the serial number of the first that does not fit.
-    pub(super) fn chunk(&self, serials: Range<u64>, mut room: usize) -> (Vec<&Batch>, Option<u64>) {
+    pub(super) fn chunk(
+        &self,
+        serials: Range<u64>,
+        mut room: usize,
+    ) -> (Vec<Cow<'_, Batch>>, Option<u64>) {
         let mut taken = Vec::new();
         for (serial, batch) in self.batches.range(serials) {
             if room == 0 {
                 return (taken, Some(*serial));
             }
+
+            let batch = batch.unpacked();
             room = room.saturating_sub(batch.bytes.len());
             taken.push(batch);
         }
@@ -145,6 +186,24 @@ impl Tombstones {
         // The sort is stable, because a removal lists the latest sum of an incarnation first.
         all.sort_by_key(|(_, tombstone)| tombstone.key);
         TombstonesByKey(all)
+    }
+
+    fn add_packed(
+        &mut self,
+        key: &[u8],
+        seen: &[(ReplicaId, PackedSums<'_>)],
+        author: &Author<'_>,
+        history: &History,
+        time: u64,
+    ) {
+        let key = hash(key);
+        self.extend(seen.iter().map(|&(of, sums)| Batch {
+            of,
+            removal: history.wire_id(author.dot),
+            time,
+            bytes: sums.bytes().to_vec(),
+            packed: Some((key, history.find(of).map_or(0, |of| author.seen_of(of)))),
+        }));
     }
 
     fn add(
@@ -164,24 +223,25 @@ impl Tombstones {
             key: hash(key),
             sum,
         };
-        let append = |bytes| postcard::to_extend(&tombstone, bytes).expect("a vector has room");
 
         let mut batches = self.batches.values_mut();
         let latest = batches.rfind(|batch| batch.of == of && batch.removal.0 == removal.0);
-        let Some(batch) = latest.filter(|batch| batch.bytes.len() < BATCH_BYTES) else {
-            let bytes = append(Vec::new());
+        let has_room =
+            |batch: &&mut Batch| batch.packed.is_none() && batch.bytes.len() < BATCH_BYTES;
+        let Some(batch) = latest.filter(has_room) else {
             return self.extend([Batch {
                 of,
                 removal,
                 time,
-                bytes,
+                bytes: tombstone.appended_to(Vec::new()),
+                packed: None,
             }]);
         };
 
         // After a snapshot, frames can repeat earlier removals.
         batch.removal = batch.removal.max(removal);
         batch.time = batch.time.max(time);
-        batch.bytes = append(std::mem::take(&mut batch.bytes));
+        batch.bytes = tombstone.appended_to(std::mem::take(&mut batch.bytes));
         if batch.bytes.len() >= BATCH_BYTES {
             batch.bytes.shrink_to_fit();
         }

@@ -11,10 +11,11 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::eviction::{EvictionPool, Policy};
 use super::expiry::kept_expiries;
-use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
+use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed, has_many_sums};
 use super::{class, fields};
 use crate::causal::{Dot, HELD, Version};
 use crate::database::{Databases, RESERVED};
+use crate::format::PACKED_REMOVALS;
 use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
 use crate::number::Number;
 use crate::protocol::Result;
@@ -125,7 +126,7 @@ impl Store {
             });
         }
 
-        self.free_all_scores(key);
+        self.free_sums_in_maps(key);
         // An expiry that has passed still hides older values.
         let Some(content) = self.keys.content(key) else {
             return;
@@ -368,15 +369,22 @@ impl Store {
             return;
         };
 
-        let until = content.last_passed_expiry(until);
+        let passed = content.last_passed_expiry(until);
+        let (until, marks) = content.bounds_of_hidden(passed, &self.history);
+        if since == 0 && until == NEVER && marks.is_empty() {
+            self.clear_large_maps(key);
+        }
+
+        let Some(content) = self.keys.content(key) else {
+            return;
+        };
         let (increments, scores) = {
             let written = content.expiries().write_times(&self.history);
-            let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
+            let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < passed;
             let increments = self.sums().in_scalars(content, is_old);
             let scores = self.sums().in_scores(content, is_old);
             (increments, scores)
         };
-        let (until, marks) = content.bounds_of_hidden(until, &self.history);
         let marks = marks
             .into_iter()
             .map(|(incarnation, last)| (self.history.id(incarnation), last))
@@ -551,9 +559,9 @@ impl Store {
     }
 
     /// Prepares the removal or replacement of a key, and returns the sums of other incarnations that the change must
-    /// list. The sums in the scores of a sorted set are removed first, by a change of their own.
+    /// list. Those in a sorted set or a large hash are removed first, by a change of their own.
     pub(crate) fn prepare_removal(&mut self, key: &[u8]) -> OwnedSums {
-        self.free_all_scores(key);
+        self.free_sums_in_maps(key);
         self.keys
             .content(key)
             .map_or_else(Vec::new, |content| self.sums().in_key(content))
@@ -575,11 +583,31 @@ impl Store {
         });
     }
 
-    fn free_all_scores(&mut self, key: &[u8]) {
-        let Some(content) = self.keys.content(key) else {
+    /// Removes those sums of other incarnations that the following removal of a key does not list.
+    fn free_sums_in_maps(&mut self, key: &[u8]) {
+        self.clear_large_maps(key);
+        if let Some(content) = self.keys.content(key) {
+            self.free_scores(key, &self.sums().in_scores(content, |_| true));
+        }
+    }
+
+    /// Removes the hash and the sorted set of a key, if they have many counters.
+    fn clear_large_maps(&mut self, key: &[u8]) {
+        let content = self.keys.content(key);
+        let Some(content) =
+            content.filter(|it| self.format >= PACKED_REMOVALS && has_many_sums(*it))
+        else {
             return;
         };
-        self.free_scores(key, &self.sums().in_scores(content, |_| true));
+
+        let lists = self.sums().in_maps(content);
+        let seen = lists
+            .iter()
+            .flat_map(|(of, list)| list.pieces().map(|piece| (*of, piece)));
+        self.change_silently(&Change::ClearMaps {
+            key: Bytes::new(key),
+            seen: seen.collect(),
+        });
     }
 
     pub(super) fn sums_in_field(&self, at: &Target<'_>) -> OwnedSums {

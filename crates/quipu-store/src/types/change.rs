@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 use super::counter::ids::IdChange;
 use super::expiries::NewExpiry;
 use super::hll::HllChange;
+use super::packed_sums::PackedSums;
 use super::raft_group::RaftGroup;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation, NEVER};
@@ -224,6 +225,14 @@ pub(crate) enum Change<'a> {
         of: (ReplicaId, u64),
         time: u64,
     },
+    /// Removes the hash and the sorted set of a key, and leaves its expiries. It precedes the removal of a key with many
+    /// counters, which then has none of their sums to list. Since format 10.
+    ClearMaps {
+        key: &'a Bytes,
+        /// The sums of other incarnations that the author had seen, in pieces.
+        #[serde(borrow)]
+        seen: Vec<(ReplicaId, PackedSums<'a>)>,
+    },
 }
 
 // Decoding moves each change several times, and the compiler calls `memcpy` for anything larger.
@@ -343,6 +352,7 @@ impl Change<'_> {
     pub(crate) const fn format(&self) -> u8 {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
+            Self::ClearMaps { .. } => crate::format::PACKED_REMOVALS,
             Self::Backdate { .. }
             | Self::Part {
                 change: AnyChange::SortedSet(super::zset::ScoreChange::Backdate { .. }),
@@ -533,6 +543,15 @@ impl Change<'_> {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }
 
+    /// Returns true if the change removes all fields and scores that the author had seen under its key.
+    pub(crate) const fn clears_maps(&self) -> bool {
+        match self {
+            Self::ClearMaps { .. } => true,
+            Self::Free { .. } => self.is_removal(),
+            _ => self.removes_key(),
+        }
+    }
+
     /// Returns the key that changes. That is empty for a flush, and the reserved key for metadata, events and
     /// watched keys.
     #[inline]
@@ -559,6 +578,7 @@ impl Change<'_> {
             | Self::Free { key, .. }
             | Self::Edit { key, .. }
             | Self::Sale { key, .. }
+            | Self::ClearMaps { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
             Self::Home { .. }

@@ -24,6 +24,7 @@
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes. `transaction/`: the ids of transactions, an invisible part.
 //! - `removed_sum.rs`: the increments that a change removes, for their tombstones.
+//! - `packed_sums.rs`: the same for a large hash or sorted set, as one string of bytes.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
 //! - `raft_group.rs`: the replicated state of an elected home.
@@ -36,6 +37,7 @@ pub(crate) mod expiries;
 pub(crate) mod hash;
 pub(crate) mod hll;
 pub(crate) mod list;
+pub(crate) mod packed_sums;
 mod parts;
 pub(crate) mod raft_group;
 pub(crate) mod removed_sum;

@@ -51,7 +51,8 @@ pub(crate) struct RemovedSum<'a> {
     pub(crate) total: Number,
 }
 
-/// Calls `visit` with each sum that a change lists as removed or folded, and with the author of that sum.
+/// Calls `visit` with each sum that a change lists as removed or folded, and with the author of that sum. Leaves out
+/// the packed sums of a [`Change::ClearMaps`].
 pub(crate) fn removed_sums<'a>(
     change: &Change<'a>,
     author: &Author<'_>,

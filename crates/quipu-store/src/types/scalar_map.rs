@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::string::Scalar;
 use super::string::expiry::update_annotations;
-use crate::causal::{Dot, History, Sides};
+use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{
-    Block, CollectionTable, Container, Either, MAX_PACKED_ENTRIES, TableEntry,
+    Block, CollectionTable, Container, Either, Garbage, LazyFree, MAX_PACKED_ENTRIES, TableEntry,
 };
 
 /// Scalars by name. A small map is one [`Block`], and becomes a table `T` when it outgrows that.
@@ -76,6 +76,9 @@ pub(crate) trait ScalarTable: Sized {
 
     /// Calls `change` on every scalar, and removes those that become empty.
     fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar));
+
+    /// Removes the scalars for which `test` is true for none of the changes that wrote them.
+    fn retain(&mut self, test: &dyn Fn(Dot) -> bool);
 }
 
 impl<T> Default for ScalarMap<T> {
@@ -163,6 +166,29 @@ impl<T: ScalarTable> ScalarMap<T> {
         match self {
             Self::Small(block) => block.change_all(change),
             Self::Large(large) => large.change_all(change),
+        }
+    }
+
+    /// Removes from a large map the scalars that the author of a removal had seen entirely. Usually these are all, and
+    /// the map is freed later.
+    pub(crate) fn remove_seen(
+        &mut self,
+        author: &Author<'_>,
+        history: &History,
+        lazy_free: &mut LazyFree,
+    ) where
+        Self: Garbage + 'static,
+    {
+        if !self.is_large() {
+            return;
+        }
+
+        let is_unseen = |dot| !author.has_seen(dot);
+        match self {
+            Self::Large(large) if !author.has_seen_all(history) && large.has(&is_unseen) => {
+                large.retain(&is_unseen);
+            }
+            _ => lazy_free.add(std::mem::take(self)),
         }
     }
 

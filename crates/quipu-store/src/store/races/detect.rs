@@ -124,6 +124,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
         site,
         seen,
         checks: 0,
+        with_cleared_sums: None,
     };
 
     let mut checked = 0;
@@ -202,6 +203,7 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         Change::Add { .. }
         | Change::Remove { .. }
         | Change::Clear { .. }
+        | Change::ClearMaps { .. }
         | Change::Field {
             change: FieldChange::Delete { .. },
             ..
@@ -239,6 +241,8 @@ struct Unseen<'a> {
     /// The work that the current change has needed beyond its first check: one check for each member, or for each
     /// [`BYTES_PER_CHECK`] bytes of searched frames.
     checks: u64,
+    /// The key whose sums the frame has removed ahead of the key itself.
+    with_cleared_sums: Option<KeyHash>,
 }
 
 impl<'a> Unseen<'a> {
@@ -283,8 +287,15 @@ impl<'a> Unseen<'a> {
                 Some(field) => self.check_field_removal(key, field),
                 None => self
                     .take_promise(key, Promise::Updated(None), RaceKind::Revive)
-                    .or_else(|| self.check_deletion(key, !seen.is_empty())),
+                    .or_else(|| {
+                        let has_sums = !seen.is_empty() || self.with_cleared_sums == Some(key);
+                        self.check_deletion(key, has_sums)
+                    }),
             },
+            Change::ClearMaps { seen, .. } => {
+                self.with_cleared_sums = (!seen.is_empty()).then_some(key);
+                None
+            }
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
                 let is_new = |member: &[u8]| set.is_none_or(|set| !set.contains(member));

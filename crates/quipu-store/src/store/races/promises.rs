@@ -47,7 +47,7 @@ pub(super) enum Promise {
 }
 
 /// The hash of a stored name.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct KeyHash(u64);
 
 /// The latest promises.

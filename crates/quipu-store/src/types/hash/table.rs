@@ -305,6 +305,14 @@ impl ScalarTable for BoxedFields {
             Self::Table(large) => large.change_all(change),
         }
     }
+
+    fn retain(&mut self, test: &dyn Fn(Dot) -> bool) {
+        self.change_all(|_, scalar| {
+            if !scalar.has(test) {
+                *scalar = Scalar::default();
+            }
+        });
+    }
 }
 
 fn has_passed(timing: Option<Timing>, now: u64) -> bool {

@@ -214,6 +214,16 @@ impl ScoreTable {
         self.counters.get(u32::from_le_bytes(*at))
     }
 
+    /// Returns true if `test` is true for a change that wrote a member. Does not look into [`Self::others`].
+    fn entry_has(&self, entry: &ScoreEntry, test: &dyn Fn(Dot) -> bool) -> bool {
+        match entry {
+            ScoreEntry::Written(_, write, _) => test(write.dot()),
+            ScoreEntry::Increments(increments) => test(increments.last()),
+            ScoreEntry::Counter(..) => self.counter(entry).is_some_and(|counter| counter.has(test)),
+            ScoreEntry::Other(_) => false,
+        }
+    }
+
     fn scalar_at(&self, cell: u32) -> Option<Cow<'_, Scalar>> {
         let entry = self.table.value_at(cell)?;
         let own = entry
@@ -386,12 +396,17 @@ impl ScoreTable {
         if self.has(&|dot| !author.has_seen(dot)) {
             self.change_all(|_, scalar| scalar.clear(author, &[]));
         } else {
-            self.order = Order::default();
-            self.incremented = 0;
             self.table.clear();
-            self.counters = Slab::default();
-            self.others.clear();
+            self.forget_content();
         }
+    }
+
+    /// Empties everything but the table. The caller must remove or overwrite its entries.
+    fn forget_content(&mut self) {
+        self.order = Order::default();
+        self.incremented = 0;
+        self.counters = Slab::default();
+        self.others.clear();
     }
 
     /// Changes the member at a cell, and removes it if it becomes empty.
@@ -470,13 +485,7 @@ impl ScalarTable for ScoreTable {
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        let has = |entry: &ScoreEntry| match entry {
-            ScoreEntry::Written(_, write, _) => test(write.dot()),
-            ScoreEntry::Increments(increments) => test(increments.last()),
-            ScoreEntry::Counter(..) => self.counter(entry).is_some_and(|counter| counter.has(test)),
-            ScoreEntry::Other(_) => false,
-        };
-        self.table.iter().any(|(_, entry)| has(entry))
+        self.table.iter().any(|(_, it)| self.entry_has(it, test))
             || self.others.values().any(|scalar| scalar.has(test))
     }
 
@@ -501,6 +510,31 @@ impl ScalarTable for ScoreTable {
                 let name = SmallVec::<[u8; 64]>::from_slice(name);
                 self.change_at(cell, |scalar| change(&name, scalar));
             }
+        }
+    }
+
+    /// Few members usually stay, so this orders them again instead of removing the others from the order.
+    fn retain(&mut self, test: &dyn Fn(Dot) -> bool) {
+        let mut kept = Vec::new();
+        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
+            let Some(entry) = self.table.value_at(cell) else {
+                continue;
+            };
+
+            let other = self.others.get(&cell);
+            if self.entry_has(entry, test) || other.is_some_and(|scalar| scalar.has(test)) {
+                kept.extend(self.scalar_at(cell).map(|it| (cell, it.into_owned())));
+            } else {
+                self.table.remove(cell);
+            }
+        }
+
+        self.forget_content();
+        for (cell, scalar) in kept {
+            if let Some(entry) = self.table.at_mut(cell) {
+                *entry = ScoreEntry::Other(None);
+            }
+            self.change_at(cell, |empty| *empty = scalar);
         }
     }
 }

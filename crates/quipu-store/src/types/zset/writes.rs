@@ -1,7 +1,7 @@
 //! Writing sorted sets.
 //!
 //! A change that replaces or removes members does not list the increments of other incarnations in them. If there
-//! are any, a preceding [`ScoreChange::Free`] removes them.
+//! are any, a preceding [`ScoreChange::Free`] removes them. The removal of a large set has a [`Change::ClearMaps`] instead.
 
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
