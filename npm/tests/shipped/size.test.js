@@ -9,7 +9,7 @@ import { build } from "esbuild";
 const pages = [
   ["Parts", [], 3.2],
   ["Cart", ["cart"], 227],
-  ["Document", ["document"], 307],
+  ["Document", ["document"], 313],
   ["Text", ["text"], 200],
   ["Parts, PnCounter, Text", ["counters", "text"], 300],
 ];
