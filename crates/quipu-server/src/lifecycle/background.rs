@@ -149,7 +149,10 @@ async fn tick_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     loop {
         ticks.tick().await;
         shard.server().borrow_mut().tick(shard.range());
-        while shard.with(Shard::expire)? {
+
+        // A long purge continues after the next tick. Without ticks, peers would get no heartbeats.
+        let next_tick = tokio::time::Instant::now() + TICK;
+        while shard.with(Shard::expire)? && tokio::time::Instant::now() < next_tick {
             yield_now().await;
         }
     }

@@ -3,7 +3,7 @@
 use quipu_crdt::ReplicaId;
 
 use super::object::{Env, Object};
-use crate::causal::{Author, History};
+use crate::causal::Author;
 use crate::collections::LazyFree;
 use crate::types::packed_sums::PackedSums;
 use crate::types::removed_sum::{Place, RemovedSum};
@@ -11,22 +11,24 @@ use crate::types::{AnyPart, Fields, Kind, SortedSet};
 
 impl Object {
     /// Prepares a change that [clears the maps](crate::types::Change::clears_maps). In large ones, it leaves only the
-    /// entries with concurrent writes for that change to work on.
+    /// entries with concurrent writes for that change to work on. Returns true if these have moved to other cells.
     pub(super) fn remove_seen(
         &mut self,
         author: &Author<'_>,
-        history: &History,
+        env: Env<'_>,
         lazy_free: &mut LazyFree,
-    ) {
+    ) -> bool {
+        let mut is_moved = false;
         if let Some(expired) = &mut self.expired {
-            expired.content.remove_seen(author, history, lazy_free);
+            is_moved |= expired.content.remove_seen(author, env, lazy_free);
         }
         if let Some(fields) = self.parts.find_mut::<Fields>() {
-            fields.remove_seen(author, history, lazy_free);
+            is_moved |= fields.remove_seen(author, env.history, env.seed, lazy_free);
         }
         if let Some(set) = self.parts.find_mut::<SortedSet>() {
-            set.remove_seen(author, history, lazy_free);
+            is_moved |= set.remove_seen(author, env.history, env.seed, lazy_free);
         }
+        is_moved
     }
 
     /// Applies a [`Change::ClearMaps`](crate::types::Change::ClearMaps).
@@ -83,8 +85,8 @@ mod tests {
     use fastrand::Rng;
 
     use crate::collections::LARGE;
-    use crate::testing::{Cluster, apply, bulk, frames_of, pair, pass, restored, say};
-    use crate::{Reply, Store};
+    use crate::testing::{Cluster, apply, bulk, frames_of, id, pair, pass, restored, say};
+    use crate::{Cursor, Reply, Store};
 
     /// An increment of the entry `?`, a write, a read, and the number of entries.
     const TYPES: [[&str; 4]; 2] = [
@@ -134,7 +136,7 @@ mod tests {
                 13 | 14 => {
                     cluster.heal();
                     let known = cluster.known_by_all();
-                    cluster.sites[at].remove_expired(0, now, &known, 10);
+                    while cluster.sites[at].remove_expired(0, now, &known, 10) == 10 {}
                 }
                 _ => cluster.pass(other, at, usize::MAX),
             }
@@ -190,6 +192,34 @@ mod tests {
                 assert_eq!(say(site, count), Reply::Integer(1));
                 assert_eq!(say(site, &read.replace('?', "7")), bulk("3"));
             }
+        }
+    }
+
+    #[test]
+    fn a_running_snapshot_keeps_the_counter_that_survives_a_removal() {
+        for [increment, _, read, _] in TYPES {
+            let [mut paris, mut tokyo] = pair();
+            fill(&mut tokyo, increment, LARGE);
+            pass(&mut tokyo, &mut paris);
+            say(&mut paris, "UNLINK k");
+            let last = (LARGE - 1).to_string();
+            say(&mut tokyo, &increment.replace('?', &last));
+            frames_of(&mut tokyo);
+
+            // The removal moves the last entry to a cell that the snapshot has passed.
+            let mut copy = Store::restore(id("copy", 1), 7, &tokyo.snapshot_head()).unwrap();
+            let (chunk, mut next) = tokyo.snapshot_chunk(Cursor::default(), 1000);
+            copy.add_chunk(&chunk).unwrap();
+            let removal = frames_of(&mut paris);
+            apply(&mut tokyo, &removal);
+            while let Some(from) = next {
+                let chunk;
+                (chunk, next) = tokyo.snapshot_chunk(from, 1000);
+                copy.add_chunk(&chunk).unwrap();
+            }
+
+            apply(&mut copy, &removal);
+            assert_eq!(say(&mut copy, &read.replace('?', &last)), bulk("3"));
         }
     }
 }

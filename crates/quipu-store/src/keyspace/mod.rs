@@ -412,11 +412,12 @@ impl Keyspace {
                 object.parts.remove_large(&mut lazy_free);
             }
             if change.clears_maps() {
-                object.remove_seen(author, history, &mut lazy_free);
+                is_moved = object.remove_seen(author, env, &mut lazy_free);
             }
 
             let has_cells = object.all_parts().any(|part| part.end() > 1);
-            is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
+            is_moved |= object.apply(change, author, env) && has_cells;
+            is_moved &= !object.is_empty();
 
             if author.dot.incarnation() != me {
                 // If the history has no write times, an expiry hides all values of a key, never only the older ones.

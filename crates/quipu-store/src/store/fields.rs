@@ -11,8 +11,8 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::expiry::FoundField;
+use super::purge::TAKEOVER_DELAY;
 use super::sums::borrowed;
-use super::writes::TAKEOVER_DELAY;
 use crate::causal::{Dot, HELD, NEVER, Version, real_expiry};
 use crate::types::expiries::Expiry;
 use crate::types::string::expiry::{

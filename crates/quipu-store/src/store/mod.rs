@@ -7,7 +7,7 @@
 //! several of them:
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
-//! - `fields.rs`: the writes to hash fields with expiries.
+//! - `fields.rs`: the writes to hash fields with expiries. `purge.rs`: the removal of expired values.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `chunk.rs`: its encoding. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
@@ -60,6 +60,7 @@ pub(crate) mod parking;
 mod peers;
 mod pending_frames;
 mod predecessors;
+mod purge;
 pub(crate) mod races;
 pub(crate) mod raft_group;
 mod repair;
@@ -109,6 +110,7 @@ pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
 pub use peers::PeerStatus;
 pub use pending_frames::PendingFrames;
+use purge::Purges;
 use races::Races;
 pub use replication::Receipt;
 use save::Save;
@@ -201,6 +203,7 @@ pub struct Store {
     pub(crate) databases: Databases,
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
+    purges: Purges,
     field_sweeps: FieldSweeps,
     hll_sweep: hll_folds::HllSweep,
     updates: Updates,
@@ -295,6 +298,7 @@ impl Store {
             missing: MissingValues::default(),
             updates: Updates::default(),
             tombstones: Tombstones::default(),
+            purges: Purges::default(),
             expired_sums: Vec::new(),
             save: None,
             omissions: Vec::new(),

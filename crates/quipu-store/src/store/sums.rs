@@ -7,6 +7,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
@@ -106,22 +107,15 @@ impl<'a> SumReader<'a> {
 
     /// Returns the sums in all fields and scores of a key, for each incarnation.
     pub(super) fn in_maps(&self, content: Content<'_>) -> Vec<(ReplicaId, PackedSumsWriter)> {
-        if !content.has(&|dot| dot.incarnation() != self.me) {
-            return Vec::new();
-        }
-
         let mut lists = BTreeMap::<Incarnation, PackedSumsWriter>::new();
-        let mut add = |place: Place<'_>, scalar: &Scalar| {
-            for SeenSum { incarnation, total } in scalar.seen_sums(self.me) {
-                lists.entry(incarnation).or_default().push(place, &total);
+        visit_sums_in_maps(content, 0..u32::MAX, |place, last, total| {
+            if last.incarnation() != self.me {
+                lists
+                    .entry(last.incarnation())
+                    .or_default()
+                    .push(place, total);
             }
-        };
-        for (field, scalar) in hashes(content).flat_map(Fields::counters) {
-            add(Place::Field(Bytes::new(&field)), &scalar);
-        }
-        for (member, scalar) in sorted_sets(content).flat_map(SortedSet::incremented) {
-            add(Place::Score(Bytes::new(&member)), &scalar);
-        }
+        });
 
         let lists = lists.into_iter();
         lists
@@ -252,14 +246,35 @@ pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
         .collect()
 }
 
-/// Returns true if a key has a large hash or sorted set with increments.
-pub(super) fn has_many_sums(content: Content<'_>) -> bool {
-    hashes(content).any(|fields| fields.is_large() && fields.has_increments())
-        || sorted_sets(content).any(|set| set.is_large() && set.has_increments())
+/// Returns the number of cells of the largest hash or sorted set of a key that has increments, or 0.
+pub(super) fn cells_with_sums(content: Content<'_>) -> usize {
+    let hashes = hashes(content).filter(|fields| fields.has_increments());
+    let sets = sorted_sets(content).filter(|set| set.has_increments());
+    let ends = hashes.map(Container::end).chain(sets.map(Container::end));
+    ends.max().unwrap_or(0)
+}
+
+/// Calls `visit` with the place, the last increment and the total of each incarnation's latest sum, in the fields and
+/// scores in a range of cells. Those that are set aside follow the visible ones.
+pub(super) fn visit_sums_in_maps(
+    content: Content<'_>,
+    cells: Range<u32>,
+    mut visit: impl FnMut(Place<'_>, Dot, &Number),
+) {
+    for fields in hashes(content) {
+        fields.visit_latest_sums(cells.clone(), |field, last, total| {
+            visit(Place::Field(Bytes::new(field)), last, total);
+        });
+    }
+    for set in sorted_sets(content) {
+        set.visit_latest_sums(cells.clone(), |member, last, total| {
+            visit(Place::Score(Bytes::new(member)), last, total);
+        });
+    }
 }
 
 /// Returns the hash of a key, and the one that an expiry has set aside.
-fn hashes(content: Content<'_>) -> impl Iterator<Item = &Fields> {
+pub(super) fn hashes(content: Content<'_>) -> impl Iterator<Item = &Fields> {
     content.with_expired().filter_map(Content::part)
 }
 

@@ -28,7 +28,7 @@ use crate::causal::{Author, Dot, History, Version};
 use crate::collections::Either;
 use crate::keyspace::{Content, Keyspace, Object};
 use crate::types::Change;
-use crate::types::packed_sums::{PackedSums, decode_all};
+use crate::types::packed_sums::PackedSums;
 use crate::types::raft_group::ELECTED;
 use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
 
@@ -90,7 +90,7 @@ impl Batch {
                 total,
             },
         };
-        Either::Large(decode_all(&self.bytes).map(move |sum| sum.map(tombstone)))
+        Either::Large(PackedSums::new(&self.bytes).iter().map(tombstone).map(Ok))
     }
 
     /// Returns the batch as a snapshot stores it.
@@ -431,6 +431,17 @@ impl Store {
         }
         self.tombstones = tombstones;
     }
+}
+
+/// Decodes consecutive tombstones, up to the end of the bytes or the first error.
+fn decode_all(mut rest: &[u8]) -> impl Iterator<Item = postcard::Result<Tombstone<'_>>> {
+    std::iter::from_fn(move || {
+        let bytes = Some(std::mem::take(&mut rest)).filter(|bytes| !bytes.is_empty())?;
+        Some(postcard::take_from_bytes(bytes).map(|(tombstone, after)| {
+            rest = after;
+            tombstone
+        }))
+    })
 }
 
 fn hash(key: &[u8]) -> NameDigest {

@@ -1,4 +1,4 @@
-//! The writes that all data types share: removing and expiring keys, and the store's metadata.
+//! The writes that all data types share: removing keys, setting their expiries, and the store's metadata.
 //!
 //! The fast path of `INCR` is here too, because it changes the keyspace without a [`Change`].
 //!
@@ -10,17 +10,16 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::eviction::{EvictionPool, Policy};
-use super::expiry::kept_expiries;
-use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed, has_many_sums};
+use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, cells_with_sums, freed};
 use super::{class, fields};
-use crate::causal::{Dot, HELD, Version};
+use crate::causal::{Dot, HELD};
+use crate::collections::LARGE;
 use crate::database::{Databases, RESERVED};
 use crate::format::PACKED_REMOVALS;
-use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
+use crate::keyspace::{Content, NEVER, View};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::expiries::NewExpiry;
-use crate::types::stock::is_stock;
 use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
@@ -40,13 +39,6 @@ pub(crate) trait Portable {
         None
     }
 }
-
-/// The store records when each change was made, to tell which values an expiry hides. It keeps these times for this
-/// many milliseconds before the earliest expiry that may still need them.
-pub(super) const TIME_RETENTION: u64 = 600_000;
-
-/// The time after which a site cleans up an expiry that another site has set, in milliseconds.
-pub(super) const TAKEOVER_DELAY: u64 = 2_000;
 
 impl Store {
     /// Prepares a key for a command that adds to it or creates it: [refreshes](Self::refresh) the key, and
@@ -274,134 +266,6 @@ impl Store {
         has_expiry
     }
 
-    /// Removes the expired values of at most `max` keys and `max` fields, and returns the larger of the two counts.
-    ///
-    /// Every linked member's clock must have reached `until`, and each must have had all changes of `known_by_all` by
-    /// then. No linked member can then still extend an expiry that is among these changes. Keys with other expiries
-    /// stay.
-    ///
-    /// Unlinked members have received nothing since the time `since`, which is 0 if there are none. They can extend
-    /// the TTLs that they know, so values and expiries from before `since` stay as well.
-    ///
-    /// This also drops the write times of old changes, and the records of this site's writes with `XX` or `FXX`
-    /// that all members have.
-    pub fn remove_expired(
-        &mut self,
-        since: u64,
-        until: u64,
-        known_by_all: &Version,
-        max: usize,
-    ) -> usize {
-        let until = until.min(self.now);
-        let is_known =
-            |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
-        let due = self
-            .sweep
-            .find(&self.keys, since, until, max, |time, content| {
-                let expiries = content.expiries();
-                let is_own =
-                    |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
-                // Only one site needs to remove the key. The other sites take over after a delay.
-                let is_due = time + TAKEOVER_DELAY <= until || expiries.iter().any(is_own);
-                let mut passed = expiries.iter().filter(|expiry| expiry.until <= until);
-                is_due && passed.all(|expiry| is_known(expiry.dot))
-            });
-
-        for keys in due.chunks(PREFETCHED) {
-            let names: Vec<_> = keys.iter().map(|key| [&key[..], &[]]).collect();
-            self.keys.prefetch_keys(&names);
-            for (index, key) in keys.iter().enumerate() {
-                self.keys.expect_cell(index);
-                self.free_expired(key, since, until);
-            }
-        }
-
-        let fields = fields::free(self, since, until, known_by_all, max);
-        if since == 0 {
-            self.updates.forget(known_by_all.of(self.id()));
-        }
-
-        // Forget the times of changes that no expiry can need any more.
-        let away = if since == 0 { until } else { since };
-        let needed = until.min(away).min(self.keys.first_expiry());
-        self.history
-            .times
-            .forget(needed.saturating_sub(TIME_RETENTION));
-        due.len().max(fields)
-    }
-
-    /// Removes the values of a key that were written from `since` on and have expired by `until`, and the expiries
-    /// that hide nothing else. Leaves a key with a stock alone while a member is unlinked (`since` is not 0).
-    fn free_expired(&mut self, key: &[u8], since: u64, until: u64) {
-        let Some(content) = self.keys.content(key) else {
-            return;
-        };
-        let expiry = content.expiry();
-        let is_hidden = |dot| expiry <= until && self.history.time(dot) < expiry;
-        let is_one_hidden_value = match content.view {
-            View::String(string) => is_hidden(string.dot()),
-            View::Counter([sum]) => sum.incarnation() == self.me && is_hidden(sum.last()),
-            _ => false,
-        };
-        if since == 0 && is_one_hidden_value {
-            // Nothing stays, and there are no bounds or sums to compute.
-            return self.change(&Change::Free {
-                key: Bytes::new(key),
-                from: 0,
-                until: NEVER,
-                marks: Vec::new(),
-                increments: Vec::new(),
-                keeps: Vec::new(),
-            });
-        }
-
-        // Keep a stock whole: an unlinked member could extend its TTL, and revive the older units without the newer
-        // sales.
-        if since > 0
-            && content
-                .with_expired()
-                .filter_map(Content::part)
-                .any(is_stock)
-        {
-            return;
-        }
-        let Some(keeps) = kept_expiries(content, &self.history, since, until) else {
-            return;
-        };
-
-        let passed = content.last_passed_expiry(until);
-        let (until, marks) = content.bounds_of_hidden(passed, &self.history);
-        if since == 0 && until == NEVER && marks.is_empty() {
-            self.clear_large_maps(key);
-        }
-
-        let Some(content) = self.keys.content(key) else {
-            return;
-        };
-        let (increments, scores) = {
-            let written = content.expiries().write_times(&self.history);
-            let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < passed;
-            let increments = self.sums().in_scalars(content, is_old);
-            let scores = self.sums().in_scores(content, is_old);
-            (increments, scores)
-        };
-        let marks = marks
-            .into_iter()
-            .map(|(incarnation, last)| (self.history.id(incarnation), last))
-            .collect();
-
-        self.free_scores(key, &scores);
-        let increments = freed(&increments);
-        self.change(&Change::Free {
-            key: Bytes::new(key),
-            from: since,
-            until,
-            marks,
-            increments,
-            keeps,
-        });
-    }
-
     /// Sets the eviction policy, and the number of keys that are sampled for each eviction.
     pub fn set_policy(&mut self, policy: Policy, samples: usize) {
         self.eviction = EvictionPool::new(policy, samples);
@@ -592,10 +456,10 @@ impl Store {
     }
 
     /// Removes the hash and the sorted set of a key, if they have many counters.
-    fn clear_large_maps(&mut self, key: &[u8]) {
+    pub(super) fn clear_large_maps(&mut self, key: &[u8]) {
         let content = self.keys.content(key);
         let Some(content) =
-            content.filter(|it| self.format >= PACKED_REMOVALS && has_many_sums(*it))
+            content.filter(|it| self.format >= PACKED_REMOVALS && cells_with_sums(*it) >= LARGE)
         else {
             return;
         };

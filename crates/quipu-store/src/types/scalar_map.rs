@@ -12,6 +12,10 @@ use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{
     Block, CollectionTable, Container, Either, Garbage, LazyFree, MAX_PACKED_ENTRIES, TableEntry,
 };
+use crate::number::Number;
+
+/// The number of cells by which a pass over a table prefetches the counters ahead.
+pub(super) const CELLS_AHEAD: u32 = 16;
 
 /// Scalars by name. A small map is one [`Block`], and becomes a table `T` when it outgrows that.
 #[derive(Clone)]
@@ -64,6 +68,12 @@ pub(crate) trait ScalarTable: Sized {
     /// Returns the scalars in a range of cells.
     fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = MapEntry<'_>>;
 
+    /// Returns the scalars for which `test` is true for one of the changes that wrote them. Decodes no others.
+    fn scalars_with(&self, test: &dyn Fn(Dot) -> bool) -> impl Iterator<Item = MapEntry<'_>>;
+
+    /// See [`ScalarMap::visit_latest_sums`].
+    fn visit_latest_sums(&self, cells: Range<u32>, visit: impl FnMut(&[u8], Dot, &Number));
+
     /// Returns true if `test` is true for one of the changes that wrote the scalars.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
 
@@ -76,9 +86,6 @@ pub(crate) trait ScalarTable: Sized {
 
     /// Calls `change` on every scalar, and removes those that become empty.
     fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar));
-
-    /// Removes the scalars for which `test` is true for none of the changes that wrote them.
-    fn retain(&mut self, test: &dyn Fn(Dot) -> bool);
 }
 
 impl<T> Default for ScalarMap<T> {
@@ -132,6 +139,21 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
+    /// Calls `visit` with the name, the last increment and the total of the [latest sums](Scalar::visit_latest_sums) in
+    /// a range of cells. This is several times faster than decoding the scalars of a table.
+    pub(crate) fn visit_latest_sums(
+        &self,
+        cells: Range<u32>,
+        visit: impl FnMut(&[u8], Dot, &Number),
+    ) {
+        match self {
+            _ if !self.has_increments() => {}
+            Self::Large(large) => large.visit_latest_sums(cells, visit),
+            Self::Small(_) if cells.contains(&0) => visit_latest_sums(self.iter(), visit),
+            Self::Small(_) => {}
+        }
+    }
+
     /// Calls `change` on the scalar with a name. A missing one starts empty. If the result does not fit into the
     /// block or the series, the map gets another encoding. A table has the hash seed `seed`.
     pub(crate) fn change(&mut self, name: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
@@ -169,27 +191,32 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Removes from a large map the scalars that the author of a removal had seen entirely. Usually these are all, and
-    /// the map is freed later.
+    /// Removes from a large map the scalars that the author of a removal had seen entirely. Usually these are all. Any
+    /// others move to a new table, and the result is then true. The old map is freed later.
     pub(crate) fn remove_seen(
         &mut self,
         author: &Author<'_>,
         history: &History,
+        seed: u64,
         lazy_free: &mut LazyFree,
-    ) where
+    ) -> bool
+    where
         Self: Garbage + 'static,
     {
         if !self.is_large() {
-            return;
+            return false;
         }
 
-        let is_unseen = |dot| !author.has_seen(dot);
-        match self {
-            Self::Large(large) if !author.has_seen_all(history) && large.has(&is_unseen) => {
-                large.retain(&is_unseen);
+        let old = std::mem::take(self);
+        if let Self::Large(large) = &old
+            && !author.has_seen_all(history)
+        {
+            for (name, scalar) in large.scalars_with(&|dot| !author.has_seen(dot)) {
+                self.insert_into_table(&name, seed, scalar.into_owned());
             }
-            _ => lazy_free.add(std::mem::take(self)),
         }
+        lazy_free.add(old);
+        !self.is_empty()
     }
 
     /// Makes the map a table, and stores a scalar in it.
@@ -208,6 +235,16 @@ impl<T: ScalarTable> ScalarMap<T> {
             .iter()
             .map(|(name, scalar)| (name, scalar.dump(history)));
         format!("{:?}", super::sorted(scalars))
+    }
+}
+
+/// Does what [`ScalarMap::visit_latest_sums`] does, for decoded entries.
+pub(super) fn visit_latest_sums<'a>(
+    entries: impl Iterator<Item = MapEntry<'a>>,
+    mut visit: impl FnMut(&[u8], Dot, &Number),
+) {
+    for (name, scalar) in entries {
+        scalar.visit_latest_sums(|last, total| visit(&name, last, total));
     }
 }
 

@@ -6,6 +6,7 @@ use super::RaceKind::{
     self, Add, Count, Delete, Expiry, Increment, Overwrite, Push, Remove, Revive, Swap,
 };
 use crate::Store;
+use crate::collections::LARGE;
 use crate::testing::{apply, frames_of, pair, pass, restored, say, say_all, store, store_at};
 
 /// The commands that both sites know, the concurrent commands of each site, and the race that both find.
@@ -154,6 +155,14 @@ fn the_deleting_site_finds_an_increment_of_the_old_value() {
             "{one} and {other}"
         );
     }
+}
+
+#[test]
+fn two_resets_of_many_counters_are_not_harmless() {
+    let adds: Vec<_> = (0..LARGE).map(|at| format!("HINCRBY k {at} 1")).collect();
+    let sites = race(&adds.join("; "), "DEL k", "DEL k");
+    let kinds: Vec<_> = sites.iter().flat_map(found).map(|race| race.0).collect();
+    assert!(kinds.contains(&Remove), "{kinds:?}");
 }
 
 #[test]

@@ -10,7 +10,8 @@ use super::series::Series;
 use crate::causal::{Dot, History};
 use crate::collections::name::Name;
 use crate::collections::{Block, Cells, CollectionTable, Either, OVERHEAD, TableEntry};
-use crate::types::scalar_map::{MapEntry, ScalarTable};
+use crate::number::Number;
+use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, visit_latest_sums};
 use crate::types::string::expiry::{Timing, timing, visible_value};
 use crate::types::string::{PackedCounter, Scalar, Visible};
 
@@ -130,6 +131,17 @@ impl FieldTable {
         let entry = self.table.get(field)?;
         let is_hidden = |schedule: &Schedule| has_passed(entry.timing(), schedule.now());
         (!self.schedule.as_deref().is_some_and(is_hidden)).then_some(entry)
+    }
+
+    /// Returns the fields in a range of cells, and prefetches the counters that follow each.
+    fn scan(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], &FieldEntry)> {
+        self.table.range(cells).map(|(cell, name, entry)| {
+            let ahead = self.table.value_at(cell.wrapping_add(CELLS_AHEAD));
+            if let Some(FieldEntry::Counter(_, counter)) = ahead {
+                counter.prefetch();
+            }
+            (name, entry)
+        })
     }
 
     fn change(&mut self, field: &[u8], change: impl FnOnce(&mut Scalar)) {
@@ -271,6 +283,30 @@ impl ScalarTable for BoxedFields {
         }
     }
 
+    fn scalars_with(&self, test: &dyn Fn(Dot) -> bool) -> impl Iterator<Item = MapEntry<'_>> {
+        match self {
+            Self::Series(series) => Either::Small(series.iter().filter(|(_, it)| it.has(test))),
+            Self::Table(large) => {
+                let entries = large.scan(0..u32::MAX).filter(|(_, it)| it.has(test));
+                Either::Large(entries.map(|(name, entry)| (Cow::Borrowed(name), entry.scalar())))
+            }
+        }
+    }
+
+    fn visit_latest_sums(&self, cells: Range<u32>, mut visit: impl FnMut(&[u8], Dot, &Number)) {
+        let Self::Table(large) = self else {
+            return visit_latest_sums(self.scalars(cells), visit);
+        };
+
+        for (name, entry) in large.scan(cells) {
+            let visit = |last, total: &Number| visit(name, last, total);
+            match entry {
+                FieldEntry::Counter(_, counter) => counter.visit_latest_sums(visit),
+                FieldEntry::Other(_, scalar) => scalar.visit_latest_sums(visit),
+            }
+        }
+    }
+
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         match self {
             Self::Series(series) => series.has(test),
@@ -304,14 +340,6 @@ impl ScalarTable for BoxedFields {
             Self::Series(series) => series.change_all(change),
             Self::Table(large) => large.change_all(change),
         }
-    }
-
-    fn retain(&mut self, test: &dyn Fn(Dot) -> bool) {
-        self.change_all(|_, scalar| {
-            if !scalar.has(test) {
-                *scalar = Scalar::default();
-            }
-        });
     }
 }
 

@@ -337,7 +337,11 @@ fn generation_start(marker: &str) -> Option<u64> {
 
 /// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
-    fields.counters().any(|(field, _)| is_share(&field))
+    match fields.table() {
+        // The names suffice, and decoding the counters of a large hash would take far longer.
+        Some(table) => fields.has_increments() && table.iter().any(|(field, _)| is_share(field)),
+        None => fields.counters().any(|(field, _)| is_share(&field)),
+    }
 }
 
 /// Returns true if a field has the name of a stock's share.

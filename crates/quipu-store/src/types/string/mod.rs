@@ -565,6 +565,16 @@ impl Scalar {
         })
     }
 
+    /// Calls `visit` with the last increment and the total of each incarnation's latest entry.
+    pub(crate) fn visit_latest_sums(&self, mut visit: impl FnMut(Dot, &Number)) {
+        let by_incarnation = self
+            .increments()
+            .chunk_by(|one, next| one.last.incarnation() == next.last.incarnation());
+        for sum in by_incarnation.filter_map(<[_]>::last) {
+            visit(sum.last, &sum.total);
+        }
+    }
+
     /// Returns the last increment and the remaining sum of each entry and of each folded sum.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
         let folded = self

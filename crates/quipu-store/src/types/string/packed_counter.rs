@@ -185,6 +185,24 @@ impl PackedCounter {
         self.latest_of(incarnation).map(|sum| sum.decode())
     }
 
+    /// Does what [`Scalar::visit_latest_sums`] does.
+    #[inline]
+    pub(crate) fn visit_latest_sums(&self, mut visit: impl FnMut(Dot, &Number)) {
+        let mut visit = |(last, mut totals)| visit(last, &Number::unpack_short(&mut totals));
+
+        let mut previous: Option<(Dot, &[u8])> = None;
+        for sum in self.sums().take_while(|sum| sum.shape != SumShape::Folded) {
+            if let Some(previous) = previous.replace((sum.last, sum.totals))
+                && previous.0.incarnation() != sum.last.incarnation()
+            {
+                visit(previous);
+            }
+        }
+        if let Some(latest) = previous {
+            visit(latest);
+        }
+    }
+
     /// Returns true if the incarnations of several sums pass a test.
     pub(crate) fn has_several_sums(&self, test: impl Fn(Incarnation) -> bool) -> bool {
         self.sums()
@@ -415,6 +433,11 @@ mod tests {
                 );
                 let is_latest = |dot: Dot| dot.number() == number;
                 assert_eq!(packed.has(&is_latest), scalar.has(&is_latest));
+
+                let [mut visited, mut expected] = [Vec::new(), Vec::new()];
+                packed.visit_latest_sums(|last, total| visited.push((last, total.clone())));
+                scalar.visit_latest_sums(|last, total| expected.push((last, total.clone())));
+                assert_eq!(visited, expected, "seed {seed}");
             }
         }
     }

@@ -15,7 +15,7 @@ use crate::collections::order::{Order, Scores};
 use crate::collections::{OVERHEAD, Slab, Table, memory};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::scalar_map::{MapEntry, ScalarTable};
+use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable};
 use crate::types::string::{Increments, PackedCounter, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
@@ -214,6 +214,16 @@ impl ScoreTable {
         self.counters.get(u32::from_le_bytes(*at))
     }
 
+    /// Returns the members in a range of cells, and prefetches the counters that follow each.
+    fn scan(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &ScoreEntry)> {
+        self.table.range(cells).inspect(|(cell, ..)| {
+            let ahead = self.table.value_at(cell.wrapping_add(CELLS_AHEAD));
+            if let Some(counter) = ahead.and_then(|entry| self.counter(entry)) {
+                counter.prefetch();
+            }
+        })
+    }
+
     /// Returns true if `test` is true for a change that wrote a member. Does not look into [`Self::others`].
     fn entry_has(&self, entry: &ScoreEntry, test: &dyn Fn(Dot) -> bool) -> bool {
         match entry {
@@ -397,16 +407,11 @@ impl ScoreTable {
             self.change_all(|_, scalar| scalar.clear(author, &[]));
         } else {
             self.table.clear();
-            self.forget_content();
+            self.order = Order::default();
+            self.incremented = 0;
+            self.counters = Slab::default();
+            self.others.clear();
         }
-    }
-
-    /// Empties everything but the table. The caller must remove or overwrite its entries.
-    fn forget_content(&mut self) {
-        self.order = Order::default();
-        self.incremented = 0;
-        self.counters = Slab::default();
-        self.others.clear();
     }
 
     /// Changes the member at a cell, and removes it if it becomes empty.
@@ -484,6 +489,34 @@ impl ScalarTable for ScoreTable {
             .filter_map(|(cell, name, _)| Some((name.into(), self.scalar_at(cell)?)))
     }
 
+    fn scalars_with(&self, test: &dyn Fn(Dot) -> bool) -> impl Iterator<Item = MapEntry<'_>> {
+        let members = self
+            .scan(0..u32::MAX)
+            .filter(|(cell, _, entry)| match entry {
+                ScoreEntry::Other(_) => self.others.get(cell).is_some_and(|it| it.has(test)),
+                _ => self.entry_has(entry, test),
+            });
+        members.filter_map(|(cell, name, _)| Some((name.into(), self.scalar_at(cell)?)))
+    }
+
+    fn visit_latest_sums(&self, cells: Range<u32>, mut visit: impl FnMut(&[u8], Dot, &Number)) {
+        for (cell, name, entry) in self.scan(cells) {
+            let mut visit = |last, total: &Number| visit(name, last, total);
+            match entry {
+                ScoreEntry::Increments(sum) if !sum.is_folded() => {
+                    visit(sum.last(), &sum.total().into());
+                }
+                ScoreEntry::Counter(..) if let Some(counter) = self.counter(entry) => {
+                    counter.visit_latest_sums(visit);
+                }
+                ScoreEntry::Other(_) if let Some(scalar) = self.others.get(&cell) => {
+                    scalar.visit_latest_sums(visit);
+                }
+                _ => {}
+            }
+        }
+    }
+
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.table.iter().any(|(_, it)| self.entry_has(it, test))
             || self.others.values().any(|scalar| scalar.has(test))
@@ -510,31 +543,6 @@ impl ScalarTable for ScoreTable {
                 let name = SmallVec::<[u8; 64]>::from_slice(name);
                 self.change_at(cell, |scalar| change(&name, scalar));
             }
-        }
-    }
-
-    /// Few members usually stay, so this orders them again instead of removing the others from the order.
-    fn retain(&mut self, test: &dyn Fn(Dot) -> bool) {
-        let mut kept = Vec::new();
-        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
-            let Some(entry) = self.table.value_at(cell) else {
-                continue;
-            };
-
-            let other = self.others.get(&cell);
-            if self.entry_has(entry, test) || other.is_some_and(|scalar| scalar.has(test)) {
-                kept.extend(self.scalar_at(cell).map(|it| (cell, it.into_owned())));
-            } else {
-                self.table.remove(cell);
-            }
-        }
-
-        self.forget_content();
-        for (cell, scalar) in kept {
-            if let Some(entry) = self.table.at_mut(cell) {
-                *entry = ScoreEntry::Other(None);
-            }
-            self.change_at(cell, |empty| *empty = scalar);
         }
     }
 }
