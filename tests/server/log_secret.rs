@@ -244,6 +244,27 @@ fn a_signed_cluster_does_not_fall_back_if_nats_denies_its_keyring() {
     expect_no_keyring(&paris.dir, &options);
 }
 
+/// NATS 2.9 crashes if one process asks for a message of a stream while another creates that stream.
+#[test]
+#[ignore = "needs nats-server"]
+fn the_keyring_is_not_requested_from_an_empty_stream_of_nats_2_9() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("conf"), "trace: true").unwrap();
+    let nats = Nats::start_in(dir);
+    let options = format!("--secret one {}", nats.option());
+    let paris = Site::start("paris", &options);
+    store(&paris, "k");
+    let _tokyo = Site::start("tokyo", &options);
+
+    let is_request = |line: &&str| line.contains("last_by_subj") && line.contains("shop.keys");
+    let log = wait_for("a request for the keyring", || {
+        Some(nats.log()).filter(|log| log.lines().any(|line| is_request(&line)))
+    });
+    let mut before = log.lines().take_while(|line| !is_request(line));
+    let is_written = before.any(|line| line.contains("PUB shop.keys"));
+    assert_eq!(is_written, log.contains("Version:  2.9."));
+}
+
 /// Waits until the data directory has a metadata field.
 pub(crate) fn until_stored(site: &Site, field: &[u8]) {
     let has_field = |name: String| {

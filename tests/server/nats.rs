@@ -51,6 +51,11 @@ impl Nats {
         self.server.process.kill();
     }
 
+    /// Returns what the server has logged.
+    pub(crate) fn log(&self) -> String {
+        self.server.process.log()
+    }
+
     /// Returns the flag that makes a site use the shared log on this server.
     pub(crate) fn option(&self) -> String {
         Self::option_at(self.port)

@@ -5,7 +5,7 @@
 //! echo too, and so causes no repetition. Every write has a condition, which lets only one copy take effect.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,6 +84,8 @@ pub(super) struct JetStream {
     is_clustered: bool,
     /// True once the shared log is known to have several replicas.
     pub(super) is_replicated: Cell<bool>,
+    /// The streams that [`Self::is_unready`] need not check again.
+    ready_streams: RefCell<BTreeSet<String>>,
 }
 
 impl JetStream {
@@ -104,6 +106,7 @@ impl JetStream {
             ),
             is_clustered: connection.client().server_info().cluster.is_some(),
             is_replicated: Cell::new(false),
+            ready_streams: RefCell::default(),
             connection,
         }
     }
@@ -303,12 +306,44 @@ impl JetStream {
         Ok(())
     }
 
+    /// Returns true if a stream of NATS 2.9 has never had a message. Another process may still be creating it, and a
+    /// request for a message would then crash that server.
+    async fn is_unready(
+        &self,
+        stream: &str,
+        request: ApiRequest<'_>,
+        what: &'static str,
+    ) -> Result<bool, NatsError> {
+        let is_known = self.ready_streams.borrow().contains(stream);
+        if is_known || !self.client().server_info().version.starts_with("2.9.") {
+            return Ok(false);
+        }
+
+        // NATS rejects a request without a body before it opens the stream. A missing permission shows all the same.
+        self.exchange(&self.subject(request), None, &Bytes::new(), what)
+            .await?;
+
+        match self.call(ApiRequest::StreamInfo { stream }, what).await {
+            Ok(info) if info["state"]["last_seq"] == 0 => return Ok(true),
+            Ok(_) => {}
+            // The user may be allowed to read messages all the same.
+            Err(error) if error.kind == FailureKind::Denied => {}
+            Err(error) => return Err(error),
+        }
+        self.ready_streams.borrow_mut().insert(stream.to_owned());
+        Ok(false)
+    }
+
     async fn message(
         &self,
         stream: &str,
         request: ApiRequest<'_>,
         what: &'static str,
     ) -> Result<Option<StreamMessage>, NatsError> {
+        if Box::pin(self.is_unready(stream, request, what)).await? {
+            return Ok(None);
+        }
+
         let reply = self.request(request, what).await?;
         if error_code(&reply) == Some(ErrorCode::NO_MESSAGE_FOUND) {
             return Ok(None);
