@@ -86,7 +86,11 @@ export async function serve({ directory, grant }, deploy = direct) {
   Object.assign(files, await bundle([new URL("service-worker.js", import.meta.url)], constants));
   const servers = SITES.map(() => createServer());
   const addresses = (await Promise.all(servers.map(listen))).map((port) => `http://127.0.0.1:${port}`);
-  const deployment = await deploy(SITES, addresses);
+  const closeServers = () => servers.forEach((server) => server.close().closeAllConnections());
+  const deployment = await deploy(SITES, addresses).catch((error) => {
+    closeServers();
+    throw error;
+  });
   servers.forEach((server, index) => {
     const [urls, names] = [deployment.urls, SITES].map((list) => (index === 0 ? list : [...list].reverse()));
     const attributes = `data-sites="${urls}" data-names="${names}"`;
@@ -106,7 +110,7 @@ export async function serve({ directory, grant }, deploy = direct) {
     });
   });
   const close = async () => {
-    for (const server of servers) server.close().closeAllConnections();
+    closeServers();
     await deployment.close();
   };
   return { ...deployment, close };

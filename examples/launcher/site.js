@@ -158,6 +158,8 @@ export class Site {
       )
         return;
     }
+
+    await this.kill();
     throw new Error(`the site ${this.name} did not start:\n${log}`);
   }
 

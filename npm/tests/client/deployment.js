@@ -29,32 +29,39 @@ export const behindNginx = (configuration) => async (names, applications) => {
   const stops = [await run("nats-server", natsFlags, natsPort)];
 
   const [sites, logs] = [[], []];
-  for (const [index, name] of names.entries()) {
-    const flags = ["--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
-    const [port] = await freePorts(2 * CORES);
-    // A process forwards to a holder on its own host, which must not be the other site.
-    const site = new Site(name, port, port + CORES, [...flags, "--announce", `${["127.0.0.1", "localhost"][index]}:${port}`]);
-    await site.start();
-    await eventually(() => fetch(`http://127.0.0.1:${port + CORES + 1}/ready`).then(({ ok }) => ok, () => false));
-    sites.push(site);
-
-    const directory = newStorage();
-    const addresses = {
-      "listen 80;": `listen 127.0.0.1:${proxyPorts[index]};`,
-      "127.0.0.1:8080;": `127.0.0.1:${port + CORES};`,
-      "127.0.0.1:8081;": `127.0.0.1:${port + CORES + 1};`,
-      "http://127.0.0.1:3000;": `${applications[index]};`,
-    };
-    writeFileSync(join(directory, "nginx.conf"), mainConfiguration(configuration, addresses));
-    stops.push(await run("nginx", ["-p", directory, "-e", "stderr", "-c", "nginx.conf"], proxyPorts[index]));
-    logs.push(join(directory, "access.log"));
-  }
-
-  const requests = () => logs.flatMap((log) => readFileSync(log, "utf8").trim().split("\n"));
   const close = async () => {
     await Promise.all(sites.map((site) => site.kill()));
     await Promise.all(stops.map((stop) => stop()));
   };
+
+  try {
+    for (const [index, name] of names.entries()) {
+      const flags = ["--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
+      const [port] = await freePorts(2 * CORES);
+      // A process forwards to a holder on its own host, which must not be the other site.
+      const site = new Site(name, port, port + CORES, [...flags, "--announce", `${["127.0.0.1", "localhost"][index]}:${port}`]);
+      await site.start();
+      await eventually(() => fetch(`http://127.0.0.1:${port + CORES + 1}/ready`).then(({ ok }) => ok, () => false));
+      sites.push(site);
+
+      const directory = newStorage();
+      const addresses = {
+        "listen 80;": `listen 127.0.0.1:${proxyPorts[index]};`,
+        "127.0.0.1:8080;": `127.0.0.1:${port + CORES};`,
+        "127.0.0.1:8081;": `127.0.0.1:${port + CORES + 1};`,
+        "http://127.0.0.1:3000;": `${applications[index]};`,
+      };
+      writeFileSync(join(directory, "nginx.conf"), mainConfiguration(configuration, addresses));
+      stops.push(await run("nginx", ["-p", directory, "-e", "stderr", "-c", "nginx.conf"], proxyPorts[index]));
+      logs.push(join(directory, "access.log"));
+    }
+  } catch (error) {
+    // The test's process would never end.
+    await close();
+    throw error;
+  }
+
+  const requests = () => logs.flatMap((log) => readFileSync(log, "utf8").trim().split("\n"));
   return { pages, urls: pages, sites, requests, close };
 };
 
