@@ -93,16 +93,7 @@ fn commit(root: &Path) -> Result<String> {
 
 /// Runs a shell command, and returns its output. A missed target is no failure, because it is published too.
 fn run(root: &Path, command: &str) -> Result<String> {
-    // These variables describe this package. The build script of `ring` watches them, so a build would start again.
-    let mut shell = Command::new("sh");
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            shell.env_remove(&name);
-        }
-    }
-
-    let output = shell
+    let output = Command::new("sh")
         .args(["-c", command])
         .current_dir(root)
         .stderr(Stdio::inherit())

@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::command::{cargo, command_line, run};
+use crate::command::{cargo, command_line, remove_package_env, run};
 use crate::tools;
 
 /// The program in `bench/programs`.
@@ -49,6 +49,7 @@ fn task_status(root: &Path, program: &str, args: &[&str]) -> Result<ExitStatus> 
 
     let mut task = Command::new(&program);
     task.args(args).env("PATH", tools::path_with_tools(root)?);
+    remove_package_env(&mut task);
     task.status().with_context(|| cannot_run(&task))
 }
 
