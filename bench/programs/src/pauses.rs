@@ -21,6 +21,9 @@ const ROUNDS: usize = 3;
 /// Number of keys, or of members of one key.
 const SIZE: usize = 1_000_000;
 
+/// The number of scores that two sites increment.
+const SCORES: usize = 200_000;
+
 /// The time for which the probe continues after the reply to the long command, because servers free memory later.
 const COOLDOWN: Duration = Duration::from_secs(2);
 
@@ -32,6 +35,8 @@ const TIME_TO_EXPIRY: Duration = Duration::from_secs(20);
 enum Operation {
     /// A command on a set or hash with [`SIZE`] members, or on as many keys.
     Command(&'static [&'static str]),
+    /// A command on a sorted set whose [`SCORES`] two sites have incremented. Redis has a replica instead.
+    OnScores(&'static [&'static str]),
     /// All keys expire within a second.
     Expire,
     /// A snapshot is saved while another client writes.
@@ -40,7 +45,7 @@ enum Operation {
     Join,
 }
 
-const OPERATIONS: [(&str, Operation); 9] = [
+const OPERATIONS: [(&str, Operation); 12] = [
     (
         "FLUSHALL of 1,000,000 keys",
         Operation::Command(&["FLUSHALL"]),
@@ -61,6 +66,18 @@ const OPERATIONS: [(&str, Operation); 9] = [
     (
         "DEL of a hash with 1,000,000 counters",
         Operation::Command(&["DEL", "counters"]),
+    ),
+    (
+        "DEL of 200,000 scores from two sites",
+        Operation::OnScores(&["DEL", "scores"]),
+    ),
+    (
+        "UNLINK of the same scores",
+        Operation::OnScores(&["UNLINK", "scores"]),
+    ),
+    (
+        "expiry of the same scores",
+        Operation::OnScores(&["PEXPIRE", "scores", "100"]),
     ),
     ("1,000,000 keys expire in one second", Operation::Expire),
     ("a snapshot is saved while a client writes", Operation::Save),
@@ -140,7 +157,7 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
 
 /// Fills a server, runs the operation, and returns the probe's maximum latency in milliseconds.
 ///
-/// `start_replica` starts the second server of [`Operation::Join`].
+/// `start_replica` starts the second server of [`Operation::Join`] and [`Operation::OnScores`].
 fn longest_wait(
     operation: Operation,
     server: &Server,
@@ -166,10 +183,12 @@ fn longest_wait(
                 None => client.send((0..SIZE).map(|at| vec!["SET".into(), name(at), "v".into()])),
             }?;
 
-            let probe = Probe::start(server.port)?;
-            client.send([args.iter().map(|arg| (*arg).to_owned()).collect()])?;
-            sleep(COOLDOWN);
-            probe.stop()
+            longest_wait_beside(args, server)
+        }
+        Operation::OnScores(args) => {
+            let other = start_replica()?;
+            increment_at_both(server, &other)?;
+            longest_wait_beside(args, server)
         }
         Operation::Expire => {
             let due = SystemTime::now() + TIME_TO_EXPIRY;
@@ -225,6 +244,44 @@ fn longest_wait(
             probe.stop()
         }
     }
+}
+
+/// Runs a command, and returns the probe's maximum latency in milliseconds.
+fn longest_wait_beside(args: &[&str], server: &Server) -> Result<f64> {
+    let mut client = Client::new(server.port)?;
+    let probe = Probe::start(server.port)?;
+    client.send([args.iter().map(|arg| (*arg).to_owned()).collect()])?;
+    sleep(COOLDOWN);
+    probe.stop()
+}
+
+/// Increments each score once at both sites, and waits until they agree. With Redis, the primary gets all increments.
+fn increment_at_both(server: &Server, other: &Server) -> Result<()> {
+    let is_redis = !server.query(&["INFO", "server"])?.contains("quipu_version");
+    if is_redis {
+        other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
+    }
+    server.wait_for_replicas(1)?;
+
+    for writer in [server, if is_redis { server } else { other }] {
+        let increment = |at| {
+            vec![
+                "ZINCRBY".into(),
+                "scores".into(),
+                "1".into(),
+                format!("number:{at}"),
+            ]
+        };
+        Client::new(writer.port)?.send((0..SCORES).map(increment))?;
+    }
+    for reader in [server, other] {
+        reader.wait_until("has all increments", || {
+            Ok(reader.number(&["ZCOUNT", "scores", "2", "2"])? >= SCORES as f64)
+        })?;
+    }
+
+    sleep(COOLDOWN);
+    Ok(())
 }
 
 /// A client that increments a key in a loop, and records its maximum latency.

@@ -183,7 +183,7 @@ impl Server {
     }
 
     /// Like [`Self::wait_for_replica`], for a server with this many replicas.
-    pub(super) fn wait_for_replicas(&self, count: usize) -> Result<()> {
+    pub(crate) fn wait_for_replicas(&self, count: usize) -> Result<()> {
         let count = count.to_string();
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
