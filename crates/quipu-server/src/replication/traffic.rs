@@ -30,6 +30,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of bytes that are received at a time.
 const READ_BUFFER: usize = 64 << 10;
 
+/// The time after which clients get their turn between received messages, even before a [`BATCH`] is complete. Some
+/// frames take far more work for their size than others.
+const MAX_TURN: Duration = Duration::from_millis(5);
+
 /// The number of received bytes that count as a heartbeat for elections. On a slow link, heartbeats can queue
 /// behind a window of data for longer than the election timeout.
 const HEARTBEAT_BYTES: usize = 4 << 10;
@@ -118,6 +122,7 @@ pub(crate) async fn read_all(
 ) -> io::Result<()> {
     let reader = &mut BufReader::with_capacity(READ_BUFFER, reader);
     let mut received = 0;
+    let mut busy = Duration::ZERO;
     loop {
         let message = receive_bytes(reader, usize::MAX).await?;
 
@@ -126,8 +131,8 @@ pub(crate) async fn read_all(
         if received / HEARTBEAT_BYTES != (received - size) / HEARTBEAT_BYTES {
             shard.with(|shard, _| shard.host.site_mut().record_traffic(name))?;
         }
-        if received >= BATCH {
-            received = 0;
+        if received >= BATCH || busy >= MAX_TURN {
+            (received, busy) = (received % HEARTBEAT_BYTES, Duration::ZERO);
             yield_now().await;
         }
 
@@ -142,7 +147,9 @@ pub(crate) async fn read_all(
                 intake = shard.host.intake(&message);
             }
             if intake == Intake::Deliver {
+                let begin = instant();
                 shard.step(Input::Received(name, &message)).await?;
+                busy += begin.elapsed();
             }
         }
 
