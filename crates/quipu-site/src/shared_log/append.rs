@@ -23,6 +23,8 @@ pub(super) struct Appender {
     message_count: u64,
     pending: Option<PendingPayload>,
     outgoing: OutgoingPayload,
+    /// The value of [`SharedLog::sends_group_frames`] when frames were last selected.
+    has_sent_group_frames: bool,
 }
 
 /// The content of the payload that is being appended.
@@ -66,6 +68,13 @@ impl SharedLog {
         if self.fence.is_refused() {
             return self.append_fence(cx);
         }
+
+        // A new leader has skipped the entries that it committed as a follower, and its predecessor may have failed
+        // before it appended them. They must precede the new ones, whose confirmation counts for all earlier entries.
+        if self.sends_group_frames && !self.appender.has_sent_group_frames {
+            self.content.progress.rewind();
+        }
+        self.appender.has_sent_group_frames = self.sends_group_frames;
 
         cx.commit();
         let own = Sender {

@@ -8,8 +8,9 @@ mod parking;
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
-use quipu_store::Reply;
+use quipu_store::{ELECTED, Reply};
 
+use super::reader::LogReader;
 use crate::testing::{TestSite, store, write};
 use crate::{
     Effect, EngineReply, EngineRequest, Input, ON_SHARED_LOG, Settings, SnapshotStep, StoredMessage,
@@ -101,6 +102,52 @@ fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
             .contains(&Effect::SharedLog(EngineRequest::Save(SnapshotStep::Begin)))
     });
     assert_eq!(snapshots, [false, true]);
+}
+
+/// Returns a site with an open session, which has appended all of its frames.
+fn idle_site() -> TestSite {
+    let mut paris = site("paris", 5);
+    let fence = begin(&mut paris, 1);
+    read(&mut paris, 1, &[fence]);
+    paris.step(Input::SharedLog(EngineReply::Writable));
+    paris.step(Input::SharedLog(EngineReply::Appended(2)));
+    paris
+}
+
+/// Lets a site append one payload, and confirms it. Returns the first change of each of its frames.
+fn append(site: &mut TestSite, is_leader: bool) -> Vec<u64> {
+    let mut log = site.shared_log.take().unwrap();
+    log.sends_group_frames = is_leader;
+    let position = log.appender.last_own + 1;
+    let name = site.name();
+
+    let mut cx = site.cx();
+    cx.out.clear();
+    log.append_frames(&mut cx);
+    let mut frames = Vec::new();
+    if let Some(Effect::SharedLog(EngineRequest::Append(_, message))) = cx.out.pop() {
+        let stored = StoredMessage {
+            position,
+            site: name,
+            message,
+        };
+        frames = LogReader::default().read(&stored).unwrap();
+        log.on_appended(position, &mut cx);
+    }
+
+    site.shared_log = Some(log);
+    frames.iter().map(|frame| frame.first).collect()
+}
+
+#[test]
+fn a_new_leader_first_appends_the_entries_that_its_predecessor_has_not() {
+    let mut paris = idle_site();
+    let mut group = store(ELECTED, 1);
+    paris.learn(write(&mut group, "INCR n"));
+    assert!(append(&mut paris, false).is_empty());
+
+    paris.learn(write(&mut group, "INCR n"));
+    assert_eq!(append(&mut paris, true), [1, 2]);
 }
 
 /// Sites without links on an engine that loses messages, ends sessions or is slow.
