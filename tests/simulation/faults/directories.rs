@@ -138,7 +138,10 @@ impl Cluster {
         self.nemesis.has_merged = true;
         self.count_event("merged snapshots");
         let may_drop_wal = self.profile.disk.is_some() || self.profile.has_any(&[Fault::Schism]);
-        if !self.profile.loses_directories() && !may_drop_wal {
+        let have_lost_tails = self
+            .machine_of(peer)
+            .is_some_and(|other| self.has_lost_tail(at, other) && self.has_lost_tail(other, at));
+        if !self.profile.loses_directories() && !may_drop_wal && !have_lost_tails {
             self.fail(format!("s{at} merges snapshots although no WAL was lost"));
         }
     }

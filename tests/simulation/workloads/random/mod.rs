@@ -5,12 +5,14 @@
 //! begin with `x` have their own checks in other files.
 //!
 //! - `history.rs`: the expected content. `durability.rs`: the operations that must survive.
+//! - `lost_tails.rs`: what may happen after a power cut.
 //! - `expiry.rs`, `fields.rs`: keys and fields with a TTL. `once.rs`: idempotency ids.
 
 mod durability;
 mod expiry;
 mod fields;
 mod history;
+mod lost_tails;
 mod once;
 
 use std::collections::BTreeSet;
@@ -599,13 +601,26 @@ impl Cluster {
 
         self.check_lists()?;
         self.check_purged_counters()?;
-        self.check_expiry()
+        self.check_expiry()?;
+
+        // A conflict ends only when one site has rewritten the string.
+        let mut bitmaps = vec!["b0", "b1"];
+        bitmaps.retain(|key| self.has_removal_after_loss(key));
+        if bitmaps.is_empty() {
+            return Ok(());
+        }
+        self.run_until_goal(|cluster| cluster.check_equal(&bitmaps))
     }
 
     /// Checks that all sites show the same counters of the workload `Purges`. Their values depend on rounded times, which
     /// the workload `Expiry` checks.
     fn check_purged_counters(&mut self) -> Result<(), String> {
-        for key in ["e0", "e1"] {
+        self.check_equal(&["e0", "e1"])
+    }
+
+    /// Checks that all sites show the same content of these keys.
+    fn check_equal(&mut self, keys: &[&str]) -> Result<(), String> {
+        for key in keys {
             let sites = self.running().into_iter();
             let shown: BTreeSet<String> = sites.map(|site| self.shown_content(site, key)).collect();
             if shown.len() > 1 {
@@ -661,6 +676,7 @@ impl Cluster {
     /// Checks one key at a site against the operations that the site has received.
     ///
     /// Skips a key whose value the site still awaits. For a `HyperLogLog`, checks only a lower bound of the count.
+    /// A bitmap with a [removal after a loss](Self::has_removal_after_loss) must only converge.
     fn check_key(
         &mut self,
         site: usize,
@@ -686,7 +702,7 @@ impl Cluster {
         let is_right = if key.starts_with('p') {
             expected.parse::<u32>().unwrap_or(0) <= shown.parse().unwrap_or(0) + 1
         } else {
-            expected == shown
+            expected == shown || key.starts_with('b') && self.has_removal_after_loss(key)
         };
         if !is_right {
             return Err(format!(
