@@ -61,9 +61,9 @@ impl RecentFrames {
 
     /// Keeps the replaced store's size limit. Disables single-change flushes, because this store may lack
     /// frames that its peers no longer keep.
-    pub(super) const fn take_over_from(&mut self, old: &Self) {
+    pub(super) fn take_over_from(&mut self, old: &Self) {
         self.may_flush = false;
-        self.max = old.max;
+        self.set_max_bytes(old.max);
     }
 
     /// Allows `FLUSHALL` to be one change instead of one for each key. Every other site must be linked, and

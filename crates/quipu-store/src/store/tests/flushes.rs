@@ -43,6 +43,19 @@ fn a_store_that_lacks_the_frames_to_reapply_refuses_a_flush() {
     assert_eq!(tokyo.len(), 100);
 }
 
+#[test]
+fn a_replacement_keeps_no_more_frames_than_the_old_store_would() {
+    let [mut paris, mut new] = pair();
+    say(&mut paris, "SET k v");
+    pass(&mut paris, &mut new);
+    assert_eq!(new.recent.frames().count(), 1);
+
+    let mut old = store("tokyo", 2);
+    old.recent.set_max_bytes(0);
+    new.take_over_from(&mut old);
+    assert_eq!(new.recent.frames().count(), 0);
+}
+
 /// A store that receives a flush removes everything, and then reapplies the changes that its author had not seen.
 /// Each reapplied stream entry needs its own cell, or `XREAD` would miss some.
 #[test]
