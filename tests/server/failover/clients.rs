@@ -163,6 +163,8 @@ pub(super) fn check_long_script(site: &Site) {
         retry_while_loading(&mut client, "SETBIT bits 8000000 1"),
         ":0"
     );
+    // A site lists the voters before the first term has begun. A decision waits for that term.
+    assert_eq!(client.call("SETNX started 1"), ":1");
     let term = replication_field(site, "home_term");
 
     let reply = client.call("EVAL \"while true do redis.call('bitcount', KEYS[1]) end\" 1 bits");
