@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use quipu_testkit::Client;
+use quipu_testkit::{Client, temp_dir, wait_for};
 
 use super::{ITEMS, Ledger, expect_exit, split, until_field, until_reply};
 use crate::check_concurrently;
@@ -326,6 +326,30 @@ fn an_elected_home_with_a_witness_fails_over_after_a_split() {
         !reply.starts_with('-')
     });
     assert!(token(bob.port, "{foo}next") > first_token);
+}
+
+/// NATS lists a stream before it listens to the stream's subjects, and machines that split together all create one.
+#[test]
+#[ignore = "needs nats-server"]
+fn a_split_waits_for_the_stream_that_another_machine_is_creating() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("conf"), "trace: true").unwrap();
+    let nats = Nats::start_in(dir);
+    nats.request(
+        "$JS.API.STREAM.CREATE.shop-layout",
+        r#"{"name": "shop-layout", "subjects": ["elsewhere"]}"#,
+    );
+    let mut ann = Machine::start("--site ann");
+    ann.stop();
+
+    let options = format!("--ranges 2 {}", nats.option());
+    std::thread::scope(|scope| {
+        scope.spawn(|| split(&ann, &options));
+        wait_for("a write of the layout", || {
+            nats.log().contains("PUB shop.layout").then_some(())
+        });
+        nats.configure("shop-layout", "subjects", vec!["shop.layout"]);
+    });
 }
 
 #[test]

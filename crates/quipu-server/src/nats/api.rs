@@ -40,6 +40,9 @@ const MAX_ATTEMPTS: usize = 50;
 /// applied all messages.
 pub(super) const MAX_LOOKUPS: usize = 5;
 
+/// The number of times that a write is repeated while a new stream does not listen yet.
+const MAX_WAITS_FOR_STREAM: usize = 10;
+
 /// A message of a stream.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct StreamMessage {
@@ -223,7 +226,7 @@ impl JetStream {
     pub(super) async fn probe(&self, subject: &str, what: &'static str) -> Result<u64, NatsError> {
         let mut headers = HeaderMap::new();
         headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, i64::MAX.to_string());
-        let reply = Box::pin(self.exchange(subject, Some(&headers), &Bytes::new(), what)).await?;
+        let reply = Box::pin(self.write(subject, &headers, &Bytes::new(), true, what)).await?;
 
         let text = description(&reply);
         text.strip_prefix("wrong last sequence: ")
@@ -259,9 +262,10 @@ impl JetStream {
             headers.insert(NATS_ROLLUP, "sub");
         }
 
+        let may_be_new = write.after == 0;
         for _ in 0..MAX_LOOKUPS {
             let reply = self
-                .exchange(write.subject, Some(&headers), &write.payload, what)
+                .write(write.subject, &headers, &write.payload, may_be_new, what)
                 .await?;
             self.traffic.record_confirmed(write.payload.len());
             if is_full(&reply) {
@@ -292,6 +296,26 @@ impl JetStream {
             NatsError::new(format!("{what}: NATS lacks the previous message"))
                 .with_kind(FailureKind::Transient),
         )
+    }
+
+    /// Sends a message to a stream, and returns the reply. If the stream may be new, waits until it listens: NATS
+    /// already lists a stream while another process is creating it.
+    async fn write(
+        &self,
+        subject: &str,
+        headers: &HeaderMap,
+        payload: &Bytes,
+        may_be_new: bool,
+        what: &'static str,
+    ) -> Result<Value, NatsError> {
+        let mut waits = if may_be_new { MAX_WAITS_FOR_STREAM } else { 0 };
+        loop {
+            match self.exchange(subject, Some(headers), payload, what).await {
+                Err(error) if error.kind == FailureKind::NoResponders && waits > 0 => waits -= 1,
+                result => return result,
+            }
+            sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Completes when a reply that is expected within `delay` is overdue. Fails if the connection is silent.
@@ -393,10 +417,14 @@ impl JetStream {
                 {
                     Ok(Value::Null)
                 }
-                Err(error) => Err(NatsError::new(format!(
-                    "{} ({subject})",
-                    failed(what)(error)
-                ))),
+                Err(error) => {
+                    let kind = match error.kind() {
+                        RequestErrorKind::NoResponders => FailureKind::NoResponders,
+                        _ => FailureKind::Other,
+                    };
+                    let text = format!("{} ({subject})", failed(what)(error));
+                    Err(NatsError::new(text).with_kind(kind))
+                }
             }
         };
         if !self.is_clustered && !self.is_replicated.get() {

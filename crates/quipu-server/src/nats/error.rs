@@ -21,6 +21,8 @@ pub(crate) enum FailureKind {
     Denied,
     /// The stream of a request does not exist.
     NoStream,
+    /// Nobody listens to the subject of a request, so it has had no effect.
+    NoResponders,
     /// This process lacks the cluster's secret, and must stop.
     WrongSecret,
     /// NATS withholds the keyring from a process that must not work without one. The process must stop.
