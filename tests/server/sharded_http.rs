@@ -340,8 +340,10 @@ fn a_scan_that_a_busy_script_has_rejected_is_retried() {
     let mut events = Events::open(&site, &query.join("&"));
     assert_eq!(events.next()["key"], "large0");
 
+    // Without slow commands, the script would reach its limit of instructions too soon.
+    admin.expect(&[("SETBIT bits 8000000 1", ":0")]);
     let mut worker = site.client();
-    worker.send(b"EVAL 'while true do end' 0\r\n");
+    worker.send(b"EVAL_RO \"while true do redis.call('bitcount', 'bits') end\" 0\r\n");
     admin.until("GET k", |reply| reply.contains("BUSY"));
 
     let reader = std::thread::spawn(move || while events.next()["key"] != "cart:ada" {});
