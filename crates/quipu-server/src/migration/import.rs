@@ -14,6 +14,7 @@ use std::thread::park_timeout;
 use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
+use quipu_site::Evictor;
 use quipu_store::{CommandSpec, DATABASES, PRODUCER_IDS, Reply, ScriptSource};
 
 use super::error::ImportError;
@@ -354,6 +355,9 @@ impl Import {
         };
         self.summary
             .leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
+
+        // A site that has fallen behind during the import does not evict right after it has caught up.
+        park_timeout(Duration::from_millis(Evictor::SETTLING_TIME));
 
         for _ in 0..MAX_WAITS {
             let before = self.evicted.elsewhere;

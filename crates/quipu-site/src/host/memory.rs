@@ -20,9 +20,6 @@ const KEYS_PER_TURN: usize = 16;
 /// copies do not count. A cache is always at its limit, and would otherwise release its draft after each decision.
 const RELEASE_INTERVAL: u64 = 50;
 
-/// The time within which a site that has caught up frees its buffers and metadata, in milliseconds.
-const SETTLING_TIME: u64 = 1000;
-
 /// The allowance is a quarter of the limit. It is raised to this many bytes, but never beyond the limit itself.
 const MIN_ALLOWANCE: u64 = 32 << 20;
 
@@ -79,6 +76,10 @@ pub struct Evictor {
 }
 
 impl Evictor {
+    /// The time within which a site that has caught up frees its buffers and metadata, in milliseconds. It evicts nothing
+    /// meanwhile.
+    pub const SETTLING_TIME: u64 = 1000;
+
     /// Evicts keys if the process is over its limit, and makes `range` refuse commands if that does not help. Call this
     /// before the range runs commands, and after each tick, unless a script is paused.
     pub fn enforce(&mut self, process: &mut impl Process, range: u16) -> MemoryStatus {
@@ -234,7 +235,7 @@ impl<D: Disk, C> Host<D, C> {
 
     pub(super) fn update_catching_up(&mut self, now: MonotonicTime) {
         if self.site.is_catching_up() {
-            self.catching_up_until = Some(now + SETTLING_TIME);
+            self.catching_up_until = Some(now + Evictor::SETTLING_TIME);
         } else {
             self.catching_up_until.take_if(|until| *until <= now);
         }
