@@ -40,6 +40,9 @@ pub(crate) const SEPARATE_RECORDS: u8 = 10;
 /// The first format that removes a large hash or sorted set with a packed list of its sums.
 pub(crate) const PACKED_REMOVALS: u8 = 10;
 
+/// The first format in which `UNLINK` can leave out that list.
+pub(crate) const UNLISTED_REMOVALS: u8 = 10;
+
 /// The first format whose voters report the ends of their logs, so that reads need no entry.
 pub(crate) const READ_ROUNDS: u8 = 10;
 

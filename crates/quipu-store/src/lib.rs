@@ -146,8 +146,8 @@ pub use store::{
     Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, Forced, HomeMap,
     KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
     RETURN_WINDOW_MS, ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale,
-    StaleKey, Standing, Store, TooManyStarts, Ttl, UnknownPolicy, Watches, fold_edits,
-    mark_string_conflicting, raise_expired, rewrite_string,
+    StaleKey, Standing, Store, TooManyStarts, Ttl, UnknownPolicy, UnseenWrites, Watches,
+    fold_edits, mark_string_conflicting, raise_expired, rewrite_string,
 };
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;

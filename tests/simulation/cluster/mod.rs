@@ -108,6 +108,8 @@ pub(crate) struct Timing {
     pub(crate) latency: u64,
     pub(crate) sync: u64,
     pub(crate) snapshot_after: u64,
+    /// The size of a map from which `UNLINK` lists no sums. With odd seeds, it always lists them, as `DEL` does.
+    pub(crate) large_map: usize,
 }
 
 /// An event in the queue. Machines are identified by their indexes.
@@ -134,6 +136,11 @@ impl Cluster {
             latency: draw(profile.latencies),
             sync: draw(profile.syncs),
             snapshot_after: draw(profile.snapshots),
+            large_map: if seed.is_multiple_of(2) {
+                1
+            } else {
+                usize::MAX
+            },
         };
         let skew = draw(profile.skews).cast_signed();
 

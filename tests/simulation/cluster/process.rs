@@ -155,6 +155,7 @@ impl Cluster {
             snapshot_after: self.timing.snapshot_after,
             min_wal_limit: self.profile.min_wal_limit,
             chunk: self.profile.chunk,
+            large_map: self.timing.large_map,
             format: machine.format,
             elects: self.begins_elected,
             role: machine.role,

@@ -138,7 +138,7 @@ impl Counter {
     /// Returns the commands that remove all increments.
     fn resets(self) -> Vec<String> {
         let mut resets = vec![
-            self.command(["DEL KEY"; 3]),
+            self.command(["DEL KEY", "UNLINK KEY", "UNLINK KEY"]),
             self.command(["GETDEL KEY", "HDEL KEY f", "ZREM KEY m"]),
         ];
         // A `SET` would also end the TTL of concurrent increments.

@@ -61,8 +61,8 @@ impl Cluster {
         if self.rng.u8(..20) == 0 {
             let key = key(self.rng.usize(..COUNTERS.len()), event / ROUND);
             self.excuse_events(at, Some(key.as_bytes()));
-            self.call(at, &format!("DEL {key}"));
-            self.trace(|| format!("s{at}: DEL {key}"));
+            self.call(at, &format!("UNLINK {key}"));
+            self.trace(|| format!("s{at}: UNLINK {key}"));
         } else {
             self.send_event(at, event);
         }

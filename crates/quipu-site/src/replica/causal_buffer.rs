@@ -40,6 +40,15 @@ impl CausalBuffer {
         Ok(learned)
     }
 
+    /// Receives a completed copy of the stuck frame, in its place. Returns the frames for the WAL.
+    pub(super) fn replace_stuck(&mut self, store: &mut Store, frame: Frame) -> Vec<Frame> {
+        let frames = self.early.get_mut(&frame.incarnation);
+        if let Some(old) = frames.and_then(|frames| frames.remove(&frame.first)) {
+            self.bytes -= old.bytes.len();
+        }
+        self.receive(store, frame.bytes).unwrap_or_default()
+    }
+
     /// Applies the waiting frames that the frames in `learned` have unblocked, and appends them to `learned`.
     fn unblock(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
         let mut tried = 0;
@@ -50,8 +59,8 @@ impl CausalBuffer {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Returns the *stuck* frame, if there is one: a flush, as by `FLUSHALL`, after which the store would have to
-    /// reapply concurrent frames that it no longer keeps in memory.
+    /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` that needs concurrent frames which the
+    /// store no longer keeps in memory. Of several, it returns the same one until that is applied.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()
     }
@@ -89,6 +98,9 @@ impl CausalBuffer {
         let mut learned = self.receive(store, frame.bytes)?;
         learned.retain(|frame| frame.incarnation == store.id());
         store.pending_frames.put_back(learned);
+
+        // No heartbeat frees them meanwhile, and a long WAL can have many.
+        while store.list_unlinked_sums(u64::MAX) {}
         Ok(())
     }
 
@@ -160,11 +172,12 @@ impl CausalBuffer {
         match store.receive(&frame.bytes)? {
             Receipt::Known => return Ok(false),
             Receipt::Applied => {
+                self.stuck.take_if(|author| *author == frame.incarnation);
                 learned.extend(store.pending_frames.take_sealed());
                 learned.push(frame);
                 return Ok(false);
             }
-            Receipt::Forgotten => self.stuck = Some(frame.incarnation),
+            Receipt::Forgotten => self.stuck = self.stuck.or(Some(frame.incarnation)),
             Receipt::Early => {}
         }
 

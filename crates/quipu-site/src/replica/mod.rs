@@ -5,10 +5,11 @@
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
+//! - `unlink_search.rs`: the frames that a stuck `UNLINK` needs.
 //! - `legacy.rs`: the upgrade from the formats before 9.
 //!
-//! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
-//! no longer keeps in memory.
+//! A *flush* is a frame with a `FLUSHALL`. A flush or an `UNLINK` is *stuck* in the causal buffer if it needs earlier
+//! frames that the store no longer keeps in memory.
 
 pub(crate) mod admission;
 mod causal_buffer;
@@ -20,6 +21,7 @@ mod holdback;
 pub(crate) mod legacy;
 pub(crate) mod members;
 mod time;
+mod unlink_search;
 
 use std::borrow::Cow;
 use std::ops::RangeBounds;
@@ -39,9 +41,13 @@ use confirmed::Confirmed;
 use crash_loop::CrashLoop;
 use foreign_peers::ForeignPeers;
 use holdback::Holdback;
+use unlink_search::UnlinkSearch;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;
+
+/// The number of steps in which the search for a stuck `UNLINK` reads a [chunk](Settings::chunk) of the WAL.
+const SEARCH_STEPS_PER_CHUNK: usize = 8;
 
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
@@ -72,6 +78,7 @@ pub(crate) struct Replica {
     holdback: Holdback,
     crash_loop: Option<CrashLoop>,
     buffer: CausalBuffer,
+    unlink_search: UnlinkSearch,
     uses_shared_log: bool,
     is_read_only: bool,
     rejection: Option<Rejection>,
@@ -105,6 +112,7 @@ impl Replica {
             holdback: Holdback::default(),
             crash_loop: CrashLoop::detect(store),
             buffer,
+            unlink_search: UnlinkSearch::default(),
             uses_shared_log,
             is_read_only,
             rejection: None,
@@ -183,17 +191,27 @@ impl Replica {
     }
 
     /// Returns true if the site should now request a snapshot from a peer with the version `theirs`, because that peer
-    /// has applied the flush that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
-    pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &Version, now: Now) -> bool {
-        let is_helpful = self
-            .buffer
-            .stuck()
-            .is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
-        let is_due = is_helpful && now.monotonic >= self.next_snapshot_request;
+    /// has applied the frame that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
+    pub(crate) fn try_begin_snapshot_request(
+        &mut self,
+        theirs: &Version,
+        store: &Store,
+        now: Now,
+    ) -> bool {
+        let is_helpful = |frame: &Frame| theirs.of(frame.incarnation) >= frame.last;
+        let is_due = now.monotonic >= self.next_snapshot_request
+            && self.buffer.stuck().is_some_and(is_helpful)
+            && !self.has_unlink_search(store);
         if is_due {
             self.next_snapshot_request = now.monotonic + STUCK_INTERVAL;
         }
         is_due
+    }
+
+    /// Returns true if [`Cx::search_for_unlink`] has work.
+    pub(crate) fn has_unlink_search(&self, store: &Store) -> bool {
+        let stuck = self.buffer.stuck();
+        stuck.is_some_and(|frame| self.unlink_search.can_help(frame, store))
     }
 
     /// Records whether the data directory is marked as behind, so that a restart would first catch up with all members.
@@ -372,10 +390,11 @@ impl Cx<'_> {
             return Ok(());
         }
 
-        let was_stuck = self.replica.buffer.stuck().is_some();
+        let stuck = |buffer: &CausalBuffer| buffer.stuck().map(|it| (it.incarnation, it.last));
+        let before = stuck(&self.replica.buffer);
         let learned = self.replica.buffer.receive(self.store, frame)?;
         self.append(learned);
-        if !was_stuck {
+        if stuck(&self.replica.buffer) != before {
             self.apply_stuck_flushes();
         }
         Ok(())
@@ -447,6 +466,10 @@ impl Cx<'_> {
         }
         // Applying a flush can unblock a later flush, which may be stuck too.
         while let Some(flush) = self.replica.buffer.stuck() {
+            if self.store.begin_unlink_search(flush).is_some() {
+                return;
+            }
+
             let is_unseen = self.store.unseen_by_flush(&flush.bytes);
             let mut unseen = Vec::new();
             wal::scan(self.wal, WalOffset::ZERO, |frame| {
@@ -461,6 +484,24 @@ impl Cx<'_> {
                 return;
             }
             self.append(learned);
+        }
+    }
+
+    /// Takes one step in the search for a stuck `UNLINK`, and applies it after the last. `seen_by` returns the position
+    /// before which a site had all frames when it wrote the changes that this one lacks.
+    pub(crate) fn search_for_unlink(&mut self, seen_by: impl Fn(NodeName) -> WalOffset) {
+        let Some(frame) = self.replica.buffer.stuck().cloned() else {
+            return self.replica.unlink_search.cancel();
+        };
+
+        self.commit();
+        let from = seen_by(frame.incarnation.node);
+        let size = self.replica.settings.chunk.div_ceil(SEARCH_STEPS_PER_CHUNK) as u64;
+        let search = &mut self.replica.unlink_search;
+        if let Some(completed) = search.step(&frame, from, size, self.wal, self.store) {
+            let learned = self.replica.buffer.replace_stuck(self.store, completed);
+            self.append(learned);
+            self.apply_stuck_flushes();
         }
     }
 

@@ -254,7 +254,7 @@ impl Site {
         if may_request_snapshot
             && cx
                 .replica
-                .try_begin_snapshot_request(peer.reported(), cx.now)
+                .try_begin_snapshot_request(peer.reported(), cx.store, cx.now)
         {
             cx.send(name, &Message::Stuck);
         }
@@ -332,7 +332,7 @@ impl Site {
                 peers.update(name, |peer| peer.record_absent(time, &members));
             }
             Message::Problem(problem) => cx.show_link_state(name, problem.to_owned()),
-            Message::Stuck => peers.update(name, |peer| begin_snapshot_for_flush(name, peer, cx)),
+            Message::Stuck => peers.update(name, |peer| begin_snapshot_for_removal(name, peer, cx)),
             Message::Subscriptions { counts, barrier } => {
                 for (kind, topic, number) in counts {
                     peers.audience.set_remote_count(name, kind, topic, number);
@@ -457,10 +457,10 @@ impl Site {
     }
 }
 
-/// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL`, unless one is already being sent or this site
+/// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL` or an `UNLINK`, unless one is already being sent or this site
 /// is loading.
-fn begin_snapshot_for_flush(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
+fn begin_snapshot_for_removal(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
     if peer.is_linked() && !peer.has_open_transfer() && !cx.replica.is_loading() {
-        peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
+        peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL or an UNLINK"), cx);
     }
 }

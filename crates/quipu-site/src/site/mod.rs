@@ -32,7 +32,9 @@ use crate::consensus::RaftLog;
 use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
-use crate::maintenance::{self, Membership, Standings, ValueRequests, WalRetention, expiry};
+use crate::maintenance::{
+    self, Membership, Standings, ValueRequests, WalRetention, expiry, unlinks,
+};
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, legacy, members};
 use crate::replication::{Peers, Syncs};
@@ -211,6 +213,10 @@ impl Site {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
+            Input::Idle => {
+                unlinks::step(&self.peers, cx);
+                self.serve_requests(io);
+            }
             Input::SnapshotWritable(size) => self.snapshots.save_chunk(size, &mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
@@ -257,6 +263,11 @@ impl Site {
     #[inline]
     pub(crate) fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)
+    }
+
+    /// Returns true if the host should step [`Input::Idle`] before the next tick.
+    pub(crate) fn has_background_work(&self) -> bool {
+        unlinks::has_work(&self.store, &self.replica)
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more. Each
@@ -569,6 +580,7 @@ impl Site {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.commit();
         cx.apply_stuck_flushes_at_start();
+        unlinks::step(&self.peers, cx);
         self.snapshots.save_if_due(&mut self.peers, cx);
 
         let others = members::others(cx.store);
@@ -699,8 +711,9 @@ impl Site {
             .trim(covered, log, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
         if snapshots.is_installing() {
-            // The new store has changes without their frames, so it could not apply a flush that has not seen them.
+            // The new store has changes without their frames, so it could not apply a removal that has not seen them.
             cx.store.recent.allow_flush(false);
+            cx.store.allow_unlink(None);
         }
         let follows_log = shared_log.is_none() || is_shared_log_open;
         self.standings.tick(others, follows_log, peers, cx);

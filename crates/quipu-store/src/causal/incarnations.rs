@@ -104,6 +104,14 @@ impl Author<'_> {
         })
     }
 
+    /// Returns the number of changes that this store knows, and that the author had not seen.
+    pub(crate) fn unseen_changes(&self, history: &History) -> u64 {
+        let known = (0..).zip(history.all_known());
+        let others = known.filter(|(incarnation, _)| *incarnation != self.dot.incarnation());
+        let unseen = others.map(|(of, known)| known.saturating_sub(self.seen_of(of)));
+        unseen.fold(0, u64::saturating_add)
+    }
+
     /// Returns the number of the latest change of `incarnation` that the author had seen, or 0.
     pub(crate) fn seen_of(&self, incarnation: Incarnation) -> u64 {
         self.seen

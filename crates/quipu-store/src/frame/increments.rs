@@ -70,6 +70,13 @@ pub(crate) struct IncrementReader<'a> {
     key: Vec<u8>,
 }
 
+impl<'a> IncrementReader<'a> {
+    /// Returns the bytes that are not decoded yet.
+    pub(super) const fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+}
+
 /// A decoded increment.
 pub(crate) struct Increment<'a> {
     pub(crate) key: &'a [u8],

@@ -284,6 +284,15 @@ impl<'a> Parsed<'a> {
             })
         }
     }
+
+    /// Encodes the frame again. None of its increments may have been read.
+    pub(crate) fn encode(&self) -> Frame {
+        let mut changes = Rope::default();
+        for change in &self.changes {
+            changes.encode(change);
+        }
+        Frame::new(&self.header, &changes, self.increments.rest())
+    }
 }
 
 impl Header {

@@ -356,7 +356,7 @@ impl Keyspace {
             total,
             by: increment.by(),
         };
-        self.apply(&change, author, history);
+        self.apply(&change, author, history, &|_| None);
     }
 
     /// Creates a compact counter. Returns `None` if the general path is needed.

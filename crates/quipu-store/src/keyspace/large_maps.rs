@@ -1,37 +1,123 @@
-//! The removal of a large hash or sorted set, without a lookup for each field or member.
+//! The removal of a large collection, without a look at each field or member.
+
+use std::borrow::Cow;
 
 use quipu_crdt::ReplicaId;
+use serde_bytes::Bytes;
 
+use super::Content;
 use super::object::{Env, Object};
-use crate::causal::Author;
-use crate::collections::LazyFree;
+use crate::causal::{Author, Dot, Incarnation};
+use crate::collections::{Container, LARGE, LazyFree};
+use crate::types::concurrent::ConcurrentWrites;
 use crate::types::packed_sums::PackedSums;
-use crate::types::removed_sum::{Place, RemovedSum};
-use crate::types::{AnyPart, Fields, Kind, SortedSet};
+use crate::types::removed_sum::{OwnedPlace, Place, RemovedSum};
+use crate::types::{AnyPart, Change, Fields, Kind, Members, Scalar, SortedSet};
+
+/// Returns the concurrent writes to a key with a number of cells, or `None` if they are not worth finding.
+pub(crate) type FindWrites<'a> = &'a dyn Fn(usize) -> Option<ConcurrentWrites>;
+
+/// The content that a removal has taken from a key as a whole.
+pub(super) struct Taken<'a> {
+    pub(super) lazy_free: &'a mut LazyFree,
+    /// The maps of a [`Change::UnlinkMaps`]. Those that an expiry had set aside are separate.
+    pub(super) unlinked: &'a mut Vec<Object>,
+}
 
 impl Object {
-    /// Prepares a change that [clears the maps](crate::types::Change::clears_maps). In large ones, it leaves only the
-    /// entries with concurrent writes for that change to work on. Returns true if these have moved to other cells.
-    pub(super) fn remove_seen(
+    /// Prepares a change that [clears the maps](Change::clears_maps). In large collections, it leaves only the entries
+    /// with concurrent writes for that change to work on. Returns true if these may have moved to other cells.
+    pub(super) fn take_seen(
         &mut self,
+        change: &Change<'_>,
         author: &Author<'_>,
+        find_writes: FindWrites<'_>,
         env: Env<'_>,
-        lazy_free: &mut LazyFree,
+        taken: &mut Taken<'_>,
     ) -> bool {
-        let mut is_moved = false;
+        if !change.is_unlink() && !self.all_parts().any(|part| part.is_large()) {
+            return false;
+        }
+
+        let writes = if author.has_seen_all(env.history) {
+            ConcurrentWrites::none()
+        } else {
+            let cells = self.all_parts().map(|part| part.end());
+            find_writes(cells.fold(LARGE, usize::max)).unwrap_or_default()
+        };
+
+        if change.removes_key() {
+            self.take_seen_parts(author, &writes, env.seed, taken.lazy_free);
+        }
         if let Some(expired) = &mut self.expired {
-            is_moved |= expired.content.remove_seen(author, env, lazy_free);
+            expired
+                .content
+                .take_seen_maps(change, author, &writes, env, taken);
         }
-        if let Some(fields) = self.parts.find_mut::<Fields>() {
-            is_moved |= fields.remove_seen(author, env.history, env.seed, lazy_free);
-        }
-        if let Some(set) = self.parts.find_mut::<SortedSet>() {
-            is_moved |= set.remove_seen(author, env.history, env.seed, lazy_free);
-        }
-        is_moved
+        self.take_seen_maps(change, author, &writes, env, taken);
+        true
     }
 
-    /// Applies a [`Change::ClearMaps`](crate::types::Change::ClearMaps).
+    /// Takes the large parts without concurrent writes, and the members of a large set that have none.
+    fn take_seen_parts(
+        &mut self,
+        author: &Author<'_>,
+        writes: &ConcurrentWrites,
+        seed: u64,
+        lazy_free: &mut LazyFree,
+    ) {
+        self.parts
+            .remove_large(|kind| writes.leave_alone(kind), lazy_free);
+
+        let set = self.parts.find_mut::<Members>();
+        if let Some(set) = set.filter(|set| set.is_large() && writes.is_complete) {
+            lazy_free.add(set.take_seen(author, &writes.members, seed));
+        }
+    }
+
+    fn take_seen_maps(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        writes: &ConcurrentWrites,
+        env: Env<'_>,
+        taken: &mut Taken<'_>,
+    ) {
+        // Other changes list the sums that they remove.
+        let is_unlink = change.is_unlink();
+        let trim = |place: Place<'_>, scalar: &mut Scalar| {
+            if is_unlink {
+                scalar.remove_seen_increments(author, env.history, |of| writes.prefix(place, of));
+            }
+        };
+        let mut take = |maps: Self| {
+            if is_unlink {
+                taken.unlinked.push(maps);
+            } else {
+                taken.lazy_free.add(maps);
+            }
+        };
+
+        let fields = self.parts.find_mut::<Fields>();
+        if let Some(fields) = fields.filter(|it| is_unlink || it.is_large()) {
+            let written = writes.is_complete.then_some(&writes.fields);
+            let trim = |name: &[u8], it: &mut Scalar| trim(Place::Field(Bytes::new(name)), it);
+            take(Self::of_part(
+                fields.take_seen(author, written, env.seed, trim),
+            ));
+        }
+
+        let set = self.parts.find_mut::<SortedSet>();
+        if let Some(set) = set.filter(|it| is_unlink || it.is_large()) {
+            let written = writes.is_complete.then_some(&writes.scores);
+            let trim = |name: &[u8], it: &mut Scalar| trim(Place::Score(Bytes::new(name)), it);
+            take(Self::of_part(
+                set.take_seen(author, written, env.seed, trim),
+            ));
+        }
+    }
+
+    /// Applies a [`Change::ClearMaps`], or the rest of a [`Change::UnlinkMaps`].
     pub(super) fn clear_maps(
         &mut self,
         seen: &[(ReplicaId, PackedSums<'_>)],
@@ -57,7 +143,7 @@ impl Object {
 
             let until = author.seen_of(of);
             for (place, total) in sums.iter() {
-                if self.with_expired().any(|half| half.has_entry(place)) {
+                if Content::from(&*self).counters_at(place).next().is_some() {
                     let sum = RemovedSum {
                         place,
                         until,
@@ -68,15 +154,40 @@ impl Object {
             }
         }
     }
+}
 
-    /// Returns true if a map has anything at a place.
-    fn has_entry(&self, place: Place<'_>) -> bool {
-        let scalar = match place {
-            Place::String => None,
-            Place::Field(field) => self.part::<Fields>().and_then(|it| it.scalar(field)),
-            Place::Score(member) => self.part::<SortedSet>().and_then(|it| it.scalar(member)),
+impl<'a> Content<'a> {
+    /// Returns the counter at a place, and its part that an expiry has set aside.
+    pub(crate) fn counters_at(self, place: Place<'_>) -> impl Iterator<Item = Cow<'a, Scalar>> {
+        self.with_expired().filter_map(move |half| match place {
+            Place::String => half.has_sums().then(|| half.scalar()),
+            Place::Field(field) => half.part::<Fields>()?.scalar(field),
+            Place::Score(member) => half.part::<SortedSet>()?.scalar(member),
+        })
+    }
+
+    /// Returns a field or a score with a [continued sum](Scalar::continued_sums) that passes a test.
+    pub(crate) fn find_continued_sum(
+        self,
+        author: &Author<'_>,
+        test: &dyn Fn(Place<'_>, Incarnation) -> bool,
+    ) -> Option<OwnedPlace> {
+        let is_unseen = |dot: Dot| !author.has_seen(dot);
+        let check = |place: Place<'_>, scalar: &Scalar| {
+            let is_found = scalar.continued_sums(author).any(|of| test(place, of));
+            is_found.then(|| OwnedPlace::of(place))
         };
-        scalar.is_some()
+
+        self.with_expired().find_map(|half| {
+            let in_hash = half.part::<Fields>().and_then(|hash| {
+                let mut fields = hash.scalars_with(&is_unseen);
+                fields.find_map(|(name, scalar)| check(Place::Field(Bytes::new(&name)), &scalar))
+            });
+            in_hash.or_else(|| {
+                let mut scores = half.part::<SortedSet>()?.scalars_with(&is_unseen);
+                scores.find_map(|(name, scalar)| check(Place::Score(Bytes::new(&name)), &scalar))
+            })
+        })
     }
 }
 

@@ -47,6 +47,7 @@ use entry::{KeyEntry, SideTables};
 use fields::FieldIndex;
 use hlls::UnfoldedHlls;
 use ids::KeysWithIds;
+use large_maps::{FindWrites, Taken};
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use packed::{PackedKey, PackedKeyReader};
@@ -370,20 +371,30 @@ impl Keyspace {
     }
 
     /// Applies a change to its key. Tries the fast paths of compact keys first.
-    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
+    ///
+    /// Only the removal of a large key calls `find_writes`. Returns the maps that a [`Change::UnlinkMaps`] has removed.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        history: &History,
+        find_writes: FindWrites<'_>,
+    ) -> Vec<Object> {
+        let mut unlinked = Vec::new();
         let key = change.key();
         let cell = match self.find(key) {
             Some(cell) => cell,
-            None if self.create_compact(change, author, history).is_some() => return,
+            None if self.create_compact(change, author, history).is_some() => return unlinked,
             None => self.insert(key, |name| KeyEntry::empty(name, change.part())),
         };
         if self
             .apply_to_compact(cell, change, author, history)
             .is_none()
         {
-            self.apply_to_object(cell, change, author, history);
+            unlinked = self.apply_to_object(cell, change, author, history, find_writes);
         }
         self.shrink_window(cell, change);
+        unlinked
     }
 
     /// Applies any change to any content.
@@ -393,7 +404,8 @@ impl Keyspace {
         change: &Change<'_>,
         author: &Author<'_>,
         history: &History,
-    ) {
+        find_writes: FindWrites<'_>,
+    ) -> Vec<Object> {
         let env = Env {
             history,
             seed: self.seed,
@@ -404,15 +416,15 @@ impl Keyspace {
         let mut emptied = None;
         let mut is_moved = false;
         let mut is_expiring = false;
+        let mut unlinked = Vec::new();
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
         self.change_object(cell, &mut |object| {
-            // Large parts of which the author had seen everything are freed later, and not entry by entry.
-            let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
-            if is_large && author.has_seen_all(history) {
-                object.parts.remove_large(&mut lazy_free);
-            }
             if change.clears_maps() {
-                is_moved = object.remove_seen(author, env, &mut lazy_free);
+                let taken = &mut Taken {
+                    lazy_free: &mut lazy_free,
+                    unlinked: &mut unlinked,
+                };
+                is_moved = object.take_seen(change, author, find_writes, env, taken);
             }
 
             let has_cells = object.all_parts().any(|part| part.end() > 1);
@@ -464,6 +476,7 @@ impl Keyspace {
         {
             self.disputed.insert(cell);
         }
+        unlinked
     }
 
     /// Records a write to a key with an expiry, if this site has just made it. Replayed changes do not count.
@@ -681,7 +694,9 @@ impl Keyspace {
 
         let mut lazy_free = self.take_lazy_free();
         self.change_object(cell, &mut |object| {
-            std::mem::take(object).parts.remove_large(&mut lazy_free);
+            std::mem::take(object)
+                .parts
+                .remove_large(|_| true, &mut lazy_free);
         });
         self.lazy_free = lazy_free;
     }

@@ -11,7 +11,6 @@
 //! Removing the sum at its expiry time would be simpler, but would lose the counts of an author that has extended the
 //! TTL.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use quipu_crdt::ReplicaId;
@@ -22,10 +21,10 @@ use crate::causal::{Dot, Incarnation, interval};
 use crate::keyspace::{Content, TimeIndex};
 use crate::number::Number;
 use crate::types::expiries::{Expiries, Expiry};
-use crate::types::removed_sum::Place;
+use crate::types::removed_sum::{OwnedPlace, Place};
 use crate::types::stock::is_share;
 use crate::types::string::expiry::{FieldChange, TimedField, is_timed};
-use crate::types::{Change, Fields, Scalar, SortedSet};
+use crate::types::{Change, Fields};
 
 /// A sum of another incarnation that an expiry hides.
 pub(super) struct ExpiredSum {
@@ -43,31 +42,6 @@ pub(super) struct ExpiredSum {
 enum Scope {
     Key,
     Field,
-}
-
-/// A [`Place`] that outlives its store.
-enum OwnedPlace {
-    String,
-    Field(Vec<u8>),
-    Score(Vec<u8>),
-}
-
-impl OwnedPlace {
-    fn of(place: Place<'_>) -> Self {
-        match place {
-            Place::String => Self::String,
-            Place::Field(field) => Self::Field(field.to_vec()),
-            Place::Score(member) => Self::Score(member.to_vec()),
-        }
-    }
-
-    fn borrowed(&self) -> Place<'_> {
-        match self {
-            Self::String => Place::String,
-            Self::Field(field) => Place::Field(Bytes::new(field)),
-            Self::Score(member) => Place::Score(Bytes::new(member)),
-        }
-    }
 }
 
 /// Recording.
@@ -149,7 +123,7 @@ impl Store {
         };
 
         let of_key = content.expiries();
-        for counter in counters_at(content, place) {
+        for counter in content.counters_at(place) {
             let field = is_timed(&counter).then(|| TimedField::of(&counter));
             for (last, total) in counter.increments_with(self.me, |_| true) {
                 let mut add = |scope, expiries: &Expiries, written: u64| {
@@ -226,7 +200,7 @@ impl Store {
             return false;
         };
 
-        counters_at(content, sum.place.borrowed()).any(|counter| {
+        content.counters_at(sum.place.borrowed()).any(|counter| {
             let is_continued = counter.parts().any(|(later, _)| {
                 later.incarnation() == last.incarnation()
                     && later > last
@@ -265,7 +239,8 @@ impl Store {
             // The sums of a stock only add up as a whole.
             Place::Field(field) if is_share(field) => {}
             place @ Place::Field(field) => {
-                let keeps = counters_at(content, place)
+                let keeps = content
+                    .counters_at(place)
                     .flat_map(|counter| ends(&TimedField::of(&counter).expiries));
                 let change = FieldChange::Free {
                     values: Vec::new(),
@@ -280,18 +255,6 @@ impl Store {
             }
         }
     }
-}
-
-/// Returns the counter at a place, and its part that an expiry has set aside.
-fn counters_at<'a>(
-    content: Content<'a>,
-    place: Place<'_>,
-) -> impl Iterator<Item = Cow<'a, Scalar>> {
-    content.with_expired().filter_map(move |half| match place {
-        Place::String => half.has_sums().then(|| half.scalar()),
-        Place::Field(field) => half.part::<Fields>()?.scalar(field),
-        Place::Score(member) => half.part::<SortedSet>()?.scalar(member),
-    })
 }
 
 #[cfg(test)]

@@ -4,12 +4,14 @@
 //! reapplies the frames that the author had not seen. It keeps its recent frames for this, up to a size limit.
 //! Within that limit, they suffice if the conditions of [`RecentFrames::allow_flush`] hold. Otherwise the host must
 //! pass the missing frames to `Store::receive_flush`, or load a snapshot.
+//!
+//! The removal of a large key [reads](super::unlink) the recent frames too.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use quipu_crdt::ReplicaId;
 
-use crate::causal::History;
+use crate::causal::{Author, History};
 use crate::frame::{Frame, Header, Parsed};
 use crate::types::Change;
 
@@ -106,6 +108,31 @@ impl RecentFrames {
 
     pub(super) fn frames(&self) -> impl DoubleEndedIterator<Item = &Frame> {
         self.frames.iter()
+    }
+
+    /// Returns the frames from the first one on that an author had not seen, or all if some of those are not kept.
+    pub(super) fn since_first_unseen(
+        &self,
+        author: &Author<'_>,
+        history: &History,
+    ) -> impl Iterator<Item = &Frame> {
+        let mut unseen = author.unseen_changes(history);
+        let mut first = self.frames.len();
+        while unseen > 0 && first > 0 {
+            first -= 1;
+            let frame = &self.frames[first];
+            let last = history.known_dot((frame.incarnation, frame.last));
+            if last.is_some_and(|last| !author.has_seen(last)) {
+                unseen = unseen.saturating_sub(frame.last + 1 - frame.first);
+            }
+        }
+        self.frames.range(first..)
+    }
+
+    /// Removes and returns all frames, for a caller that adds them again.
+    pub(super) fn take_frames(&mut self) -> VecDeque<Frame> {
+        self.size = 0;
+        std::mem::take(&mut self.frames)
     }
 
     /// Returns the keys for which the kept frames contain a [`Change::Patch`].

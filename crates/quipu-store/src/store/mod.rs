@@ -8,6 +8,7 @@
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries. `purge.rs`: the removal of expired values.
+//! - `unlink.rs`: the removal of many counters in constant time.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `chunk.rs`: its encoding. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
@@ -73,6 +74,7 @@ mod sums;
 mod tombstones;
 mod tracking;
 pub(crate) mod transaction;
+mod unlink;
 pub(crate) mod updates;
 mod watches;
 mod writes;
@@ -121,6 +123,8 @@ pub(crate) use sums::{FoldedSum, borrowed};
 use tombstones::Tombstones;
 pub use tracking::{ReadTracker, Stale, StaleKey};
 use transaction::OnceStage;
+use unlink::Unlinks;
+pub use unlink::UnseenWrites;
 use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
@@ -204,6 +208,7 @@ pub struct Store {
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
     purges: Purges,
+    unlinks: Unlinks,
     field_sweeps: FieldSweeps,
     hll_sweep: hll_folds::HllSweep,
     updates: Updates,
@@ -299,6 +304,7 @@ impl Store {
             updates: Updates::default(),
             tombstones: Tombstones::default(),
             purges: Purges::default(),
+            unlinks: Unlinks::default(),
             expired_sums: Vec::new(),
             save: None,
             omissions: Vec::new(),

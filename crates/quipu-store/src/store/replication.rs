@@ -22,6 +22,7 @@ use super::missing::{Patched, patched, strings_of};
 use super::purge::TIME_RETENTION;
 use super::races::{find_races, report_forgotten_times, report_survivors};
 use super::transaction::OnceStage;
+use super::unlink::concurrent_writes;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
@@ -42,9 +43,9 @@ pub enum Receipt {
     Known,
     /// A causal dependency of the frame has not arrived yet. Pass the frame in again later.
     Early,
-    /// The frame is a flush, and the store no longer keeps all the frames that it would have to reapply
-    /// afterwards. Pass those frames to [`Store::receive_flush`], or load a snapshot from a site that has applied the
-    /// flush.
+    /// The frame has a flush or an `UNLINK`, which needs frames that its author had not seen and that the store no
+    /// longer keeps. Pass those to [`Store::receive_flush`] or to [a search](Store::begin_unlink_search), or load a
+    /// snapshot from a site that has applied the frame.
     Forgotten,
 }
 
@@ -73,11 +74,11 @@ impl Store {
             dot,
             seen: self.history.all_known(),
         };
+        let unlinked = self.keys.apply(change, &author, &self.history, &|_| None);
         if !self.draft.is_on() {
             self.tombstones
-                .record(change, &author, &self.history, self.now);
+                .record(change, unlinked, &author, &self.history, self.now);
         }
-        self.keys.apply(change, &author, &self.history);
         if change.key() == RESERVED {
             self.read_reserved();
         }
@@ -155,7 +156,7 @@ impl Store {
                 dot: self.append(&change),
                 seen: self.history.all_known(),
             };
-            self.keys.apply(&change, &author, &self.history);
+            self.keys.apply(&change, &author, &self.history, &|_| None);
         }
     }
 
@@ -445,6 +446,9 @@ impl Store {
         {
             return Ok(Receipt::Forgotten);
         }
+        if !self.can_unlink(&parsed) {
+            return Ok(Receipt::Forgotten);
+        }
 
         // The author knows that all sites can read this format.
         self.upgrade_format(header.version);
@@ -610,20 +614,26 @@ impl Store {
 
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
-        if !is_reapplied && !self.draft.is_on() {
-            self.tombstones
-                .record(change, author, &self.history, self.now);
-        }
+
         // Count the deleted keys for `Lookups::removed`.
         let removes = !is_reapplied
             && matches!(
                 change,
-                Change::Clear { .. } | Change::Free { .. } | Change::ClearMaps { .. }
+                Change::Clear { .. }
+                    | Change::Free { .. }
+                    | Change::ClearMaps { .. }
+                    | Change::UnlinkMaps { .. }
             );
         let before = removes.then(|| self.keys.len());
-        self.keys.apply(change, author, &self.history);
+        let (recent, history) = (&self.recent, &self.history);
+        let find_writes = |cells| concurrent_writes(change, author, cells, recent, history);
+        let unlinked = self.keys.apply(change, author, history, &find_writes);
         if let Some(before) = before {
             self.lookups.removed += before.saturating_sub(self.keys.len()) as u64;
+        }
+        if !is_reapplied && !self.draft.is_on() {
+            self.tombstones
+                .record(change, unlinked, author, history, self.now);
         }
 
         if is_reserved {
@@ -748,42 +758,48 @@ impl Store {
 
     /// Reapplies the recent frames to the empty keyspace after a flush.
     fn reapply_recent_frames(&mut self) {
-        let recent = std::mem::take(&mut self.recent);
+        let frames = self.recent.take_frames();
         let known = self.history.all_known().to_vec();
         let mut rows = vec![Vec::new(); known.len()];
 
         // The order of arrival in a stream depends on what is known when an entry arrives.
-        for frame in recent.frames().rev() {
+        for frame in frames.iter().rev() {
             if let Some(incarnation) = self.history.find(frame.incarnation) {
                 self.history.set_known(incarnation, frame.first - 1);
             }
         }
 
-        for frame in recent.frames() {
-            let Ok(parsed) = Parsed::parse(&frame.bytes) else {
-                continue;
-            };
-            let Some(incarnation) = self.history.find(frame.incarnation) else {
-                continue;
-            };
-
-            let row = &mut rows[usize::from(incarnation)];
-            self.history
-                .add_seen(row, parsed.header.first, &parsed.header.seen);
-            if incarnation == self.me {
-                // The flush may have left something that only this site can remove.
-                self.keys
-                    .leftovers_mut()
-                    .extend(parsed.changes.iter().map(|change| change.key().to_vec()));
-            }
-            self.apply(parsed, incarnation, row, true);
-            self.history.set_known(incarnation, frame.last);
+        // An `UNLINK` needs the frames before it.
+        for frame in frames {
+            self.reapply(&frame, &mut rows);
+            self.recent.add(frame);
         }
 
         for (incarnation, number) in (0..).zip(known) {
             self.history.set_known(incarnation, number);
         }
-        self.recent = recent;
+    }
+
+    /// Reapplies one frame. `rows` has the changes that each author had seen in its previous frame.
+    fn reapply(&mut self, frame: &Frame, rows: &mut [Vec<u64>]) {
+        let Ok(parsed) = Parsed::parse(&frame.bytes) else {
+            return;
+        };
+        let Some(incarnation) = self.history.find(frame.incarnation) else {
+            return;
+        };
+
+        let row = &mut rows[usize::from(incarnation)];
+        self.history
+            .add_seen(row, parsed.header.first, &parsed.header.seen);
+        if incarnation == self.me {
+            // The flush may have left something that only this site can remove.
+            self.keys
+                .leftovers_mut()
+                .extend(parsed.changes.iter().map(|change| change.key().to_vec()));
+        }
+        self.apply(parsed, incarnation, row, true);
+        self.history.set_known(incarnation, frame.last);
     }
 
     /// Removes all keys except the reserved one.

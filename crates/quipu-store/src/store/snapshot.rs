@@ -31,6 +31,7 @@ use super::omissions::Omissions;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
 use super::sums::SumReader;
+use super::tombstones::TombstoneCursor;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
@@ -51,8 +52,8 @@ pub struct Cursor {
     /// The end of the key table at the first chunk. The keys beyond it are newer than the head, so the frames have all
     /// their content. Copying them too would make a snapshot chase the writers.
     end: Option<u32>,
-    /// The serial number of the next batch of tombstones, and the end of the batches at the first chunk.
-    tombstones: Option<(u64, u64)>,
+    /// The position in the tombstones, which follow the keys.
+    tombstones: TombstoneCursor,
 }
 
 /// The beginning of a head. The [`History`] follows.
@@ -203,22 +204,21 @@ impl Store {
             part = 0;
         }
 
-        let (first_batch, batches_end) = from.tombstones.unwrap_or((0, self.tombstones.end()));
-        let mut next_batch = None;
+        let mut tombstones = Some(from.tombstones);
         if cell >= end {
             let room = limit.saturating_sub(size + chunk.packed.len());
-            (chunk.tombstones, next_batch) = self.tombstones.chunk(first_batch..batches_end, room);
+            (chunk.tombstones, tombstones) = self.tombstones.chunk(from.tombstones, room);
         }
 
         let bytes = chunk.encode(&self.ids_for_chunk(), &self.history);
-        let next = Cursor {
+        let next = tombstones.map(|tombstones| Cursor {
             cell,
             part,
             moves: self.keys.moves().count(),
             end: Some(end),
-            tombstones: Some((next_batch.unwrap_or(first_batch), batches_end)),
-        };
-        (bytes, (cell < end || next_batch.is_some()).then_some(next))
+            tombstones,
+        });
+        (bytes, next)
     }
 
     /// Returns the ids by index. If this incarnation has not written, another id takes its place. No key refers to that

@@ -107,6 +107,10 @@ impl<'a> SumReader<'a> {
 
     /// Returns the sums in all fields and scores of a key, for each incarnation.
     pub(super) fn in_maps(&self, content: Content<'_>) -> Vec<(ReplicaId, PackedSumsWriter)> {
+        if !has_sums_of_others(content, self.me) {
+            return Vec::new();
+        }
+
         let mut lists = BTreeMap::<Incarnation, PackedSumsWriter>::new();
         visit_sums_in_maps(content, 0..u32::MAX, |place, last, total| {
             if last.incarnation() != self.me {
@@ -252,6 +256,12 @@ pub(super) fn cells_with_sums(content: Content<'_>) -> usize {
     let sets = sorted_sets(content).filter(|set| set.has_increments());
     let ends = hashes.map(Container::end).chain(sets.map(Container::end));
     ends.max().unwrap_or(0)
+}
+
+/// Returns false if the hash and the sorted set of a key certainly have only sums of one incarnation, or folded ones.
+pub(super) fn has_sums_of_others(content: Content<'_>, me: Incarnation) -> bool {
+    hashes(content).any(|fields| fields.may_have_sums_of_others(me))
+        || sorted_sets(content).any(|set| set.may_have_sums_of_others(me))
 }
 
 /// Calls `visit` with the place, the last increment and the total of each incarnation's latest sum, in the fields and

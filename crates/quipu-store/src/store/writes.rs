@@ -20,6 +20,7 @@ use crate::keyspace::{Content, NEVER, View};
 use crate::number::Number;
 use crate::protocol::Result;
 use crate::types::expiries::NewExpiry;
+use crate::types::packed_sums::pieces;
 use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
@@ -465,12 +466,9 @@ impl Store {
         };
 
         let lists = self.sums().in_maps(content);
-        let seen = lists
-            .iter()
-            .flat_map(|(of, list)| list.pieces().map(|piece| (*of, piece)));
         self.change_silently(&Change::ClearMaps {
             key: Bytes::new(key),
-            seen: seen.collect(),
+            seen: pieces(&lists),
         });
     }
 

@@ -39,9 +39,17 @@ impl<Model> Cluster<Model> {
     /// Offers a site one frame. Any changes that it makes in response get a frame of their own.
     pub(crate) fn receive(&mut self, site: usize, frame: &Frame) -> Receipt {
         self.log(site);
-        let receipt = self.sites[site].receive(&frame.bytes).unwrap();
+        let mut frame = frame.clone();
+        let mut receipt = self.sites[site].receive(&frame.bytes).unwrap();
+        if receipt == Receipt::Forgotten
+            && let Some(completed) = self.search_wal(site, &frame)
+        {
+            frame = completed;
+            receipt = self.sites[site].receive(&frame.bytes).unwrap();
+        }
+
         if receipt == Receipt::Applied {
-            self.wals[site].push(frame.clone());
+            self.wals[site].push(frame);
             self.log(site);
         }
         receipt
@@ -116,6 +124,16 @@ impl<Model> Cluster<Model> {
         names
             .filter(|name| *name != self.sites[site].id().node)
             .collect()
+    }
+
+    /// Completes a frame with an `UNLINK`, as a host does. Returns `None` for any other frame.
+    fn search_wal(&self, site: usize, frame: &Frame) -> Option<Frame> {
+        let store = &self.sites[site];
+        let mut search = store.begin_unlink_search(frame)?;
+        for logged in &self.wals[site] {
+            search.add(logged, store);
+        }
+        store.end_unlink_search(frame, search)
     }
 
     /// Returns the frames in the WAL of `from` that `to` lacks.

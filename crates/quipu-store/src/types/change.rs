@@ -233,6 +233,15 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         seen: Vec<(ReplicaId, PackedSums<'a>)>,
     },
+    /// Like [`Change::ClearMaps`], but the author lists no sums. A site derives those that it needs from the frames that
+    /// the author had not seen. Since format 10.
+    UnlinkMaps {
+        key: &'a Bytes,
+        /// Some of the sums that the author had seen. A site that had to search its WAL for them adds them before it logs
+        /// the frame, so two copies of a frame can differ here.
+        #[serde(borrow)]
+        found: Vec<(ReplicaId, PackedSums<'a>)>,
+    },
 }
 
 // Decoding moves each change several times, and the compiler calls `memcpy` for anything larger.
@@ -353,6 +362,7 @@ impl Change<'_> {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
             Self::ClearMaps { .. } => crate::format::PACKED_REMOVALS,
+            Self::UnlinkMaps { .. } => crate::format::UNLISTED_REMOVALS,
             Self::Backdate { .. }
             | Self::Part {
                 change: AnyChange::SortedSet(super::zset::ScoreChange::Backdate { .. }),
@@ -491,6 +501,10 @@ impl Change<'_> {
         matches!(self, Self::Flush)
     }
 
+    pub(crate) const fn is_unlink(&self) -> bool {
+        matches!(self, Self::UnlinkMaps { .. })
+    }
+
     /// Returns true if the change deletes a key, a field or all keys, and writes nothing in their place.
     pub(crate) const fn is_removal(&self) -> bool {
         match self {
@@ -546,7 +560,7 @@ impl Change<'_> {
     /// Returns true if the change removes all fields and scores that the author had seen under its key.
     pub(crate) const fn clears_maps(&self) -> bool {
         match self {
-            Self::ClearMaps { .. } => true,
+            Self::ClearMaps { .. } | Self::UnlinkMaps { .. } => true,
             Self::Free { .. } => self.is_removal(),
             _ => self.removes_key(),
         }
@@ -579,6 +593,7 @@ impl Change<'_> {
             | Self::Edit { key, .. }
             | Self::Sale { key, .. }
             | Self::ClearMaps { key, .. }
+            | Self::UnlinkMaps { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
             Self::Home { .. }

@@ -25,6 +25,7 @@
 //! - `stock/`: bounded counters, stored as hashes. `transaction/`: the ids of transactions, an invisible part.
 //! - `removed_sum.rs`: the increments that a change removes, for their tombstones.
 //! - `packed_sums.rs`: the same for a large hash or sorted set, as one string of bytes.
+//! - `concurrent.rs`: the writes to a key that its removal had not seen.
 //! - `change.rs`: the changes of all types, as frames encode them.
 //! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
 //! - `raft_group.rs`: the replicated state of an elected home.
@@ -32,6 +33,7 @@
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 
 pub(crate) mod change;
+pub(crate) mod concurrent;
 pub(crate) mod counter;
 pub(crate) mod expiries;
 pub(crate) mod hash;

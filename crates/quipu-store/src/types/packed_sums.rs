@@ -1,6 +1,6 @@
 //! One incarnation's sums in a large hash or sorted set, as a removal lists them.
 //!
-//! A removal must list every sum that its author had seen. A site that has received a concurrent increment has only the
+//! A `ClearMaps` lists every sum that its author had seen. A site that has received a concurrent increment has only the
 //! new total, and needs the old one to keep exactly that increment. The list stays encoded, because a site without such
 //! increments does not look up its items.
 //!
@@ -8,6 +8,7 @@
 //! item: length of the name, and flags | name | total
 //! ```
 
+use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -63,10 +64,18 @@ impl PackedSumsWriter {
         }
     }
 
-    pub(crate) fn pieces(&self) -> impl Iterator<Item = PackedSums<'_>> {
+    fn pieces(&self) -> impl Iterator<Item = PackedSums<'_>> {
         let pieces = self.full.iter().chain([&self.last]);
         pieces.map(|piece| PackedSums::new(piece))
     }
+}
+
+/// Returns the lists of several incarnations as a change holds them.
+pub(crate) fn pieces(lists: &[(ReplicaId, PackedSumsWriter)]) -> Vec<(ReplicaId, PackedSums<'_>)> {
+    let lists = lists.iter();
+    lists
+        .flat_map(|(of, list)| list.pieces().map(|piece| (*of, piece)))
+        .collect()
 }
 
 impl<'a> PackedSums<'a> {

@@ -69,11 +69,11 @@ impl Parts {
         T::of_mut(&mut self.0[at]).expect("the part was found by its type")
     }
 
-    /// Moves the large parts to `lazy_free`, except those whose metadata can [outlive](Part::leaves_traces) a
-    /// removal.
-    pub(crate) fn remove_large(&mut self, lazy_free: &mut LazyFree) {
+    /// Moves the large parts whose types pass a test to `lazy_free`, except those whose metadata can
+    /// [outlive](Part::leaves_traces) a removal.
+    pub(crate) fn remove_large(&mut self, test: impl Fn(Kind) -> bool, lazy_free: &mut LazyFree) {
         for part in std::mem::take(&mut self.0) {
-            if part.is_large() && !part.leaves_traces() {
+            if part.is_large() && !part.leaves_traces() && test(part.kind()) {
                 lazy_free.add(part);
             } else {
                 self.0.push(part);

@@ -40,6 +40,31 @@ impl<'a> Place<'a> {
     }
 }
 
+/// A [`Place`] that outlives its store.
+pub(crate) enum OwnedPlace {
+    String,
+    Field(Vec<u8>),
+    Score(Vec<u8>),
+}
+
+impl OwnedPlace {
+    pub(crate) fn of(place: Place<'_>) -> Self {
+        match place {
+            Place::String => Self::String,
+            Place::Field(field) => Self::Field(field.to_vec()),
+            Place::Score(member) => Self::Score(member.to_vec()),
+        }
+    }
+
+    pub(crate) fn borrowed(&self) -> Place<'_> {
+        match self {
+            Self::String => Place::String,
+            Self::Field(field) => Place::Field(Bytes::new(field)),
+            Self::Score(member) => Place::Score(Bytes::new(member)),
+        }
+    }
+}
+
 /// The removed prefix of one incarnation's sum.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RemovedSum<'a> {

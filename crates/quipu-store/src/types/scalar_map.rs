@@ -6,11 +6,12 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::concurrent::WrittenEntries;
 use super::string::Scalar;
 use super::string::expiry::update_annotations;
-use crate::causal::{Author, Dot, History, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::{
-    Block, CollectionTable, Container, Either, Garbage, LazyFree, MAX_PACKED_ENTRIES, TableEntry,
+    Block, CollectionTable, Container, Either, MAX_PACKED_ENTRIES, TableEntry,
 };
 use crate::number::Number;
 
@@ -30,6 +31,32 @@ pub(crate) type MapEntry<'a> = (Cow<'a, [u8]>, Cow<'a, Scalar>);
 /// The name of an entry in a snapshot.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct EntryName<'a>(#[serde(borrow, with = "serde_bytes")] Cow<'a, [u8]>);
+
+/// The incarnations that have ever had an unfolded sum in a table.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum SumAuthors {
+    #[default]
+    None,
+    One(Incarnation),
+    Several,
+}
+
+impl SumAuthors {
+    pub(crate) fn add(&mut self, author: Incarnation) {
+        *self = match *self {
+            Self::None => Self::One(author),
+            Self::One(only) if only == author => return,
+            _ => Self::Several,
+        };
+    }
+
+    /// Adds the authors of all sums of a scalar.
+    pub(crate) fn add_all(&mut self, scalar: &Scalar) {
+        if *self != Self::Several {
+            scalar.visit_latest_sums(|last, _| self.add(last.incarnation()));
+        }
+    }
+}
 
 /// The boxed encoding of a [`ScalarMap`]. It is a table, but a hash can also be a *series*. Like a block, a series has
 /// limited room, and counts as one cell.
@@ -65,8 +92,14 @@ pub(crate) trait ScalarTable: Sized {
 
     fn has_increments(&self) -> bool;
 
+    /// Returns the authors of the sums. A series does not record them, and has several.
+    fn sum_authors(&self) -> SumAuthors;
+
     /// Returns the scalars in a range of cells.
     fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = MapEntry<'_>>;
+
+    /// Returns the scalar with a name.
+    fn scalar(&self, name: &[u8]) -> Option<Cow<'_, Scalar>>;
 
     /// Returns the scalars for which `test` is true for one of the changes that wrote them. Decodes no others.
     fn scalars_with(&self, test: &dyn Fn(Dot) -> bool) -> impl Iterator<Item = MapEntry<'_>>;
@@ -124,6 +157,31 @@ impl<T: ScalarTable> ScalarMap<T> {
         match self {
             Self::Small(block) => block.entries().any(|entry| entry.encoding > 1),
             Self::Large(large) => large.has_increments(),
+        }
+    }
+
+    /// Returns the scalar with a name, even if it has no value or has expired.
+    pub(crate) fn scalar(&self, name: &[u8]) -> Option<Cow<'_, Scalar>> {
+        match self {
+            Self::Small(block) => Some(Cow::Owned(block.value(&block.find(name).ok()?))),
+            Self::Large(large) => large.scalar(name),
+        }
+    }
+
+    /// Returns false if no incarnation besides `me` has an unfolded sum.
+    pub(crate) fn may_have_sums_of_others(&self, me: Incarnation) -> bool {
+        let is_only = matches!(self, Self::Large(it) if it.sum_authors() == SumAuthors::One(me));
+        self.has_increments() && !is_only
+    }
+
+    /// Returns the scalars for which `test` is true for one of the changes that wrote them.
+    pub(crate) fn scalars_with(
+        &self,
+        test: &dyn Fn(Dot) -> bool,
+    ) -> impl Iterator<Item = MapEntry<'_>> {
+        match self {
+            Self::Small(_) => Either::Small(self.iter().filter(|(_, scalar)| scalar.has(test))),
+            Self::Large(large) => Either::Large(large.scalars_with(test)),
         }
     }
 
@@ -191,32 +249,35 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Removes from a large map the scalars that the author of a removal had seen entirely. Usually these are all. Any
-    /// others move to a new table, and the result is then true. The old map is freed later.
-    pub(crate) fn remove_seen(
+    /// Takes the whole map, and puts back copies of the scalars that the author of a removal had not seen entirely.
+    /// Usually there are none. `trim` can change each copy.
+    ///
+    /// `written` has the names of all those scalars, if they are known. Without them, this reads the whole map.
+    pub(crate) fn take_seen(
         &mut self,
         author: &Author<'_>,
-        history: &History,
+        written: Option<&WrittenEntries>,
         seed: u64,
-        lazy_free: &mut LazyFree,
-    ) -> bool
-    where
-        Self: Garbage + 'static,
-    {
-        if !self.is_large() {
-            return false;
-        }
-
+        trim: impl Fn(&[u8], &mut Scalar),
+    ) -> Self {
         let old = std::mem::take(self);
-        if let Self::Large(large) = &old
-            && !author.has_seen_all(history)
-        {
-            for (name, scalar) in large.scalars_with(&|dot| !author.has_seen(dot)) {
-                self.insert_into_table(&name, seed, scalar.into_owned());
-            }
+        let is_unseen = |dot| !author.has_seen(dot);
+        let survivors = match written {
+            Some(written) => Either::Small(
+                written
+                    .keys()
+                    .filter_map(|name| Some((name[..].into(), old.scalar(name)?)))
+                    .filter(|(_, scalar): &MapEntry<'_>| scalar.has(&is_unseen)),
+            ),
+            None => Either::Large(old.scalars_with(&is_unseen)),
+        };
+
+        for (name, scalar) in survivors {
+            let mut scalar = scalar.into_owned();
+            trim(&name, &mut scalar);
+            self.insert_into_table(&name, seed, scalar);
         }
-        lazy_free.add(old);
-        !self.is_empty()
+        old
     }
 
     /// Makes the map a table, and stores a scalar in it.

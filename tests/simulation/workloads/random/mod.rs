@@ -151,7 +151,7 @@ impl Cluster {
             ),
             16 => (
                 format!("h{key}"),
-                format!("DEL h{key}"),
+                format!("UNLINK h{key}"),
                 Change::Clear(None),
             ),
             17 => (
@@ -256,7 +256,7 @@ impl Cluster {
                 Change::Raise(part, 10 * by),
             ),
             9 | 10 => (format!("ZREM {key} {part}"), Change::Clear(Some(part))),
-            _ => (format!("DEL {key}"), Change::Clear(None)),
+            _ => (format!("UNLINK {key}"), Change::Clear(None)),
         };
 
         let seen = self.site(site).inspect().version();

@@ -204,6 +204,7 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         | Change::Remove { .. }
         | Change::Clear { .. }
         | Change::ClearMaps { .. }
+        | Change::UnlinkMaps { .. }
         | Change::Field {
             change: FieldChange::Delete { .. },
             ..
@@ -294,6 +295,10 @@ impl<'a> Unseen<'a> {
             },
             Change::ClearMaps { seen, .. } => {
                 self.with_cleared_sums = (!seen.is_empty()).then_some(key);
+                None
+            }
+            Change::UnlinkMaps { .. } => {
+                self.with_cleared_sums = Some(key);
                 None
             }
             Change::Add { members, .. } => {

@@ -181,15 +181,6 @@ impl Fields {
         }
     }
 
-    /// Returns the written values and the increments of a field, even if it has expired.
-    pub(crate) fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
-        match self.layout() {
-            Layout::Block(block) => Some(Cow::Owned(block.value(&block.find(field).ok()?))),
-            Layout::Series(series) => Some(series.scalar_at(series.row_of(field)?)),
-            Layout::Table(large) => large.table.get(field).map(FieldEntry::scalar),
-        }
-    }
-
     /// Returns true if a field may have several sums whose incarnations pass a test.
     pub(crate) fn has_several_sums(
         &self,

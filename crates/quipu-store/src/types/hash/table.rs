@@ -11,7 +11,7 @@ use crate::causal::{Dot, History};
 use crate::collections::name::Name;
 use crate::collections::{Block, Cells, CollectionTable, Either, OVERHEAD, TableEntry};
 use crate::number::Number;
-use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, visit_latest_sums};
+use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, SumAuthors, visit_latest_sums};
 use crate::types::string::expiry::{Timing, timing, visible_value};
 use crate::types::string::{PackedCounter, Scalar, Visible};
 
@@ -30,6 +30,7 @@ pub(crate) struct FieldTable {
     pub(super) alive: Cells,
     /// Number of fields with increments.
     pub(super) incremented: usize,
+    sum_authors: SumAuthors,
     /// `None` unless some field has expiry metadata.
     pub(super) schedule: Option<Box<Schedule>>,
 }
@@ -121,6 +122,7 @@ impl FieldTable {
             table: CollectionTable::new(seed),
             alive: Cells::default(),
             incremented: 0,
+            sum_authors: SumAuthors::default(),
             schedule: None,
         }
     }
@@ -193,6 +195,7 @@ impl FieldTable {
         }
         self.incremented =
             self.incremented + usize::from(scalar.has_increments()) - usize::from(was_incremented);
+        self.sum_authors.add_all(&scalar);
 
         if scalar.is_empty() {
             self.table.remove(cell);
@@ -268,6 +271,20 @@ impl ScalarTable for BoxedFields {
         match self {
             Self::Series(_) => true,
             Self::Table(large) => large.incremented > 0,
+        }
+    }
+
+    fn sum_authors(&self) -> SumAuthors {
+        match self {
+            Self::Series(_) => SumAuthors::Several,
+            Self::Table(large) => large.sum_authors,
+        }
+    }
+
+    fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
+        match self {
+            Self::Series(series) => Some(series.scalar_at(series.row_of(field)?)),
+            Self::Table(large) => large.table.get(field).map(FieldEntry::scalar),
         }
     }
 

@@ -200,6 +200,23 @@ impl Members {
         }
     }
 
+    /// Takes the whole set, and puts back the additions of some members that the author of a removal had not seen.
+    pub(crate) fn take_seen(
+        &mut self,
+        author: &Author<'_>,
+        added: &BTreeSet<Vec<u8>>,
+        seed: u64,
+    ) -> Self {
+        let old = std::mem::take(self);
+        for member in added {
+            let additions = old.additions_of(member).into_iter();
+            for dot in additions.filter(|dot| !author.has_seen(*dot)) {
+                self.large_mut(seed).insert(member, dot);
+            }
+        }
+        old
+    }
+
     /// Returns the table of the members. A block is converted first.
     fn large_mut(&mut self, seed: u64) -> &mut MemberTable {
         if let Self::Small(_) = self {

@@ -35,10 +35,12 @@
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
+//! - `continued.rs`: the removal of sums without a list of their totals.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
 pub(crate) mod commands;
+mod continued;
 pub(crate) mod edit;
 mod edit_log;
 pub(crate) mod expiry;

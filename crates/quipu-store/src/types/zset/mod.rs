@@ -152,17 +152,6 @@ impl SortedSet {
         }
     }
 
-    /// Returns the written scores and the increments of a member.
-    pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
-        match self {
-            Self::Small(block) => block
-                .find(member)
-                .ok()
-                .map(|entry| Cow::Owned(block.value(&entry))),
-            Self::Large(large) => large.scalar(member),
-        }
-    }
-
     /// Returns the increments of an incarnation in a member.
     pub(crate) fn increments_of(
         &self,

@@ -15,7 +15,7 @@ use crate::collections::order::{Order, Scores};
 use crate::collections::{OVERHEAD, Slab, Table, memory};
 use crate::number::Number;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable};
+use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, SumAuthors};
 use crate::types::string::{Increments, PackedCounter, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
@@ -34,6 +34,7 @@ pub(crate) struct ScoreTable {
     order: Order,
     /// Number of members with increments.
     incremented: usize,
+    sum_authors: SumAuthors,
 }
 
 /// A member in 21 bytes.
@@ -203,10 +204,6 @@ impl ScoreTable {
         Some((name, entry.score()?))
     }
 
-    pub(super) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
-        self.scalar_at(self.table.find(member)?)
-    }
-
     fn counter(&self, entry: &ScoreEntry) -> Option<&PackedCounter> {
         let ScoreEntry::Counter(at, _) = entry else {
             return None;
@@ -357,6 +354,7 @@ impl ScoreTable {
             total,
         })?);
         self.incremented += usize::from(cell.is_none());
+        self.sum_authors.add(dot.incarnation());
         let cell = cell.unwrap_or_else(|| self.table.insert(member, ScoreEntry::Other(None)));
         self.set(cell, entry);
         Some(())
@@ -431,6 +429,7 @@ impl ScoreTable {
         change(&mut scalar);
         self.incremented =
             self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
+        self.sum_authors.add_all(&scalar);
         self.put(cell, scalar);
     }
 
@@ -473,6 +472,14 @@ impl ScalarTable for ScoreTable {
         self.incremented > 0
     }
 
+    fn sum_authors(&self) -> SumAuthors {
+        self.sum_authors
+    }
+
+    fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
+        self.scalar_at(self.table.find(member)?)
+    }
+
     fn new(seed: u64) -> Self {
         Self {
             table: Table::new(seed),
@@ -480,6 +487,7 @@ impl ScalarTable for ScoreTable {
             others: BTreeMap::new(),
             order: Order::default(),
             incremented: 0,
+            sum_authors: SumAuthors::default(),
         }
     }
 

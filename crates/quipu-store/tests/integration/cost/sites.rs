@@ -53,6 +53,7 @@ impl Sites {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
             store.upgrade_format(FORMAT);
             store.set_time(NOW);
+            store.allow_unlink(Some(1));
             store
         });
         let mut stores = [paris, tokyo];
@@ -115,10 +116,18 @@ impl Sites {
                 }
             }
             Some(("both", line)) => {
-                self.repeat(0, line, run);
-                self.repeat(1, line, run);
+                self.repeat(0, line, run, false);
+                self.repeat(1, line, run, false);
             }
-            _ => self.repeat(0, line, run),
+            Some(("home", line)) => {
+                self.repeat(0, line, run, true);
+                let frames: Vec<_> = self.draft.iter_mut().flat_map(Store::take_frames).collect();
+                for store in &mut self.stores {
+                    receive(store, &frames);
+                }
+            }
+            Some(("meanwhile", line)) => return self.repeat(1, line, run, false),
+            _ => self.repeat(0, line, run, false),
         }
 
         self.exchange();
@@ -195,8 +204,9 @@ impl Sites {
         [frames.iter().map(|frame| frame.bytes.len()).sum(), added]
     }
 
-    /// Runs a command at a site, several times if the line begins with a count.
-    fn repeat(&mut self, site: usize, line: &str, run: usize) {
+    /// Runs a command at a site, several times if the line begins with a count. A decision runs in the draft, if there
+    /// is one.
+    fn repeat(&mut self, site: usize, line: &str, run: usize, is_decision: bool) {
         let counted = line
             .strip_prefix('{')
             .and_then(|rest| rest.split_once("} "));
@@ -211,7 +221,7 @@ impl Sites {
                 .collect();
             run_command(
                 &mut self.stores[site],
-                None,
+                self.draft.as_mut().filter(|_| is_decision),
                 if site == 0 {
                     self.database
                 } else {
