@@ -1,6 +1,6 @@
 //! Causal delivery: a frame is applied only after everything that its author had seen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{Frame, FrameError, Receipt, Rope, Store, Version};
@@ -21,6 +21,8 @@ pub struct CausalBuffer {
     early: BTreeMap<ReplicaId, BTreeMap<u64, Frame>>,
     /// The author whose first waiting frame is [stuck](Self::stuck).
     stuck: Option<ReplicaId>,
+    /// The authors with waiting frames from a WAL or a snapshot, which may exist nowhere else.
+    replayed: BTreeSet<ReplicaId>,
     /// The size of the waiting frames.
     bytes: usize,
 }
@@ -57,6 +59,8 @@ impl CausalBuffer {
             self.apply_ready(store, learned);
         }
         self.early.retain(|_, frames| !frames.is_empty());
+        self.replayed
+            .retain(|author| self.early.contains_key(author));
     }
 
     /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` that needs concurrent frames which the
@@ -96,12 +100,29 @@ impl CausalBuffer {
         }
 
         let mut learned = self.receive(store, frame.bytes)?;
+        if self.early.contains_key(&frame.incarnation) {
+            self.replayed.insert(frame.incarnation);
+        }
         learned.retain(|frame| frame.incarnation == store.id());
         store.pending_frames.put_back(learned);
 
         // No heartbeat frees them meanwhile, and a long WAL can have many.
         while store.list_unlinked_sums(u64::MAX) {}
         Ok(())
+    }
+
+    /// Drops the received frames of the other incarnations of a site, which has just started as `running`.
+    ///
+    /// It may have lost them in a power failure, and learns only of the frames that its peers have applied. As a home, it
+    /// would run their requests again, and these would count twice. A site that has such a frame sends it again.
+    pub(super) fn drop_earlier_frames(&mut self, running: ReplicaId) {
+        let is_earlier = |author: &ReplicaId, _: &mut _| {
+            author.node == running.node && *author != running && !self.replayed.contains(author)
+        };
+        for (author, frames) in self.early.extract_if(.., is_earlier) {
+            self.bytes -= frames.values().map(|it| it.bytes.len()).sum::<usize>();
+            self.stuck.take_if(|stuck| *stuck == author);
+        }
     }
 
     /// Removes the last frame of the author with the most waiting frames, among those that `available` includes. Each
@@ -205,6 +226,33 @@ pub(crate) fn is_early(frame: &Frame, store: &Store) -> bool {
 mod tests {
     use super::*;
     use crate::testing::{store, write};
+
+    #[test]
+    fn the_start_of_a_site_drops_its_waiting_frames_unless_they_are_from_the_wal() {
+        let [mut paris, mut tokyo] = [store("paris", 1), store("tokyo", 1)];
+        let cause = write(&mut tokyo, "INCR cause").remove(0);
+        paris.receive(&cause.bytes).unwrap();
+        let effect = write(&mut paris, "INCR effect").remove(0);
+
+        let restarted = store("paris", 2).id();
+        for (running, is_replayed, is_kept) in [
+            (restarted, false, false),
+            (restarted, true, true),
+            (paris.id(), false, true),
+            (store("tokyo", 2).id(), false, true),
+        ] {
+            let (mut oslo, mut buffer) = (store("oslo", 1), CausalBuffer::default());
+            if is_replayed {
+                buffer.replay(&mut oslo, effect.bytes.clone()).unwrap();
+            } else {
+                buffer.receive(&mut oslo, effect.bytes.clone()).unwrap();
+            }
+
+            buffer.drop_earlier_frames(running);
+            buffer.receive(&mut oslo, cause.bytes.clone()).unwrap();
+            assert_eq!((oslo.has(b"effect"), buffer.bytes()), (is_kept, 0));
+        }
+    }
 
     /// This takes a second, and would take many minutes if all waiting frames were tried after each arrival.
     #[test]

@@ -31,7 +31,7 @@ use quipu_store::{Frame, FrameError, Rope, Store, Version};
 use tracing::debug;
 
 use crate::clock::Clock;
-use crate::protocol::{Effect, Message, MonotonicTime, Now, Role, WalOffset};
+use crate::protocol::{Effect, Hello, Message, MonotonicTime, Now, Role, WalOffset};
 use crate::settings::{ON_SHARED_LOG, Settings};
 use crate::wal::{self, Wal};
 use admission::Admission;
@@ -206,6 +206,14 @@ impl Replica {
             self.next_snapshot_request = now.monotonic + STUCK_INTERVAL;
         }
         is_due
+    }
+
+    /// Records that a link has begun. The frames of a shared log stay buffered, because nobody would send them again.
+    pub(crate) fn on_link(&mut self, theirs: &Hello) {
+        self.foreign_peers.on_link(theirs);
+        if !self.uses_shared_log {
+            self.buffer.drop_earlier_frames(theirs.incarnation);
+        }
     }
 
     /// Returns true if [`Cx::search_for_unlink`] has work.
@@ -520,7 +528,7 @@ impl Cx<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{TestSite, write};
+    use crate::testing::{TestSite, store, write};
 
     #[test]
     fn several_flushes_in_a_row_are_applied_with_the_wal() {
@@ -536,6 +544,18 @@ mod tests {
         assert!(
             tokyo.store.has(b"tokyo0") && !tokyo.store.has(b"paris0") && !tokyo.store.has(b"k")
         );
+    }
+
+    #[test]
+    fn a_link_to_a_restarted_site_drops_the_frames_that_it_may_have_lost() {
+        let mut earlier = store("tokyo", 7);
+        write(&mut earlier, "INCR n");
+        let mut paris = TestSite::new("paris");
+        paris.learn(write(&mut earlier, "INCR n"));
+        assert!(!paris.replica.buffer.is_empty());
+
+        paris.link_to("tokyo", 1);
+        assert!(paris.replica.buffer.is_empty());
     }
 
     #[test]

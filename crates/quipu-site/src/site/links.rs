@@ -95,7 +95,7 @@ impl Site {
 
         if is_new {
             self.election.link(name);
-            self.replica.foreign_peers.on_link(theirs);
+            self.replica.on_link(theirs);
         }
         // A merge takes three snapshots, which one link may be too short for.
         let stays_diverged = is_same && self.snapshots.rejoin.has_refused(name);
