@@ -242,7 +242,9 @@ fn an_unlink_waits_only_for_a_forgotten_increment_of_a_counter_that_it_had_seen(
                 let Some(mut search) = tokyo.begin_unlink_search(&removal) else {
                     break;
                 };
-                frames.iter().for_each(|frame| search.add(frame, &tokyo));
+                for frame in frames {
+                    search.add(frame, &tokyo);
+                }
                 let completed = tokyo.end_unlink_search(&removal, search).unwrap();
 
                 let is_applied = tokyo.receive(&completed.bytes) == Ok(Receipt::Applied);
