@@ -27,6 +27,8 @@ pub(super) struct Taken<'a> {
 impl Object {
     /// Prepares a change that [clears the maps](Change::clears_maps). In large collections, it leaves only the entries
     /// with concurrent writes for that change to work on. Returns true if these may have moved to other cells.
+    ///
+    /// For a [`Change::UnlinkMaps`], this does all the work.
     pub(super) fn take_seen(
         &mut self,
         change: &Change<'_>,
@@ -83,11 +85,12 @@ impl Object {
         env: Env<'_>,
         taken: &mut Taken<'_>,
     ) {
-        // Other changes list the sums that they remove.
+        // Other changes list the sums that they remove, and then work on the survivors themselves.
         let is_unlink = change.is_unlink();
         let trim = |place: Place<'_>, scalar: &mut Scalar| {
             if is_unlink {
                 scalar.remove_seen_increments(author, env.history, |of| writes.prefix(place, of));
+                scalar.clear(author, &[]);
             }
         };
         let mut take = |maps: Self| {
@@ -117,7 +120,7 @@ impl Object {
         }
     }
 
-    /// Applies a [`Change::ClearMaps`], or the rest of a [`Change::UnlinkMaps`].
+    /// Applies a [`Change::ClearMaps`].
     pub(super) fn clear_maps(
         &mut self,
         seen: &[(ReplicaId, PackedSums<'_>)],

@@ -374,7 +374,6 @@ impl Object {
             }
             Change::Free { .. } => self.apply_free(change, author, env),
             Change::ClearMaps { seen, .. } => self.clear_maps(seen, author, env),
-            Change::UnlinkMaps { .. } => self.clear_maps(&[], author, env),
             _ => {}
         }
     }

@@ -110,23 +110,27 @@ impl RecentFrames {
         self.frames.iter()
     }
 
-    /// Returns the frames from the first one on that an author had not seen, or all if some of those are not kept.
-    pub(super) fn since_first_unseen(
+    /// Returns the kept frames that an author had not seen. It looks no further back than the first of them.
+    pub(super) fn unseen_by(
         &self,
         author: &Author<'_>,
         history: &History,
     ) -> impl Iterator<Item = &Frame> {
+        let is_unseen = |frame: &&Frame| {
+            let last = history.known_dot((frame.incarnation, frame.last));
+            last.is_some_and(|last| !author.has_seen(last))
+        };
+
         let mut unseen = author.unseen_changes(history);
         let mut first = self.frames.len();
         while unseen > 0 && first > 0 {
             first -= 1;
             let frame = &self.frames[first];
-            let last = history.known_dot((frame.incarnation, frame.last));
-            if last.is_some_and(|last| !author.has_seen(last)) {
+            if is_unseen(&frame) {
                 unseen = unseen.saturating_sub(frame.last + 1 - frame.first);
             }
         }
-        self.frames.range(first..)
+        self.frames.range(first..).filter(is_unseen)
     }
 
     /// Removes and returns all frames, for a caller that adds them again.

@@ -26,6 +26,9 @@ use crate::types::concurrent::ConcurrentWrites;
 use crate::types::packed_sums::{PackedSumsWriter, pieces};
 use crate::types::removed_sum::{OwnedPlace, Place};
 
+/// The bytes of frames that a search reads in about the time that a pass over a collection takes for each cell.
+const SEARCHED_BYTES_PER_CELL: usize = 8;
+
 /// The state of a store for the removals without a list.
 #[derive(Default)]
 pub(super) struct Unlinks {
@@ -74,7 +77,7 @@ impl UnseenWrites {
         history: &History,
     ) -> Self {
         let mut search = Self::new(keys, author);
-        for frame in recent.since_first_unseen(author, history) {
+        for frame in recent.unseen_by(author, history) {
             search.read_frame(frame, history);
         }
         search
@@ -133,7 +136,12 @@ pub(super) fn concurrent_writes(
     recent: &RecentFrames,
     history: &History,
 ) -> Option<ConcurrentWrites> {
-    if !removal.is_unlink() && author.unseen_changes(history) > cells as u64 {
+    let is_worthwhile = || {
+        let sizes = || recent.unseen_by(author, history).map(|it| it.bytes.len());
+        author.unseen_changes(history) <= cells as u64
+            && sizes().sum::<usize>() <= SEARCHED_BYTES_PER_CELL * cells
+    };
+    if !removal.is_unlink() && !is_worthwhile() {
         return None;
     }
 
