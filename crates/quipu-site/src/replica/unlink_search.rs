@@ -18,10 +18,10 @@ type Subject = (ReplicaId, ReplicaId, u64);
 pub(super) struct UnlinkSearch {
     subject: Option<Subject>,
     /// `None` once the search has ended.
-    progress: Option<Progress>,
+    progress: Option<RunningSearch>,
 }
 
-struct Progress {
+struct RunningSearch {
     writes: UnseenWrites,
     /// The next entry of the WAL.
     position: WalOffset,
@@ -58,20 +58,22 @@ impl UnlinkSearch {
     ) -> Option<Frame> {
         let subject = subject(frame, store);
         if self.subject.replace(subject) != Some(subject) {
-            self.progress = store.begin_unlink_search(frame).map(|writes| Progress {
-                writes,
-                position: from,
-                end: wal.end(),
-            });
+            self.progress = store
+                .begin_unlink_search(frame)
+                .map(|writes| RunningSearch {
+                    writes,
+                    position: from,
+                    end: wal.end(),
+                });
         }
 
-        let is_done = |progress: &mut Progress| progress.read(size, wal, store);
+        let is_done = |progress: &mut RunningSearch| progress.read(size, wal, store);
         let progress = self.progress.take_if(is_done)?;
         store.end_unlink_search(frame, progress.writes)
     }
 }
 
-impl Progress {
+impl RunningSearch {
     /// Returns true at the end of the WAL, or at an entry that cannot be read.
     fn read(&mut self, size: u64, wal: &mut dyn Wal, store: &Store) -> bool {
         let growth = wal.end().since(std::mem::replace(&mut self.end, wal.end()));
