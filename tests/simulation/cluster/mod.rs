@@ -108,8 +108,8 @@ pub(crate) struct Timing {
     pub(crate) latency: u64,
     pub(crate) sync: u64,
     pub(crate) snapshot_after: u64,
-    /// The size of a map from which `UNLINK` lists no sums. With odd seeds, it always lists them, as `DEL` does.
-    pub(crate) large_map: usize,
+    /// The command that removes a key with counters: `DEL` with odd seeds, and `UNLINK` with even ones.
+    pub(crate) removal: &'static str,
 }
 
 /// An event in the queue. Machines are identified by their indexes.
@@ -136,10 +136,10 @@ impl Cluster {
             latency: draw(profile.latencies),
             sync: draw(profile.syncs),
             snapshot_after: draw(profile.snapshots),
-            large_map: if seed.is_multiple_of(2) {
-                1
+            removal: if seed.is_multiple_of(2) {
+                "UNLINK"
             } else {
-                usize::MAX
+                "DEL"
             },
         };
         let skew = draw(profile.skews).cast_signed();

@@ -89,7 +89,7 @@ struct Counter {
     may_lose_extension: bool,
     /// The increments that have a copy of the TTL, because their site knew it, but not the extension.
     with_ttl: u64,
-    /// The increments that a reset had not seen when it removed the extension.
+    /// The increments that a reset had not seen when it removed the extension, or the value under it.
     survivors: u64,
 }
 
@@ -135,10 +135,10 @@ impl Counter {
         line.replace('?', &by.to_string())
     }
 
-    /// Returns the commands that remove all increments.
-    fn resets(self) -> Vec<String> {
+    /// Returns the commands that remove all increments. `removal` is that of a whole key.
+    fn resets(self, removal: &str) -> Vec<String> {
         let mut resets = vec![
-            self.command(["DEL KEY", "UNLINK KEY", "UNLINK KEY"]),
+            format!("{removal} {}", self.key()),
             self.command(["GETDEL KEY", "HDEL KEY f", "ZREM KEY m"]),
         ];
         // A `SET` would also end the TTL of concurrent increments.
@@ -280,7 +280,10 @@ impl Cluster {
         }
 
         let (line, effect) = if self.rng.u8(..6) == 0 {
-            let reset = self.rng.choice(counter.resets()).expect("there are resets");
+            let reset = self
+                .rng
+                .choice(counter.resets(self.timing.removal))
+                .expect("there are resets");
             self.record_reset(at, counter);
             (reset, Effect::Remove(shown))
         } else {
@@ -467,15 +470,16 @@ impl Cluster {
         };
 
         let known = self.known_counts(at);
+        let seen = self.counts.increments_among(counter.number, &known);
+        let is_expired = counter.expiry <= Some(self.site(at).now());
+        let stored = &mut self.counts.counters[counter.number];
+
+        // A reset that has not seen the extension leaves it without a value, and its author then removes it.
+        stored.survivors |= ALL & !seen;
         if known.contains(&extender.event) {
-            let keeps_ttl = !known.contains(&setter.event);
-            let seen = self.counts.increments_among(counter.number, &known);
-            let stored = &mut self.counts.counters[counter.number];
-            stored.may_lose_extension |= keeps_ttl;
-            stored.survivors |= ALL & !seen;
-        } else if counter.expiry <= Some(self.site(at).now()) {
-            let seen = self.counts.increments_among(counter.number, &known);
-            self.counts.counters[counter.number].seen_expired |= seen;
+            stored.may_lose_extension |= !known.contains(&setter.event);
+        } else if is_expired {
+            stored.seen_expired |= seen;
         }
     }
 

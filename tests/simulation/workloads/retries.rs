@@ -61,8 +61,9 @@ impl Cluster {
         if self.rng.u8(..20) == 0 {
             let key = key(self.rng.usize(..COUNTERS.len()), event / ROUND);
             self.excuse_events(at, Some(key.as_bytes()));
-            self.call(at, &format!("UNLINK {key}"));
-            self.trace(|| format!("s{at}: UNLINK {key}"));
+            let command = format!("{} {key}", self.timing.removal);
+            self.call(at, &command);
+            self.trace(|| format!("s{at}: {command}"));
         } else {
             self.send_event(at, event);
         }

@@ -151,7 +151,7 @@ impl Cluster {
             ),
             16 => (
                 format!("h{key}"),
-                format!("UNLINK h{key}"),
+                format!("{} h{key}", self.timing.removal),
                 Change::Clear(None),
             ),
             17 => (
@@ -256,7 +256,10 @@ impl Cluster {
                 Change::Raise(part, 10 * by),
             ),
             9 | 10 => (format!("ZREM {key} {part}"), Change::Clear(Some(part))),
-            _ => (format!("UNLINK {key}"), Change::Clear(None)),
+            _ => (
+                format!("{} {key}", self.timing.removal),
+                Change::Clear(None),
+            ),
         };
 
         let seen = self.site(site).inspect().version();
