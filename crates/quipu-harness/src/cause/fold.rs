@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quipu_node::Time;
 use quipu_sim::Endpoint;
 
-use super::story::Sentence;
+use super::story::{Sentence, SentenceKind};
 use crate::text::counted;
 
 /// Stories up to this length are not folded.
@@ -24,16 +24,28 @@ const MIN_REPEATS: usize = 8;
 /// Number of steps that a stretch of idle steps shows before those that differ only in their numbers are folded too.
 const EXACT_STEPS_PER_STRETCH: usize = 16;
 
-/// Folds the steps for which `is_idle` holds, and adds a sentence for each gap of at least a second.
+/// The importance of a step for a story.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StepRole {
+    /// It may be folded.
+    Idle,
+    /// It stays.
+    Needed,
+    /// It stays, and its later repeats are counted at it.
+    Decisive,
+}
+
+/// Folds the idle steps, and adds a sentence for each gap of at least a second.
 pub(super) fn fold(
     mut sentences: Vec<Sentence>,
-    is_idle: impl Fn(&Sentence) -> bool,
+    role: impl Fn(&Sentence) -> StepRole,
 ) -> Vec<Sentence> {
-    let idle: Vec<bool> = sentences
-        .iter()
-        .map(|sentence| sentences.len() > MAX_UNFOLDED_STEPS && is_idle(sentence))
-        .collect();
-    let folded_into = folded_into(&sentences, &idle);
+    let folded_into = if sentences.len() > MAX_UNFOLDED_STEPS {
+        let roles: Vec<_> = sentences.iter().map(role).collect();
+        folded_into(&sentences, &roles)
+    } else {
+        vec![None; sentences.len()]
+    };
 
     // For each step that stays: how many were folded into it, and whether any of them has a different text.
     let mut counts: BTreeMap<usize, (usize, bool)> = BTreeMap::new();
@@ -67,7 +79,10 @@ pub(super) fn fold(
             } else {
                 "nothing happens"
             };
-            story.push(Sentence::new(sentence.at, format!("{what} for {gap:.1} s")));
+            story.push(Sentence {
+                kind: SentenceKind::Gap,
+                ..Sentence::new(sentence.at, format!("{what} for {gap:.1} s"))
+            });
         }
         last = sentence.at;
         has_repeats = false;
@@ -77,7 +92,7 @@ pub(super) fn fold(
 }
 
 /// For each step, the index of the earlier step into which it is folded; `None` if it stays.
-fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
+fn folded_into(sentences: &[Sentence], roles: &[StepRole]) -> Vec<Option<usize>> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for sentence in sentences {
         *counts.entry(&sentence.text).or_default() += 1;
@@ -88,7 +103,10 @@ fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     let mut folded = vec![None; sentences.len()];
     let mut stretch = 0;
     for (index, Sentence { text, .. }) in sentences.iter().enumerate() {
-        if !idle[index] {
+        if roles[index] == StepRole::Decisive {
+            by_text.insert(text, index);
+        }
+        if roles[index] != StepRole::Idle {
             by_shape.clear();
             stretch = 0;
             continue;
@@ -140,7 +158,11 @@ mod tests {
         let sentences =
             (0..=200).map(|index| Sentence::new(Some(Time::from_millis(100 * index)), text(index)));
         let story = fold(sentences.collect(), |sentence| {
-            !sentence.text.starts_with("c1")
+            if sentence.text.starts_with("c1") {
+                StepRole::Needed
+            } else {
+                StepRole::Idle
+            }
         });
         story.into_iter().map(|sentence| sentence.text).collect()
     }

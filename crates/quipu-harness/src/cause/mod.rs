@@ -18,6 +18,7 @@ mod fold;
 mod ids;
 mod lowered;
 mod overload;
+mod overtaking;
 mod overwritten;
 mod peer_counter;
 mod reading;

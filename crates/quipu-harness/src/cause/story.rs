@@ -6,11 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::Time;
 use quipu_sim::{Endpoint, Fault, LossCause, Observation, TraceEvent, TraceKind};
 
-use super::fold::fold;
-use super::words;
-use crate::check::{Cause, Checked, Validity};
-use crate::history::{Operation, Run};
+use super::fold::{StepRole, fold};
+use super::{overtaking, words};
+use crate::check::{Checked, Validity};
+use crate::history::{Operation, Run, StepStderr};
 use crate::text::escaped;
+
+/// The number of panics and exceptions that a story always shows: the first ones, and the last one.
+const MAX_ERRORS: usize = 3;
 
 /// One sentence of a story.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,6 +27,8 @@ pub struct Sentence {
     /// The ids of the messages that it describes: none, one, or a request and its answer. An event of a node, such as a
     /// crash, has the id 0.
     pub messages: Vec<u64>,
+    /// The stderr of the node that takes this step, if it was recorded.
+    pub stderr: Option<StepStderr>,
 }
 
 /// The kind of event that a [`Sentence`] describes.
@@ -33,6 +38,10 @@ pub enum SentenceKind {
     Request,
     /// A reply of a node to a client, or of a service to a node.
     Reply,
+    /// A panic or an exception in a step that has no other sentence, such as that of a timer.
+    Error,
+    /// A span of at least a second without a step. The sentence has the time of its end.
+    Gap,
     /// Anything else: a message between nodes, a fault, or the verdict.
     Other,
 }
@@ -44,6 +53,7 @@ impl Sentence {
             text,
             kind: SentenceKind::Other,
             messages: Vec::new(),
+            stderr: None,
         }
     }
 }
@@ -51,7 +61,14 @@ impl Sentence {
 /// Returns the story of a run whose trace was recorded: its events and faults in order of time, and then the verdict.
 /// Repeated steps are *folded*: left out, and counted at an earlier one.
 pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
-    let mut story = steps(run, trace_sentences(run), &checked.causes);
+    narrate_with(run, checked, None)
+}
+
+/// Like [`narrate`], but never folds the message with the id `marked`.
+pub fn narrate_with(run: &Run, checked: &Checked, marked: Option<u64>) -> Vec<Sentence> {
+    let of_causes = checked.causes.iter().filter_map(|cause| cause.message);
+    let decisive: Vec<_> = of_causes.chain(marked).collect();
+    let mut story = steps(run, trace_sentences(run), &decisive);
     story.extend(
         verdict(run, checked)
             .into_iter()
@@ -92,26 +109,62 @@ fn trace_sentences(run: &Run) -> Vec<Sentence> {
     sentences(run.trace.iter().filter(|event| !is_init(event)))
 }
 
-/// Merges the sentences about a run with its faults, and folds repeated steps.
-fn steps(run: &Run, mut sentences: Vec<Sentence>, causes: &[Cause]) -> Vec<Sentence> {
+/// Merges the sentences about a run with its faults and its stderr, and folds repeated steps. The `decisive` messages
+/// stay.
+fn steps(run: &Run, mut sentences: Vec<Sentence>, decisive: &[u64]) -> Vec<Sentence> {
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     sentences.extend(run.faults.iter().map(fault));
     sentences.sort_by_key(|sentence| sentence.at);
 
-    let essential = essential_messages(run, causes);
-    let is_idle = |sentence: &Sentence| {
+    let mut all_errors = run.step_stderr.iter().filter(|it| it.is_error);
+    let last_error = all_errors.next_back();
+    let errors: Vec<_> = all_errors.take(MAX_ERRORS - 1).chain(last_error).collect();
+    for stderr in &run.step_stderr {
+        attach(&mut sentences, stderr, errors.contains(&stderr));
+    }
+
+    let essential = essential_messages(run);
+    let role = |sentence: &Sentence| {
+        let ids = || sentence.messages.iter();
         // Faults and crashes have no message.
-        sentence.messages.iter().any(|id| *id != 0)
-            && !sentence.messages.iter().any(|id| essential.contains(id))
+        let is_needed = ids().all(|id| *id == 0)
+            || ids().any(|id| essential.contains(id))
+            || sentence.stderr.iter().any(|it| errors.contains(&it));
+        if ids().any(|id| decisive.contains(id)) {
+            StepRole::Decisive
+        } else if is_needed {
+            StepRole::Needed
+        } else {
+            StepRole::Idle
+        }
     };
 
-    fold(sentences, is_idle)
+    fold(sentences, role)
 }
 
-/// The ids of the messages that are never folded: those from and to clients, the decisive message of each cause, and
-/// the last answer of a service before each reply.
-fn essential_messages(run: &Run, causes: &[Cause]) -> BTreeSet<u64> {
-    let mut essential: BTreeSet<u64> = causes.iter().filter_map(|cause| cause.message).collect();
+/// Adds stderr to the first sentence of its step. If the step has none, only an error that `must_show` gets one.
+fn attach(sentences: &mut Vec<Sentence>, stderr: &StepStderr, must_show: bool) {
+    let at = Some(stderr.at);
+    let first = sentences.partition_point(|sentence| sentence.at < at);
+    let step = sentences[first..].iter_mut().take_while(|it| it.at == at);
+    let mut free = step.filter(|it| !it.messages.is_empty() && it.stderr.is_none());
+
+    if let Some(sentence) = free.next() {
+        sentence.stderr = Some(stderr.clone());
+    } else if must_show {
+        let sentence = Sentence {
+            kind: SentenceKind::Error,
+            stderr: Some(stderr.clone()),
+            ..Sentence::new(at, format!("n{} reports an error", stderr.node))
+        };
+        sentences.insert(first, sentence);
+    }
+}
+
+/// The ids of the messages that are never folded: those from and to clients, and the last answer of a service before
+/// each reply.
+fn essential_messages(run: &Run) -> BTreeSet<u64> {
+    let mut essential = BTreeSet::new();
 
     let mut last_answers: BTreeMap<Endpoint, u64> = BTreeMap::new();
     for event in run
@@ -142,24 +195,28 @@ fn is_init(event: &TraceEvent) -> bool {
 
 /// Describes a part of a trace, one sentence for each event that adds information.
 pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<Sentence> {
+    let trace: Vec<_> = trace.collect();
     let mut sentences: Vec<Sentence> = Vec::new();
     let mut observed: Option<&Observation> = None;
-    for event in trace {
+    for event in &trace {
         match &event.kind {
             TraceKind::Observed(observation) => observed = Some(observation),
             TraceKind::Sent if matches!(event.from, Endpoint::Service(_)) => {
                 push_answer(&mut sentences, event, observed.take());
             }
             _ => sentences.extend(describe_event(event).map(|(kind, text)| Sentence {
-                at: Some(event.at),
-                text,
                 kind,
                 messages: vec![event.id],
+                ..Sentence::new(Some(event.at), text)
             })),
         }
     }
 
+    let mut overtaken = overtaking::overtaken_requests(&trace);
     for sentence in &mut sentences {
+        if let Some(earlier) = sentence.messages.first().and_then(|id| overtaken.remove(id)) {
+            sentence.text += &words::overtaking(earlier);
+        }
         sentence.text = escaped(&sentence.text);
     }
     sentences
@@ -186,6 +243,7 @@ fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Opti
             text: exchange.unwrap_or_else(|| format!("{from} answers {to}: {label}")),
             kind: SentenceKind::Reply,
             messages: vec![event.id],
+            stderr: None,
         }),
     }
 }

@@ -3,6 +3,11 @@
 use quipu_node::{Answer, KvRequest};
 use quipu_sim::{Observation, TraceEvent};
 
+use crate::text::printable;
+
+/// The maximum length of a request that another sentence quotes.
+const MAX_QUOTED_CHARS: usize = 50;
+
 /// Describes a client's request.
 pub(super) fn request(
     TraceEvent {
@@ -32,6 +37,12 @@ pub(super) fn reply(
         }
         _ => format!("{from} answers {to}: {label}"),
     }
+}
+
+/// The end of a sentence about a request that has overtaken an `earlier` one.
+pub(super) fn overtaking(earlier: &TraceEvent) -> String {
+    let request = printable(&earlier.label, MAX_QUOTED_CHARS);
+    format!(" (this overtakes {}'s earlier `{request}`)", earlier.from)
 }
 
 /// Describes a request that a service has carried out, together with its `answer`.
@@ -69,8 +80,10 @@ pub(super) fn exchange(answer: &TraceEvent, seen: &Observation) -> String {
             )
         }
         KvRequest::CompareAndSwap { key, from, to, .. } => {
+            let is_accepted = *label == Answer::Swapped.to_string();
             let result = match &seen.held {
-                _ if *label == Answer::Swapped.to_string() => format!("and {store} accepts"),
+                Some(_) if is_accepted => format!("and {store} accepts"),
+                None if is_accepted => format!("and {store} creates the key, which had no value"),
                 Some(value) => format!("but {store} refuses because it finds {value} there"),
                 None => format!("but {store} refuses because it finds no such key"),
             };

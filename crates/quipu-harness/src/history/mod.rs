@@ -13,6 +13,7 @@ mod options;
 mod run;
 mod scripted_fault;
 mod short_run;
+mod stderr;
 mod topology;
 mod workload;
 
@@ -37,5 +38,6 @@ pub(crate) use run::{first_client, per_operation};
 pub use scripted_fault::{ParseFaultError, ScriptedFault};
 pub use short_run::ShortRun;
 pub(crate) use short_run::{Place, places};
+pub use stderr::StepStderr;
 pub use topology::Topology;
 pub use workload::{ConsistencyModels, Workload};

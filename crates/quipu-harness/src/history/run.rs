@@ -8,7 +8,7 @@ use quipu_node::Time;
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Bodies, Import, Mistake, Operation, StderrTail};
+use super::{Action, Bodies, Import, Mistake, Operation, StderrTail, StepStderr};
 
 /// The operations and faults of a run: drawn from a seed, or scripted.
 #[derive(Clone, Debug)]
@@ -76,6 +76,8 @@ pub struct Run {
     pub mistakes: Vec<Mistake>,
     /// The last lines that nodes wrote on stderr.
     pub stderr_tails: Vec<StderrTail>,
+    /// The stderr of each step that has any, in order. Only a counterexample of the model checker records it.
+    pub step_stderr: Vec<StepStderr>,
     /// True if the run was stopped before its last read. Operations open at that time are indeterminate.
     pub interrupted: bool,
     /// True if the consistency models of its transactions are unknown, so that the default was assumed. A history from

@@ -68,6 +68,8 @@ pub(super) struct Cluster {
 /// A crash of a node, or its breach of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Crash {
+    /// The time of its step.
+    pub(super) at: Time,
     /// The event, as a sentence without a full stop.
     pub(super) sentence: Rc<str>,
     /// True if only the content of a reply is wrong.
@@ -700,6 +702,9 @@ impl Cluster {
         let request = probe_request(&self.spec, node);
         let client = request.src;
         let reaction = nodes.step(history, self.now, Some(request))?;
+        if reaction.crash.is_some() {
+            self.record_stderr(node, &reaction);
+        }
         self.react(node, &reaction);
 
         let (_, shape) = request_after(&self.spec, &[], &Action::Read);
@@ -719,6 +724,7 @@ impl Cluster {
         }
         if let Some(history) = member.history {
             let reaction = nodes.step(history, self.now + member.lead, message)?;
+            self.record_stderr(node, &reaction);
             self.react(node, &reaction);
         }
         Ok(())
@@ -778,7 +784,9 @@ impl Cluster {
         match check_reply(self.calls[index].shape, &packet.fields) {
             Ok(reply) => self.calls[index].reply = Some((self.stamp(), reply)),
             Err(error) => {
+                let at = self.stamp();
                 self.crash.get_or_insert_with(|| Crash {
+                    at,
                     sentence: format!("n{node} sends a malformed reply: {error}").into(),
                     is_malformed_reply: true,
                 });
@@ -788,10 +796,19 @@ impl Cluster {
 
     /// Ends the execution with a crash of a node, which `clause` describes.
     pub(super) fn note_crash(&mut self, node: u16, clause: &str) {
+        let at = self.stamp();
         self.crash.get_or_insert_with(|| Crash {
+            at,
             sentence: format!("n{node} {clause}").into(),
             is_malformed_reply: false,
         });
+    }
+
+    fn record_stderr(&mut self, node: u16, reaction: &Reaction) {
+        let at = self.stamp();
+        if let Some(recording) = &mut self.recording {
+            recording.record_stderr(at, node, reaction);
+        }
     }
 
     fn record(&mut self, transit: &Transit, kind: TraceKind) {

@@ -10,7 +10,7 @@ use quipu_node::{Reply, Service, Time};
 use quipu_sim::{Endpoint, LossCause, Observation, Probes, StoreChange, TraceEvent, TraceKind};
 
 use self::mark::{Mark, Mistake};
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Crash};
 use super::ending::{SHORT_WAITS, Violation};
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
@@ -152,6 +152,7 @@ impl Failure {
             ended: self.cluster.stamp(),
             trace: self.recording.trace.clone(),
             bodies: self.recording.bodies.clone(),
+            step_stderr: self.recording.stderr.clone(),
             ..Run::default()
         };
         let mut checked = check(&options, &run.history, &run.faults);
@@ -191,7 +192,7 @@ impl Failure {
             Violation::Crash(crash) => (
                 GoalName::Finding(FindingName::Protocol),
                 "nodes keep running, and follow the protocol",
-                crash.sentence.to_string(),
+                self.describe_crash(crash),
             ),
             Violation::Unanswered(call) => (
                 GoalName::Finding(FindingName::Availability),
@@ -254,6 +255,15 @@ impl Failure {
             }
         };
         Goal::new(name, demand, escaped(&measured), Some(Validity::Invalid))
+    }
+
+    /// Describes a crash. The node's last output is left out if the story shows it at that step.
+    fn describe_crash(&self, crash: &Crash) -> String {
+        let is_shown = self.recording.stderr.iter().any(|it| it.at == crash.at);
+        match crash.sentence.split_once(".\n") {
+            Some((first, _)) if is_shown => first.to_owned(),
+            _ => crash.sentence.to_string(),
+        }
     }
 
     fn describe_wrong_result(&self, checked: &Checked) -> String {

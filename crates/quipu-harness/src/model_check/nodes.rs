@@ -17,6 +17,7 @@ use super::Watch;
 use super::coverage::Limit;
 use super::footprint::Footprint;
 use super::spec::Limits;
+use crate::history::StepStderr;
 use crate::world::stepped::{Instance, Launcher, Message, Start, Stopped};
 
 /// The number of steps that count as much work as a start.
@@ -30,6 +31,9 @@ const REPLAY: Limits = Limits {
     starts: 300,
     ..Limits::QUICK
 };
+
+/// The bytes of stderr that such an execution keeps. The second half is reserved for panics and exceptions.
+const MAX_STDERR_BYTES: usize = 4 << 20;
 
 /// A state of a node, identified by the inputs that lead to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +59,8 @@ pub(super) struct Reaction {
     pub(super) deadline: Option<Time>,
     /// The clause that describes its crash, if it has crashed.
     pub(super) crash: Option<String>,
+    /// Its lines on stderr. Only [fresh nodes](Nodes::on_fresh_nodes) keep them.
+    pub(super) stderr: Vec<String>,
 }
 
 /// The work of a search.
@@ -129,6 +135,8 @@ pub(super) struct Nodes<'a> {
     footprint: Footprint,
     /// The number of steps at which the current turn is given up.
     last_step: u64,
+    /// The number of bytes of stderr that reactions may still keep.
+    stderr_budget: usize,
     effort: Effort,
 }
 
@@ -145,6 +153,7 @@ impl<'a> Nodes<'a> {
             answers: BTreeMap::new(),
             footprint: Footprint::default(),
             last_step: u64::MAX,
+            stderr_budget: 0,
             effort: Effort::default(),
         }
     }
@@ -178,7 +187,9 @@ impl<'a> Nodes<'a> {
         let next = HistoryId(self.histories.len());
         let mut instance = self.instance_in(history)?;
         self.count_step()?;
-        let reaction = match instance.step(now, input.1.as_ref()) {
+        let stepped = instance.step(now, input.1.as_ref());
+        let stderr = self.take_stderr(&mut *instance, stepped.is_err());
+        let reaction = match stepped {
             Ok(output) => {
                 self.running.insert(start.node, (next, instance));
                 Reaction {
@@ -186,6 +197,7 @@ impl<'a> Nodes<'a> {
                     sent: output.sent.into_iter().map(|it| self.packet(it)).collect(),
                     deadline: output.deadline,
                     crash: None,
+                    stderr,
                 }
             }
             Err(Stopped::Crashed(clause)) => Reaction {
@@ -193,6 +205,7 @@ impl<'a> Nodes<'a> {
                 sent: Vec::new(),
                 deadline: None,
                 crash: Some(clause),
+                stderr,
             },
             Err(Stopped::Unusable(reason)) => return Err(Halt::Unusable(reason)),
         };
@@ -219,6 +232,7 @@ impl<'a> Nodes<'a> {
         let (earlier, watch) = (self.effort, self.watch);
         let watch = |effort| watch(earlier + effort);
         let mut fresh = Nodes::new(self.launcher, REPLAY, &watch);
+        fresh.stderr_budget = MAX_STDERR_BYTES;
         let result = body(&mut fresh);
         self.effort = earlier + fresh.effort;
 
@@ -283,7 +297,27 @@ impl<'a> Nodes<'a> {
                 }));
             }
         }
+        if self.stderr_budget > 0 && !missing.is_empty() {
+            // The known reactions have these lines already.
+            instance.take_stderr();
+        }
         Ok(instance)
+    }
+
+    /// Returns the stderr of an instance's last step, if it fits the budget.
+    fn take_stderr(&mut self, instance: &mut dyn Instance, has_exited: bool) -> Vec<String> {
+        if self.stderr_budget == 0 {
+            return Vec::new();
+        }
+
+        let lines = instance.take_stderr();
+        let has_room = self.stderr_budget > MAX_STDERR_BYTES / 2;
+        if !(has_room || has_exited || StepStderr::reports_error(&lines)) {
+            return Vec::new();
+        }
+        let bytes = lines.iter().map(|line| line.len() + size_of::<String>());
+        self.stderr_budget = self.stderr_budget.saturating_sub(bytes.sum());
+        lines
     }
 
     fn launch(&mut self, start: Start) -> Result<Box<dyn Instance>, Halt> {

@@ -4,7 +4,9 @@ use quipu_node::Time;
 use quipu_sim::{Endpoint, LossCause, Probes, TraceEvent, TraceKind};
 
 use super::cluster::{Cluster, Transit};
-use crate::history::Bodies;
+use super::nodes::Reaction;
+use crate::history::{Bodies, StepStderr};
+use crate::text::escaped;
 use crate::world::label;
 
 /// The maximum number of deliveries that are kept. Those of a search come first, and the quiet time may add thousands.
@@ -15,6 +17,7 @@ const MAX_DELIVERIES: usize = 32;
 pub(super) struct Recording {
     pub(super) trace: Vec<TraceEvent>,
     pub(super) bodies: Bodies,
+    pub(super) stderr: Vec<StepStderr>,
     /// The values of nodes around each delivery. `None` unless the nodes answer reads from memory.
     pub(super) probes: Option<Probes>,
     /// The cluster after each step that can decide the result: a change of a store, an acknowledgement or a fault.
@@ -77,6 +80,20 @@ impl Recording {
         });
     }
 
+    /// Records what a node has written on stderr in a step.
+    pub(super) fn record_stderr(&mut self, at: Time, node: u16, reaction: &Reaction) {
+        let lines = reaction.stderr.iter().filter(|it| !it.trim().is_empty());
+        let lines: Vec<_> = lines.map(|line| escaped(line)).collect();
+        if !lines.is_empty() {
+            self.stderr.push(StepStderr {
+                at,
+                node,
+                is_error: reaction.crash.is_some() || StepStderr::reports_error(&lines),
+                lines,
+            });
+        }
+    }
+
     /// Removes the losses of messages between nodes from the trace.
     pub(super) fn remove_losses(&mut self) {
         let mut probes = self.probes.take().unwrap_or_default();
@@ -91,6 +108,9 @@ impl Recording {
 
     /// Forgets all but the first `length` events.
     pub(super) fn truncate(&mut self, length: usize) {
+        if let Some(forgotten) = self.trace.get(length) {
+            self.stderr.retain(|it| it.at < forgotten.at);
+        }
         self.trace.truncate(length);
         if let Some(probes) = &mut self.probes {
             probes.split_off(&length);

@@ -5,10 +5,13 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+use quipu_sim::{Endpoint, TraceKind};
 
 use super::messages::write_messages;
-use crate::history::{Run, write_history};
+use crate::history::{Run, StepStderr, write_history};
+
+/// The file with the story of a counterexample. The directories of other runs lack it.
+pub const STORY_FILE: &str = "story.txt";
 
 /// A directory that was found writable before the run.
 #[derive(Clone, Debug)]
@@ -46,8 +49,8 @@ impl fmt::Display for StoreError {
 impl std::error::Error for StoreError {}
 
 impl RunDirectory {
-    /// Creates the directory if necessary, checks that it is writable, and removes the saved run and the diagram of an
-    /// earlier run. Fails if the directory contains files, but not those of a run.
+    /// Creates the directory if necessary, checks that it is writable, and removes the saved run, the diagram and the
+    /// story of an earlier run. Fails if the directory contains files, but not those of a run.
     pub fn create(path: &Path) -> Result<Self, StoreError> {
         check_owner(path, NODE_LOGS)?;
         let directory = Self {
@@ -64,7 +67,7 @@ impl RunDirectory {
         })?;
 
         // Not every run writes these, and those of an earlier run would mislead.
-        for file in [crate::run::saved::FILE_NAME, "diagram.svg"] {
+        for file in [crate::run::saved::FILE_NAME, "diagram.svg", STORY_FILE] {
             let _ = fs::remove_file(path.join(file));
         }
         Ok(directory)
@@ -122,21 +125,28 @@ impl RunDirectory {
         })
     }
 
+    /// Writes the story of a counterexample to [`STORY_FILE`].
+    pub fn write_story(&self, lines: &[String]) -> Result<(), StoreError> {
+        self.write(STORY_FILE, &(lines.join("\n") + "\n"))
+    }
+
     /// Writes `messages.jsonl`.
     pub fn write_messages(&self, run: &Run) -> Result<(), StoreError> {
         self.write_with("messages.jsonl", |out| write_messages(run, out))
     }
 
-    /// Writes a log for each built-in node, with the messages that it received and sent. Child processes write their
-    /// own logs on stderr.
-    pub fn write_node_logs(&self, trace: &[TraceEvent], node_count: u16) -> Result<(), StoreError> {
+    /// Writes a log for each node, with the messages that it received and sent, and any recorded stderr after its step.
+    /// The child processes of a test write their own logs instead.
+    pub fn write_node_logs(&self, run: &Run, node_count: u16) -> Result<(), StoreError> {
         for node in 0..node_count {
             let me = Endpoint::Node(node);
             self.write_with(&format!("node-logs/{me}.log"), |out| {
-                for event in trace
-                    .iter()
-                    .filter(|event| event.from == me || event.to == me)
-                {
+                let stderr = run.step_stderr.iter().filter(|it| it.node == node);
+                let mut stderr = stderr.peekable();
+                for event in run.trace.iter().filter(|it| it.from == me || it.to == me) {
+                    while let Some(earlier) = stderr.next_if(|it| it.at < event.at) {
+                        write_stderr(out, earlier)?;
+                    }
                     writeln!(
                         out,
                         "{} {:<10} {} -> {}  {}",
@@ -147,7 +157,7 @@ impl RunDirectory {
                         event.label
                     )?;
                 }
-                Ok(())
+                stderr.try_for_each(|later| write_stderr(out, later))
             })?;
         }
         Ok(())
@@ -230,6 +240,11 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+fn write_stderr(out: &mut impl Write, stderr: &StepStderr) -> io::Result<()> {
+    let mut lines = stderr.lines.iter();
+    lines.try_for_each(|line| writeln!(out, "{} stderr     {line}", stderr.at))
 }
 
 /// The name of an event in a node's log.

@@ -458,6 +458,7 @@ impl<'a> Runner<'a> {
             bodies: self.world.take_bodies(),
             mistakes,
             stderr_tails: self.world.take_stderr_tails(),
+            step_stderr: Vec::new(),
             interrupted: self.interrupted,
             assumes_models: false,
             lacks_times: false,

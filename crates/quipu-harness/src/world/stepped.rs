@@ -27,6 +27,11 @@ pub trait Launcher {
 pub trait Instance {
     /// Sets the node's clock, delivers the message if there is one, and runs the node until it waits.
     fn step(&mut self, now: Time, input: Option<&Message>) -> Result<Output, Stopped>;
+
+    /// Returns an excerpt of the lines that the node has written on stderr since the last call.
+    fn take_stderr(&mut self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// One start of a node.

@@ -1,8 +1,9 @@
 //! A short failing run, as the browser shows it and as text for a terminal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use quipu_harness::cause::story::narrate;
+use quipu_harness::cause::story::{Sentence, SentenceKind, narrate_with};
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Run};
 use quipu_harness::model_check::Counterexample;
@@ -27,6 +28,13 @@ const MAX_VALUES_WIDTH: usize = 35;
 const MAX_STEPS: usize = 40;
 /// The maximum number of states of the store that are printed.
 const MAX_STATES: usize = 8;
+/// The maximum number of lines of panics and exceptions that are printed.
+const MAX_ERROR_LINES: usize = 40;
+/// The maximum number of other lines of stderr that are printed. Many libraries log each message.
+const MAX_LOG_LINES: usize = 12;
+
+/// The length from which a gap before a client's request is a quiet time. Steps at its edges shorten it a little.
+const MIN_QUIET_TIME: Duration = Duration::from_secs(9);
 
 /// A short failing run: a counterexample of the search, or a test run that was shrunk.
 #[derive(Clone, Debug, Serialize)]
@@ -79,12 +87,11 @@ impl Failure {
         };
         let mut omitted = 0;
         if !steps.has_values() {
-            omitted = remove_background(&mut run, marked.map(|mark| mark.at));
+            omitted = remove_background(&mut run, marked.and_then(Mark::step_time));
         }
-        let mut failure = Self::of_run(label, options, run, &checked, &steps, marked);
+        let mut failure = Self::tell(label, options, run, &checked, &steps, marked, reword_gaps);
         failure.inputs = inputs(&counterexample.run);
         failure.label_cause_as_observation();
-        failure.reword_waits();
 
         if !faults.is_empty() {
             failure.add_outcome(format!("Faults in this execution: {}.", faults.join("; ")));
@@ -103,24 +110,34 @@ impl Failure {
         failure
     }
 
-    /// Describes a traced run. `marked` is the step that goes wrong, if its cause does not tell.
+    /// Describes a traced test run.
     pub(super) fn of_run(
+        label: &str,
+        options: &Options,
+        run: Run,
+        checked: &Checked,
+        steps: &Steps,
+    ) -> Self {
+        let marked = Mark::of_test_run(&run, checked);
+        Self::tell(label, options, run, checked, steps, marked, |_, _| {})
+    }
+
+    /// Describes a traced run, whose sentences `reword` may change. `marked` is the step that goes wrong.
+    fn tell(
         label: &str,
         options: &Options,
         mut run: Run,
         checked: &Checked,
         steps: &Steps,
         marked: Option<Mark>,
+        reword: fn(&Run, &mut [Sentence]),
     ) -> Self {
         let summary = summary::lines(options, &run, checked);
         let inputs = inputs(&run);
-        let of_cause = checked.causes.first().and_then(|cause| cause.message);
-        shorten(
-            &mut run,
-            marked.and_then(|mark| mark.message).or(of_cause),
-            steps,
-        );
-        let sentences = narrate(&run, checked);
+        let message = marked.and_then(Mark::message);
+        shorten(&mut run, message, steps);
+        let mut sentences = narrate_with(&run, checked, message);
+        reword(&run, &mut sentences);
 
         let labels = RunLabels {
             node: label,
@@ -163,22 +180,6 @@ impl Failure {
         lines.extend(summary().filter(|line| line.starts_with(MISTAKE_LABEL)));
         lines.extend(summary().skip_while(|line| !line.starts_with(STDERR_LABEL)));
         lines
-    }
-
-    /// A search waits far longer than a task's deadline, so that a slow node does not look wrong. The nodes may work
-    /// meanwhile, in steps that the story leaves out.
-    fn reword_waits(&mut self) {
-        let mut is_after_mark = false;
-        for line in &mut self.story {
-            is_after_mark |= line.guilty;
-            if let Some(length) = line.text.strip_prefix("nothing happens for ") {
-                line.text = if is_after_mark {
-                    format!("even a wait of {length} does not repair it")
-                } else {
-                    format!("the nodes get {length} to catch up")
-                };
-            }
-        }
     }
 
     fn add_outcome(&mut self, text: String) {
@@ -243,12 +244,34 @@ impl Failure {
     }
 }
 
+/// Rewords the gaps of a counterexample, in which the nodes may work in steps that the story leaves out.
+///
+/// A quiet time has one wording without its length. That differs between tasks and nodes, and only ensures that a slow
+/// node does not look wrong.
+fn reword_gaps(run: &Run, sentences: &mut [Sentence]) {
+    let mut previous = run.began;
+    for sentence in sentences {
+        let Some(at) = sentence.at else { continue };
+        let length = at.since(std::mem::replace(&mut previous, at));
+        if sentence.kind != SentenceKind::Gap {
+            continue;
+        }
+
+        let mut requests = run.history.iter().filter(|op| op.invoked == at);
+        sentence.text = if requests.any(|op| op.is_final || length >= MIN_QUIET_TIME) {
+            "the nodes get ample time to catch up".into()
+        } else {
+            format!("{:.1} s pass", length.as_secs_f64())
+        };
+    }
+}
+
 /// The verdict on a counterexample with its cause, and its marked step. A step after which a node's value is certainly
 /// wrong explains more than one that only the reruns have found.
 fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark>) {
     let Counterexample { options, run, .. } = counterexample;
     let mut checked = counterexample.checked.clone();
-    let of_reruns = counterexample.marked.map(|at| Mark {
+    let of_reruns = counterexample.marked.map(|at| Mark::Step {
         at,
         message: counterexample.marked_message,
     });
@@ -263,12 +286,13 @@ fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark
             .retain(|cause| cause.is_sure() && cause.delivered_at.is_some());
     }
     let of_values = checked.causes.first().and_then(|cause| {
-        Some(Mark {
+        Some(Mark::Step {
             at: cause.delivered_at?,
             message: cause.message,
         })
     });
-    (checked, of_values.or(of_reruns))
+    let marked = of_values.or(of_reruns).or_else(|| Mark::of_cause(&checked));
+    (checked, marked)
 }
 
 /// The steps of a story, with a column for the value of each node. Wider values are printed below the step that leads to
@@ -299,11 +323,15 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
             row(&str::to_owned)
         ));
     }
+    let with_stderr = steps_with_stderr(shown, marked - start);
     let mut printed = BTreeMap::new();
-    for step in shown {
+    for (index, step) in shown.iter().enumerate() {
         let mark = if step.guilty { '>' } else { ' ' };
         let values = row(&|node| step.values.get(node).cloned().unwrap_or_default());
         lines.push(format!("{mark} {:>8.1} ms  {values}{}", step.at, step.text));
+        if with_stderr.contains(&index) {
+            lines.extend(stderr_lines(step));
+        }
 
         if columns.is_empty()
             && let Some(message) = step.messages.first()
@@ -319,7 +347,46 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
         }
     }
     lines.extend(omitted(steps.len() - end, "later step"));
+
+    let is_printed = |index: usize| index >= start && with_stderr.contains(&(index - start));
+    let others = (0..steps.len()).filter(|index| !is_printed(*index));
+    let others = others.filter_map(|index| steps[index].stderr.as_ref());
+    let count: usize = others.map(|stderr| stderr.lines.len()).sum();
+    if count > 0 {
+        let count = counted(count, "more line");
+        lines.push(format!("  (the page has {count} of stderr)"));
+    }
     lines
+}
+
+/// The indices of the steps whose stderr is printed: those nearest to the step `marked`, up to a number of lines.
+fn steps_with_stderr(steps: &[&Line], marked: usize) -> BTreeSet<usize> {
+    let mut nearest: Vec<_> = (0..steps.len()).collect();
+    nearest.sort_by_key(|index| index.abs_diff(marked));
+
+    let (mut error_lines, mut log_lines) = (MAX_ERROR_LINES, MAX_LOG_LINES);
+    let fits = |index: &usize| {
+        let Some(stderr) = &steps[*index].stderr else {
+            return false;
+        };
+        let left = if stderr.is_error {
+            &mut error_lines
+        } else {
+            &mut log_lines
+        };
+        let fits = stderr.lines.len() <= *left || *index == marked;
+        *left = left.saturating_sub(stderr.lines.len());
+        fits
+    };
+    nearest.into_iter().filter(fits).collect()
+}
+
+/// The stderr of a step. The prefix keeps a node's text from passing for a line of the story.
+fn stderr_lines(step: &Line) -> impl Iterator<Item = String> {
+    step.stderr.iter().flat_map(|stderr| {
+        let lines = stderr.lines.iter();
+        lines.map(|line| format!("{:15}n{} stderr | {line}", "", stderr.node))
+    })
 }
 
 /// The name and the width of each node's column. Empty if the columns do not fit.

@@ -19,7 +19,7 @@ use super::SubjectError;
 use super::deadline::{Lateness, is_late, with_long_quiet_time};
 use super::failure::Failure;
 use super::replay::{Replay, Traced};
-use super::story::{Line, MAX_SENTENCES, lines};
+use super::story::{Line, MAX_SENTENCES, Mark, lines};
 use super::subject::Subject;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::steps::Steps;
@@ -92,6 +92,7 @@ pub fn test(
         is_virtual: true,
         files,
     };
+    let marked = Mark::of_test_run(&run, &checked);
     Ok(Explained {
         valid,
         verdict: checked.verdict.sentence(),
@@ -99,7 +100,7 @@ pub fn test(
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, sentences, &Steps::default(), None),
+        story: lines(&run, &checked, sentences, &Steps::default(), marked),
     })
 }
 
@@ -315,7 +316,7 @@ fn describe_failure(
         seed: Some(seed),
         late,
         replay: json!(replay).to_string(),
-        ..Failure::of_run(&subject.label, options, run, &checked, &steps, None)
+        ..Failure::of_run(&subject.label, options, run, &checked, &steps)
     }
 }
 

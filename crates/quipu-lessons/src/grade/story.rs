@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_harness::cause::story::{Sentence, SentenceKind};
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Answer, Run};
+use quipu_harness::history::{Answer, Run, StepStderr};
 use quipu_harness::text::escaped;
 use quipu_node::{Service, Time};
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
@@ -23,7 +23,7 @@ pub struct Line {
     pub at: f64,
     /// The sentence.
     pub text: String,
-    /// True if it describes the message that decided the failure or, without a known cause, the first wrong answer.
+    /// True if it is marked as the step that goes wrong. A story marks none if no step can be singled out.
     pub guilty: bool,
     /// The messages that it describes: none, one, or a request to a store and its answer.
     pub messages: Vec<Arrow>,
@@ -34,6 +34,9 @@ pub struct Line {
     /// The state that has answered, if the line is about a request to `seq-kv`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreStep>,
+    /// The stderr of its step, if the node is a program.
+    #[serde(skip)]
+    pub stderr: Option<StepStderr>,
 }
 
 /// An answer of `seq-kv`. State n is the store after its first n changes.
@@ -58,6 +61,7 @@ impl Line {
             outcome: true,
             values: BTreeMap::new(),
             store: None,
+            stderr: None,
         }
     }
 }
@@ -85,47 +89,86 @@ pub struct Arrow {
 
 /// The step that goes wrong.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
-    pub(super) at: Time,
-    /// The id of its message. Without one, the step's first sentence is marked.
-    pub(super) message: Option<u64>,
+pub(super) enum Mark {
+    /// The step of a counterexample at this time. Without the id of a message, its first sentence is marked.
+    Step { at: Time, message: Option<u64> },
+    /// The decisive message of a cause. One that arrives twice needs the time of the delivery.
+    Message { id: u64, at: Option<Time> },
+    /// The reply that ends an operation at this time.
+    Reply(Time),
+}
+
+impl Mark {
+    /// The decisive message of the first cause.
+    pub(super) fn of_cause(checked: &Checked) -> Option<Self> {
+        let cause = checked.causes.first()?;
+        Some(Self::Message {
+            id: cause.message?,
+            at: cause.delivered_at,
+        })
+    }
+
+    /// The mark of a test run: that of its cause, or else the wrong reply. A request without a reply is no mistake of
+    /// its client, so it gets none.
+    pub(super) fn of_test_run(run: &Run, checked: &Checked) -> Option<Self> {
+        Self::of_cause(checked).or_else(|| {
+            let wrong = run.history.get(wrong_answer(run, checked)?)?;
+            (wrong.answer != Answer::Missing).then_some(Self::Reply(wrong.completed))
+        })
+    }
+
+    /// The time of the step, if it was found in a counterexample.
+    pub(super) const fn step_time(self) -> Option<Time> {
+        match self {
+            Self::Step { at, .. } => Some(at),
+            Self::Message { .. } | Self::Reply(_) => None,
+        }
+    }
+
+    pub(super) const fn message(self) -> Option<u64> {
+        match self {
+            Self::Step { message, .. } => message,
+            Self::Message { id, .. } => Some(id),
+            Self::Reply(_) => None,
+        }
+    }
+
+    /// True if a sentence that takes effect at `time` describes the marked step.
+    fn is_on(self, sentence: &Sentence, time: Time) -> bool {
+        match self {
+            Self::Step { at, message } => {
+                let mut ids = sentence.messages.iter();
+                let has_message = ids.any(|id| message.is_none_or(|marked| marked == *id));
+                at == time && (has_message || sentence.kind == SentenceKind::Error)
+            }
+            Self::Message { id, at } => {
+                sentence.messages.contains(&id) && at.is_none_or(|at| at == time)
+            }
+            Self::Reply(at) => sentence.at == Some(at) && sentence.kind == SentenceKind::Reply,
+        }
+    }
 }
 
 /// The lines of a story, followed by the cause of the failure if one is known. A long story without values is
-/// reduced to the messages that show its cause. `marked` is the step that goes wrong; without it, the cause
-/// tells that step.
+/// reduced to the messages that show its cause. `marked` is the step that goes wrong.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
     mut sentences: Vec<Sentence>,
     steps: &Steps,
-    mut marked: Option<Mark>,
+    marked: Option<Mark>,
 ) -> Vec<Line> {
     let cause = checked.causes.first();
     if sentences.len() > MAX_SENTENCES
         && !steps.has_values()
-        && marked.is_none()
+        && !matches!(marked, Some(Mark::Step { .. }))
         && let Some(cause) = cause
     {
         sentences.retain(|sentence| sentence.at.is_none());
         sentences.splice(0..0, cause.story(run));
     }
 
-    // A request without an answer is itself the sign of the failure.
-    let wrong = wrong_answer(run, checked).and_then(|index| run.history.get(index));
-    let wrong = wrong.map(|operation| match operation.answer {
-        Answer::Missing => (operation.invoked, SentenceKind::Request),
-        _ => (operation.completed, SentenceKind::Reply),
-    });
-    let culprit_at = cause.and_then(|cause| cause.delivered_at);
-    let is_guilty = |sentence: &Sentence, at| match cause.and_then(|cause| cause.message) {
-        Some(message) => {
-            sentence.messages.contains(&message) && culprit_at.is_none_or(|culprit| culprit == at)
-        }
-        None => wrong.is_some_and(|(at, kind)| sentence.at == Some(at) && sentence.kind == kind),
-    };
-
-    let is_marked_by_time = marked.is_some();
+    let mut is_marked = false;
     let mut lines = Vec::new();
     let mut outcomes = Vec::new();
     for sentence in sentences {
@@ -137,21 +180,15 @@ pub(super) fn lines(
             .messages
             .iter()
             .filter_map(|id| arrow(run, steps, *id, at));
-        let guilty = if is_marked_by_time {
-            let is_told = |mark: &mut Mark| {
-                let mut messages = sentence.messages.iter();
-                mark.at == at && messages.any(|id| mark.message.is_none_or(|marked| marked == *id))
-            };
-            marked.take_if(is_told).is_some()
-        } else {
-            is_guilty(&sentence, at)
-        };
+        let guilty = !is_marked && marked.is_some_and(|mark| mark.is_on(&sentence, at));
+        is_marked |= guilty;
         lines.push(Line {
             at: millis(at),
             guilty,
             store: store_step(run, &sentence),
             messages: arrows.collect(),
             text: sentence.text,
+            stderr: sentence.stderr,
             outcome: false,
             values: values_at(steps, at),
         });

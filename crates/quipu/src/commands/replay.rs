@@ -21,7 +21,8 @@ use crate::test_flags::{TestDefaults, TestFlags, shell_command};
 /// replay starts the program that the saved run names, or the one given by --bin.
 ///
 /// For a run in real time, this command prints the saved results: the verdict, its reasons, the cause of a failure, and
-/// the command that runs the test again. --story lists the saved messages, and --out copies the run's files.
+/// the command that runs the test again. --story lists the saved messages, and --out copies the run's files. For a
+/// counterexample of the search, it prints the saved story with the node's stderr.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct ReplayCommand {
@@ -108,13 +109,16 @@ struct Replay {
 impl ReplayCommand {
     pub(crate) fn run(mut self) -> Result<Status, Exit> {
         if let Some(dir) = &self.run
-            && saved_results::is_real_time_run(dir)
+            && saved_results::has_only_results(dir)
         {
             if self.program.is_virtual || self.program.bin.is_some() {
-                return Err(Exit::usage(format!(
-                    "{} ran in real time and cannot be replayed; run the test again with --virtual",
-                    dir.display()
-                )));
+                let reason = if saved_results::is_counterexample(dir) {
+                    "is a counterexample of the search, which has no seed to replay; run the challenge again to \
+                     search a program"
+                } else {
+                    "ran in real time and cannot be replayed; run the test again with --virtual"
+                };
+                return Err(Exit::usage(format!("{} {reason}", dir.display())));
             }
             return saved_results::show(dir, self.out.as_deref(), self.style());
         }

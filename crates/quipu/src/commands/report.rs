@@ -194,8 +194,9 @@ impl RunReport<'_> {
         dir.write("results.json", &results).map_err(Exit::crash)?;
 
         dir.write_history(run).map_err(Exit::crash)?;
-        if !labels.has_logs && !run.trace.is_empty() {
-            dir.write_node_logs(&run.trace, options.node_count)
+        let has_events = !run.trace.is_empty() || !run.step_stderr.is_empty();
+        if !labels.has_logs && has_events {
+            dir.write_node_logs(run, options.node_count)
                 .map_err(Exit::crash)?;
         }
         if !run.trace.is_empty() {

@@ -1,4 +1,4 @@
-//! Prints the saved results of a run in real time, which `quipu replay` cannot repeat exactly.
+//! Prints the saved results of a run that `quipu replay` cannot repeat: one in real time, or a counterexample.
 
 use std::fmt::Display;
 use std::fs;
@@ -8,14 +8,14 @@ use quipu_harness::cause::story;
 use quipu_harness::check::Validity;
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::messages::read_messages;
-use quipu_harness::report::store::RunDirectory;
+use quipu_harness::report::store::{RunDirectory, STORY_FILE};
 use quipu_harness::run::saved;
-use quipu_harness::text::printable;
+use quipu_harness::text::{escaped, printable};
 use serde_json::Value as Json;
 
 use super::report::{Style, interrupted_message};
 use crate::exit::{Exit, Status};
-use crate::terminal::{Paint, print_line};
+use crate::terminal::{Paint, print_line, print_text};
 
 const RESULTS: &str = "results.json";
 
@@ -23,8 +23,13 @@ const RESULTS: &str = "results.json";
 const LINE_CHARS: usize = 1000;
 
 /// True if the directory holds the results of a run, but no `run.json` from which to repeat it.
-pub(super) fn is_real_time_run(dir: &Path) -> bool {
+pub(super) fn has_only_results(dir: &Path) -> bool {
     dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
+}
+
+/// True if the directory holds a counterexample of the search.
+pub(super) fn is_counterexample(dir: &Path) -> bool {
+    dir.join(STORY_FILE).is_file()
 }
 
 /// Prints the results, and copies the run to `out`. Returns the verdict, or [`Status::Crashed`] if a node exited by
@@ -46,6 +51,12 @@ pub(super) fn show(dir: &Path, out: Option<&Path>, style: Style) -> Result<Statu
     if matches!(style, Style::Json) {
         print_line(text.trim_end());
     } else {
+        print_title(&results);
+        if is_counterexample(dir) {
+            print_story(dir)?;
+        } else {
+            print_causes(&results);
+        }
         print_summary(&results, out.unwrap_or(dir));
         print_verdict(&results);
     }
@@ -125,7 +136,7 @@ fn text_of(value: &Json) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-fn print_summary(results: &Json, dir: &Path) {
+fn print_title(results: &Json) {
     let node = text_of(&results["node"]);
     let options = &results["options"];
     let title = format!(
@@ -134,10 +145,23 @@ fn print_summary(results: &Json, dir: &Path) {
         options["seed"]
     );
     print_line(Paint::of_stdout().bold(&title));
-    print_line("A run in real time cannot be repeated exactly. These results were saved:");
+}
 
-    let causes = results["causes"].as_array().map_or(&[][..], Vec::as_slice);
-    for cause in causes {
+fn print_story(dir: &Path) -> Result<(), Exit> {
+    let path = dir.join(STORY_FILE);
+    let story = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
+    print_line("The search has found this execution in virtual time.\n");
+    print_text(escaped(story.trim_end()));
+    Ok(())
+}
+
+fn causes(results: &Json) -> &[Json] {
+    results["causes"].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn print_causes(results: &Json) {
+    print_line("A run in real time cannot be repeated exactly. These results were saved:");
+    for cause in causes(results) {
         print_line("");
         for line in cause["story"].as_array().into_iter().flatten() {
             print_line(text_of(line));
@@ -149,17 +173,20 @@ fn print_summary(results: &Json, dir: &Path) {
         };
         print_line(format!("{label}: {}.", text_of(&cause["sentence"])));
     }
-    print_line("");
+}
 
+fn print_summary(results: &Json, dir: &Path) {
+    print_line("");
     for reason in reasons(results, dir) {
         print_line(format!("reason       {}", printable(&reason, LINE_CHARS)));
     }
-    match causes.first() {
+    match causes(results).first() {
         Some(cause) if cause["lesson"] == "" => {}
         Some(cause) => print_line(format!(
             "lesson       quipu learn {}",
             text_of(&cause["lesson"])
         )),
+        None if is_counterexample(dir) => {}
         None if results["valid?"] == true => print_line("cause        none: the run is valid"),
         None => {
             print_line("cause        none was found; the page shows the messages and the checks");

@@ -54,7 +54,7 @@ impl Failure {
     /// The step that goes wrong. `None` if the reruns single out no step.
     pub(super) fn mark(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
         Ok(match &self.violation {
-            Violation::Crash(_) => self.recording.trace.last().map(|last| self.step(last.at)),
+            Violation::Crash(crash) => Some(self.step(crash.at)),
             Violation::Unanswered(call) => Some(self.step(self.cluster.calls[*call].invoked)),
             Violation::Unserved(call) => Some(self.mark_unserved(*call)),
             Violation::MissedAdd { read, .. } => self.stale_answer(*read),

@@ -1,5 +1,7 @@
 //! The content of a run's *page*, its HTML report, as plain data, independent of how the run was made.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 /// The content of the page of one run.
@@ -65,6 +67,9 @@ pub struct PageData {
     pub proofs: Vec<PageProof>,
     /// The run, told in sentences; empty for long runs.
     pub story: Vec<String>,
+    /// The stderr in the steps of the story, by the index of their sentence.
+    #[serde(skip)]
+    pub story_stderr: BTreeMap<usize, PageLog>,
     /// The paths of the other result files, which the page lists as text.
     pub files: Vec<String>,
 }

@@ -77,9 +77,20 @@ impl PageData {
             events,
             messages_total: run.network.all.send_count,
             story: story.iter().map(|sentence| sentence.text.clone()).collect(),
+            story_stderr: story_stderr(story),
             files: labels.files.to_vec(),
         }
     }
+}
+
+fn story_stderr(story: &[Sentence]) -> BTreeMap<usize, PageLog> {
+    let log = |(index, sentence): (usize, &Sentence)| {
+        let stderr = sentence.stderr.as_ref()?;
+        let node = Endpoint::Node(stderr.node).to_string();
+        let lines = stderr.lines.clone();
+        Some((index, PageLog { node, lines }))
+    };
+    story.iter().enumerate().filter_map(log).collect()
 }
 
 /// The challenge of a run, or else its workload.

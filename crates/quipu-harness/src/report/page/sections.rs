@@ -127,7 +127,7 @@ pub(super) fn story(data: &PageData) -> String {
     };
     write!(section, "<div class='{class}'>").expect(TO_STRING);
     if !data.story.is_empty() {
-        write!(section, "<ol>{}</ol>", items(&data.story)).expect(TO_STRING);
+        write!(section, "<ol>{}</ol>", story_items(data)).expect(TO_STRING);
     }
     if let Some(picture) = picture {
         write!(
@@ -144,6 +144,23 @@ pub(super) fn story(data: &PageData) -> String {
     section.push_str("</div></section>");
     section
 }
+
+/// The sentences of the story as list items, each with the stderr of its step.
+fn story_items(data: &PageData) -> String {
+    let mut items = String::new();
+    for (index, text) in data.story.iter().enumerate() {
+        write!(items, "<li>{}", escape(&shorten(text, MAX_ITEM_CHARS))).expect(TO_STRING);
+        if let Some(log) = data.story_stderr.get(&index) {
+            let (node, lines) = (escape(&log.node), escape(&log.lines.join("\n")));
+            write!(items, "<pre class='log'><b>stderr of {node}</b>\n{lines}</pre>").expect(TO_STRING);
+        }
+        items.push_str("</li>");
+    }
+    items
+}
+
+/// The maximum length of a sentence in a list.
+const MAX_ITEM_CHARS: usize = 400;
 
 const TO_STRING: &str = "writing to a string cannot fail";
 
@@ -266,7 +283,7 @@ pub(super) fn checks(data: &PageData) -> String {
 pub(super) fn items(texts: &[String]) -> String {
     let mut items = String::new();
     for text in texts {
-        write!(items, "<li>{}</li>", escape(&shorten(text, 400))).expect(TO_STRING);
+        write!(items, "<li>{}</li>", escape(&shorten(text, MAX_ITEM_CHARS))).expect(TO_STRING);
     }
     items
 }

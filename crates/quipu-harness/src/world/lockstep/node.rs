@@ -195,6 +195,11 @@ impl Node {
         }
     }
 
+    /// An excerpt of the lines on its stderr since the last call.
+    pub(super) fn take_stderr(&self) -> Vec<String> {
+        self.log.tail().take_new()
+    }
+
     /// The time of the node's next step, if it has one.
     pub(super) fn due(&self, now: Time) -> Option<Time> {
         if self.host.is_none() || self.is_paused {

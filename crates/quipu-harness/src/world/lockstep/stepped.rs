@@ -60,6 +60,10 @@ impl Instance for Stepped {
         let deadline = self.node.due(now);
         Ok(Output { sent, deadline })
     }
+
+    fn take_stderr(&mut self) -> Vec<String> {
+        self.node.take_stderr()
+    }
 }
 
 impl Drop for Stepped {

@@ -24,11 +24,12 @@ const MAX_LINE_CHARS: usize = 300;
 /// A pause after which a new report begins.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Texts that mark the first line of an error report in Rust, Go, Java, JavaScript, Python, C++ and others.
-const REPORT_MARKERS: [&str; 10] = [
+/// Texts that mark the first line of an error report in Rust, Go, Java, JavaScript, Python, Ruby, C++ and others.
+const REPORT_MARKERS: [&str; 11] = [
     "panic",
     "Traceback (most recent call last)",
     "Exception",
+    "terminated with exception",
     "Error:",
     "error:",
     "fatal",
@@ -48,6 +49,8 @@ pub(crate) struct Tail {
 #[derive(Debug, Default)]
 struct State {
     lines: VecDeque<Line>,
+    /// The number of lines since the last call of [`Tail::take_new`].
+    new: usize,
     last_write: Option<Time>,
     closed: bool,
 }
@@ -68,7 +71,15 @@ impl Tail {
             .closed
             .wait_timeout_while(self.lock(), wait, |state| !state.closed);
         let (state, _) = state.unwrap_or_else(PoisonError::into_inner);
-        excerpt(&state.lines)
+        excerpt(&state.lines.iter().collect::<Vec<_>>())
+    }
+
+    /// Returns the most informative of the lines since the last call, without waiting.
+    pub(crate) fn take_new(&self) -> Vec<String> {
+        let mut state = self.lock();
+        let new = std::mem::take(&mut state.new);
+        let first = state.lines.len().saturating_sub(new);
+        excerpt(&state.lines.range(first..).collect::<Vec<_>>())
     }
 
     /// Appends a line that was written at `now`. Drops the oldest line if the tail is full.
@@ -82,6 +93,7 @@ impl Tail {
             .last_write
             .is_none_or(|last_write| now.since(last_write) >= PAUSE);
         state.last_write = Some(now);
+        state.new += 1;
         state.lines.push_back(Line {
             text: line.chars().take(MAX_LINE_CHARS).collect(),
             is_after_pause,
@@ -100,36 +112,43 @@ impl Tail {
 }
 
 /// Selects the lines to show: the start of the last error report, and the last lines.
-fn excerpt(lines: &VecDeque<Line>) -> Vec<String> {
-    let text = |line: &Line| line.text.clone();
+fn excerpt(lines: &[&Line]) -> Vec<String> {
+    let text = |line: &&Line| line.text.clone();
     let excess = lines.len().saturating_sub(MAX_SHOWN_LINES);
     if excess == 0 {
         return lines.iter().map(text).collect();
     }
 
     // The lines of a stack trace are indented.
-    let is_report = |line: &Line| {
+    let is_report = |line: &&Line| {
         !line.text.starts_with(char::is_whitespace)
             && REPORT_MARKERS.iter().any(|mark| line.text.contains(mark))
     };
     let report_start = lines.iter().rposition(is_report);
+    let report_start = report_start.map(|start| with_innermost_frame(lines, start));
     let report_start = report_start.or_else(|| lines.iter().rposition(|line| line.is_after_pause));
 
     let tail_start = lines.len() - (MAX_SHOWN_LINES - HEAD_LINES - 1);
     match report_start.filter(|start| start + HEAD_LINES < tail_start) {
         Some(report_start) => {
             let left_out = tail_start - report_start - HEAD_LINES;
-            let first = lines
-                .range(report_start..report_start + HEAD_LINES)
-                .map(text);
+            let first = lines[report_start..][..HEAD_LINES].iter().map(text);
             let gap = format!("... {left_out} more lines ...");
             first
                 .chain([gap])
-                .chain(lines.range(tail_start..).map(text))
+                .chain(lines[tail_start..].iter().map(text))
                 .collect()
         }
-        None => lines.range(excess..).map(text).collect(),
+        None => lines[excess..].iter().map(text).collect(),
     }
+}
+
+/// Moves the start of a report back to the file and the line, which Python names before the exception.
+fn with_innermost_frame(lines: &[&Line], start: usize) -> usize {
+    // The frame's source and a line of carets may stand between them.
+    (start.saturating_sub(3)..start)
+        .rfind(|index| lines[*index].text.starts_with("  File \""))
+        .unwrap_or(start)
 }
 
 #[cfg(test)]
@@ -157,6 +176,27 @@ mod tests {
 
     fn log(count: usize) -> impl Iterator<Item = String> {
         (0..count).map(|number| format!("served request {number}"))
+    }
+
+    #[test]
+    fn each_line_is_taken_once_and_an_exception_keeps_its_file_among_other_lines() {
+        let tail = Tail::default();
+        tail.push("started", Time::ZERO);
+        assert_eq!(tail.take_new(), ["started"]);
+        assert!(tail.take_new().is_empty());
+
+        let report = [
+            "Traceback (most recent call last):",
+            "  File \"a.py\", line 3, in add",
+            "    sums[key]",
+            "KeyError: 1",
+        ];
+        for line in log(50).chain(report.map(str::to_owned)).chain(log(50)) {
+            tail.push(&line, Time::ZERO);
+        }
+        let lines = tail.take_new();
+        assert_eq!(lines[..3], report[1..]);
+        assert_eq!(lines.len(), MAX_SHOWN_LINES);
     }
 
     #[test]

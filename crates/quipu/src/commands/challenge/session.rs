@@ -236,6 +236,7 @@ impl Session<'_> {
             dir: &dir,
         };
         report.write()?;
+        dir.write_story(&failure.lines()).map_err(Exit::crash)?;
         // This page leaves out the messages that explain nothing.
         dir.write("index.html", &failure.page).map_err(Exit::crash)
     }

@@ -238,11 +238,16 @@ pub(crate) fn describe(found: &Found) -> Json {
         ..
     } = found;
     let (outcomes, steps): (Vec<_>, Vec<_>) = failure.story.iter().partition(|line| line.outcome);
+    let stderr = steps.iter().enumerate().filter_map(|(index, line)| {
+        let stderr = line.stderr.as_ref()?;
+        Some(json!({ "step": index, "node": format!("n{}", stderr.node), "lines": stderr.lines }))
+    });
     json!({
         "complaint": counterexample.symptom(),
         "faults": counterexample.faults,
         "story": steps.iter().map(|line| line.text.as_str()).collect::<Json>(),
         "marked": steps.iter().position(|line| line.guilty),
+        "stderr": stderr.collect::<Json>(),
         "result": outcomes.iter().map(|line| line.text.as_str()).collect::<Json>(),
     })
 }
