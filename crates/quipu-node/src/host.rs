@@ -1,6 +1,7 @@
 //! The data that a runtime keeps for each node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use crate::node::{Cx, Effect, Event, Identity, Node, RpcId};
 use crate::rng::Rng;
@@ -37,6 +38,11 @@ impl NodeHost {
             effects,
         };
         self.node.step(&mut cx, event);
+    }
+
+    /// Calls [`Node::note_error_text`].
+    pub fn note_error_text(&mut self, text: &dyn fmt::Display) {
+        self.node.note_error_text(text);
     }
 
     /// The node's identity.

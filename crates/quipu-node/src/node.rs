@@ -34,6 +34,10 @@ use crate::time::Time;
 pub trait Node: Send {
     /// Handles one event and pushes the resulting effects to `cx`.
     fn step(&mut self, cx: &mut Cx<'_>, event: Event);
+
+    /// Receives the service's own text for the [`KvError::PreconditionFailed`] of the next event, such as
+    /// `current value 8 is not 0`. Simulators call it for nodes that pass errors on to code in another language.
+    fn note_error_text(&mut self, _text: &dyn fmt::Display) {}
 }
 
 /// An input of a node.

@@ -4,6 +4,8 @@ use std::fmt;
 
 use quipu_node::{Answer, KvError, KvRequest, PeerMessage, Reply, Request, RpcId};
 
+use crate::services::RefusedSwap;
+
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
@@ -40,6 +42,8 @@ pub enum Message {
         incarnation: u32,
         /// The answer.
         result: Result<Answer, KvError>,
+        /// The values of a refused swap.
+        refusal: Option<Box<RefusedSwap>>,
     },
 }
 

@@ -8,6 +8,7 @@
 mod adversary;
 mod evaluate;
 mod order;
+mod refusal;
 mod replicas;
 mod versions;
 
@@ -26,6 +27,7 @@ use crate::endpoint::Endpoint;
 use crate::error::UnknownName;
 use adversary::Adversary;
 pub use evaluate::{Evaluation, evaluate, key_of};
+pub use refusal::RefusedSwap;
 use replicas::Replicas;
 use versions::{Lookback, Versions};
 
@@ -79,10 +81,12 @@ pub enum Intent {
 }
 
 /// A service's reaction to a request.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Served {
     /// The answer. None if the service does not know such a request, or chose not to carry it out.
     pub answer: Option<Result<Answer, KvError>>,
+    /// The values of a swap that was refused with [`KvError::PreconditionFailed`].
+    pub refusal: Option<Box<RefusedSwap>>,
     /// The state that the caller saw, for reports. Only `seq-kv` and `lin-kv` provide it, and only if
     /// [`Services::set_observing`] is on.
     pub observation: Option<Box<Observation>>,
@@ -204,15 +208,14 @@ impl Services {
         request: &KvRequest,
         intent: Intent,
     ) -> Served {
-        let answer = match service {
-            Service::SeqKv => return self.serve_seq_kv(caller, request, intent),
-            Service::LinKv => return self.serve_lin_kv(request),
+        match service {
+            Service::SeqKv => self.serve_seq_kv(caller, request, intent),
+            Service::LinKv => self.serve_lin_kv(request),
             Service::LwwKv => self.lww_kv.handle(request, &mut self.rng),
-            Service::LinTso => self.serve_lin_tso(request),
-        };
-        Served {
-            answer,
-            observation: None,
+            Service::LinTso => Served {
+                answer: self.serve_lin_tso(request),
+                ..Served::default()
+            },
         }
     }
 
@@ -225,14 +228,12 @@ impl Services {
 
     fn serve_lin_kv(&mut self, request: &KvRequest) -> Served {
         let Some(key) = key_of(request) else {
-            return Served {
-                answer: None,
-                observation: None,
-            };
+            return Served::default();
         };
 
         let held = self.lin_kv.get(key).cloned();
         let evaluation = evaluate(held.as_ref(), request);
+        let refusal = RefusedSwap::of(Service::LinKv, request, held.as_ref());
         let changed = evaluation.changed_value(held.as_ref()).is_some();
         self.lin_kv_changes += u64::from(changed);
         if let Some(value) = evaluation.put {
@@ -253,6 +254,7 @@ impl Services {
         });
         Served {
             answer: Some(evaluation.answer),
+            refusal,
             observation,
         }
     }

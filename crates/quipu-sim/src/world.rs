@@ -393,6 +393,9 @@ impl Sim {
                     self.machines[usize::from(node)].rpcs.pop_expired(self.now)
                 {
                     let result = Err(KvError::Unknown("no answer in time".into()));
+                    if let Some(refusal) = refusal {
+                        machine.note_error_text(&refusal);
+                    }
                     self.step(node, Event::Answer { question, result });
                 }
                 self.schedule_expiry(node, true);
@@ -634,6 +637,7 @@ impl Sim {
                     question,
                     incarnation,
                     result,
+                    refusal,
                 },
             ) => {
                 // Drop answers that are duplicated, late, or meant for an earlier incarnation.
@@ -678,6 +682,7 @@ impl Sim {
                 question,
                 incarnation,
                 result,
+                refusal: outcome.refusal,
             };
             self.send(server, caller, message);
         }

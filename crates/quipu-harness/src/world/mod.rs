@@ -1,6 +1,7 @@
 //! The worlds that a test runs in: the simulator, child processes in real or virtual time, or Redis-compatible servers.
 //! The runner does not know which.
 
+mod answer;
 mod hash_seeds;
 mod label;
 #[cfg(not(target_family = "wasm"))]
@@ -20,6 +21,7 @@ use quipu_node::{Node, Reply, Request, Time};
 use quipu_sim::{Fault, NetworkStats, PlacedFault, Probes, TraceEvent};
 
 use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
+pub(crate) use answer::answer_body;
 pub use hash_seeds::HashSeeds;
 pub(crate) use label::label;
 pub use simulated::{VirtualWorld, network_config, seq_kv_model};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_maelstrom::{
-    ReplyShape, body_text, encode_answer, encode_kv_request, encode_reply, encode_request,
+    ReplyShape, body_text, encode_kv_request, encode_reply, encode_request,
 };
 use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
@@ -13,6 +13,7 @@ use quipu_sim::{
     SeqKvModel, Sim, SimConfig, TraceEvent,
 };
 
+use super::answer_body;
 use super::{Arrival, MakeNode, World, label};
 use crate::history::{Bodies, LatencyDistribution, Mistake, MistakeKind, Options, SeqKv};
 
@@ -216,9 +217,10 @@ fn body_of(message: &Message) -> String {
             question, request, ..
         } => encode_kv_request(request, number(question), &mut body),
         Message::Answer {
-            question, result, ..
+            question, result, refusal, ..
         } => {
-            return body_text(encode_answer(result, &number(question).into()));
+            let in_reply_to = number(question).into();
+            return body_text(answer_body(result, refusal.as_deref(), &in_reply_to));
         }
     };
 

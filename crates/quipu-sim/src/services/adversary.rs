@@ -22,11 +22,11 @@
 
 use std::collections::BTreeMap;
 
-use quipu_node::{Answer, KvError, KvRequest, Value};
+use quipu_node::{Answer, KvError, KvRequest, Service, Value};
 
 use super::evaluate::{Evaluation, evaluate, key_of};
 use super::order::{Order, Position};
-use super::{Intent, MAX_MISSED_REPORTED, Observation, Served, StoreChange};
+use super::{Intent, MAX_MISSED_REPORTED, Observation, RefusedSwap, Served, StoreChange};
 use crate::endpoint::Endpoint;
 
 /// The store.
@@ -105,13 +105,15 @@ impl Adversary {
         observing: bool,
     ) -> Served {
         let Some(decision) = self.decide(caller, request, intent) else {
-            return Served {
-                answer: None,
-                observation: None,
-            };
+            return Served::default();
         };
         let observation = observing.then(|| Box::new(self.observe(request, &decision)));
+        let is_refused = decision.answer == Err(KvError::PreconditionFailed);
+        let found = key_of(request)
+            .filter(|_| is_refused)
+            .and_then(|key| self.value_at(key, decision.position));
         Served {
+            refusal: RefusedSwap::of(Service::SeqKv, request, found),
             answer: Some(decision.answer),
             observation,
         }

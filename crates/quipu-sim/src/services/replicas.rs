@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_node::{Answer, KvError, KvRequest, Rng, Value};
+use quipu_node::{KvRequest, Rng, Service, Value};
 
 use super::evaluate::{evaluate, key_of};
+use super::{RefusedSwap, Served};
 
 /// The replicas. Maelstrom has two, although its documentation says otherwise.
 #[derive(Debug)]
@@ -31,8 +32,10 @@ impl Replicas {
         &mut self,
         request: &KvRequest,
         rng: &mut Rng,
-    ) -> Option<Result<Answer, KvError>> {
-        let key = key_of(request)?;
+    ) -> Served {
+        let Some(key) = key_of(request) else {
+            return Served::default();
+        };
 
         let source = rng.index(self.0.len());
         let target = rng.index(self.0.len());
@@ -43,11 +46,16 @@ impl Replicas {
         let replica = &mut self.0[rng.index(2)];
         let stored = replica.entries.get(key).map(|(_, value)| value);
         let evaluation = evaluate(stored, &without_creation(request));
+        let refusal = RefusedSwap::of(Service::LwwKv, request, stored);
         if let Some(value) = evaluation.put {
             replica.entries.insert(key.clone(), (replica.clock, value));
             replica.clock += 1;
         }
-        Some(evaluation.answer)
+        Served {
+            answer: Some(evaluation.answer),
+            refusal,
+            observation: None,
+        }
     }
 
     fn merge(&mut self, source: usize, target: usize) {

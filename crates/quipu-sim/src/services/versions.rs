@@ -13,10 +13,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quipu_node::{KvRequest, Rng, Value};
+use quipu_node::{KvRequest, Rng, Service, Value};
 
 use super::evaluate::{evaluate, key_of};
-use super::{MAX_MISSED_REPORTED, Observation, Served, StoreChange};
+use super::{MAX_MISSED_REPORTED, Observation, RefusedSwap, Served, StoreChange};
 use crate::endpoint::Endpoint;
 
 /// Number of states kept.
@@ -68,10 +68,7 @@ impl Versions {
         observing: bool,
     ) -> Served {
         let Some(key) = key_of(request) else {
-            return Served {
-                answer: None,
-                observation: None,
-            };
+            return Served::default();
         };
 
         // First try the request on a random state. The modulo is Maelstrom's ring.
@@ -83,10 +80,12 @@ impl Versions {
         let held = self.value_in(key, state);
         let evaluation = evaluate(held, request);
         if evaluation.changed_value(held).is_none() {
+            let refusal = RefusedSwap::of(Service::SeqKv, request, held);
             self.callers.insert(caller, picked);
             let observation = observing.then(|| Box::new(self.observe(request, key, state)));
             return Served {
                 answer: Some(evaluation.answer),
+                refusal,
                 observation,
             };
         }
@@ -94,6 +93,7 @@ impl Versions {
         // The request would change that state, so it runs again on the newest one.
         let held = self.value_in(key, self.newest).cloned();
         let evaluation = evaluate(held.as_ref(), request);
+        let refusal = RefusedSwap::of(Service::SeqKv, request, held.as_ref());
         let change = evaluation.changed_value(held.as_ref()).cloned();
         let observation = observing.then(|| {
             Box::new(Observation {
@@ -118,6 +118,7 @@ impl Versions {
 
         Served {
             answer: Some(evaluation.answer),
+            refusal,
             observation,
         }
     }

@@ -131,6 +131,12 @@ impl Machine {
         }
     }
 
+    pub(super) fn note_error_text(&mut self, text: &dyn std::fmt::Display) {
+        if let Some(host) = &mut self.host {
+            host.note_error_text(text);
+        }
+    }
+
     /// Passes a read to the node, and returns its immediate reply. Discards all other effects.
     pub(super) fn probe(&mut self, now: Time) -> Option<Reply> {
         let from = ReplyTo {
