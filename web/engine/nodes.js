@@ -187,7 +187,9 @@ export class Nodes {
   #uncaught(node, line, call, code, text) {
     if (this.#clusters > 1) return;
     const advice = ADVICE[`${call} ${code}`] ?? ADVICE[code];
-    const message = `\`${call}\` failed: ${text}.${advice ? ` ${advice}` : ""}`;
+    // The text of a refused swap has its values. All refusals of one line count as one error.
+    const reason = code === "precondition-failed" ? "the key has another value" : text;
+    const message = `\`${call}\` failed: ${reason}.${advice ? ` ${advice}` : ""}`;
     const known = this.uncaught.find((error) => error.line === line && error.message === message);
     if (known) known.count += 1;
     else this.uncaught.push({ line, message, node, count: 1 });

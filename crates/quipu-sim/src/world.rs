@@ -393,9 +393,6 @@ impl Sim {
                     self.machines[usize::from(node)].rpcs.pop_expired(self.now)
                 {
                     let result = Err(KvError::Unknown("no answer in time".into()));
-                    if let Some(refusal) = refusal {
-                        machine.note_error_text(&refusal);
-                    }
                     self.step(node, Event::Answer { question, result });
                 }
                 self.schedule_expiry(node, true);
@@ -643,6 +640,9 @@ impl Sim {
                 // Drop answers that are duplicated, late, or meant for an earlier incarnation.
                 let machine = &mut self.machines[usize::from(node)];
                 if machine.incarnation() == incarnation && machine.rpcs.remove(question) {
+                    if let Some(refusal) = refusal {
+                        machine.note_error_text(&refusal);
+                    }
                     self.step(node, Event::Answer { question, result });
                 }
             }

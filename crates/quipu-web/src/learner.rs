@@ -93,6 +93,7 @@ pub(crate) fn make(workload: Option<Workload>) -> MakeNode {
             number: create(),
             workload,
             requests: 0,
+            error_text: None,
         })
     })
 }
@@ -104,6 +105,8 @@ struct Learner {
     workload: Option<Workload>,
     /// The number of requests so far, which is also the number of the latest one.
     requests: u32,
+    /// The store's text for the refused swap that the next event reports.
+    error_text: Option<String>,
 }
 
 /// An effect of the current step.
@@ -168,6 +171,10 @@ impl Node for Learner {
             apply_output(cx, output);
         }
     }
+
+    fn note_error_text(&mut self, text: &dyn std::fmt::Display) {
+        self.error_text = Some(text.to_string());
+    }
 }
 
 impl Learner {
@@ -212,12 +219,16 @@ impl Learner {
         }
     }
 
-    fn answer(&self, now: f64, question: u32, result: &Result<Answer, KvError>) {
+    fn answer(&mut self, now: f64, question: u32, result: &Result<Answer, KvError>) {
+        let error_text = self.error_text.take();
         let brief = |outcome| answer_briefly(self.number, now, question, outcome);
         let (error, value) = match result {
             Ok(Answer::Written | Answer::Swapped) => return brief(0),
             Err(KvError::KeyDoesNotExist) => return brief(1),
-            Err(KvError::PreconditionFailed) => return brief(2),
+            Err(error @ KvError::PreconditionFailed) => match error_text {
+                Some(text) => (name_of(error.kind()), text),
+                None => return brief(2),
+            },
             Ok(Answer::Value(Value::Int(int))) if int.abs() < MAX_SAFE_INTEGER => {
                 return answer_number(self.number, now, question, *int as f64);
             }

@@ -6,7 +6,6 @@ import { canonical } from "./cluster.js";
 /** @typedef {import("../../site/types.d.ts").Body} Body */
 
 const MISSING = { type: "error", code: 20, text: "key does not exist" };
-const REFUSED = { type: "error", code: 22, text: "precondition failed" };
 
 export class Store {
   /**
@@ -57,6 +56,33 @@ function apply(state, { type, key: given, value, from, to, create_if_not_exists:
   if (type === "write") return { state: { ...state, [key]: value }, answer: { type: "write_ok" } };
   if (!exists && !creates) return { state, answer: MISSING };
   if (type === "read") return { state, answer: { type: "read_ok", value: state[key] } };
-  if (exists && canonical(state[key]) !== canonical(from)) return { state, answer: REFUSED };
+  if (exists && canonical(state[key]) !== canonical(from)) return { state, answer: refusal(state[key], from) };
   return { state: { ...state, [key]: to }, answer: { type: "cas_ok" } };
+}
+
+/**
+ * Returns Maelstrom's answer to a swap that finds another value.
+ * @param {unknown} found
+ * @param {unknown} expected
+ * @returns {Body}
+ */
+function refusal(found, expected) {
+  return { type: "error", code: 22, text: `current value ${clojure(found)} is not ${clojure(expected)}` };
+}
+
+/**
+ * Returns a value as Clojure prints it, like `crates/quipu-sim/src/services/refusal.rs`.
+ * @param {unknown} value
+ * @returns {string}
+ */
+function clojure(value) {
+  if (value === null || value === undefined) return "nil";
+  if (Array.isArray(value)) return `[${value.map(clojure).join(" ")}]`;
+  if (typeof value === "object") {
+    const fields = Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1));
+    return `{${fields.map(([name, field]) => `${clojure(name)} ${clojure(field)}`).join(", ")}}`;
+  }
+
+  const hasExponent = typeof value === "number" && !Number.isInteger(value) && (Math.abs(value) < 1e-3 || Math.abs(value) >= 1e7);
+  return hasExponent ? value.toExponential().replace(/^(-?\d)e/, "$1.0e").replace(/e\+?/, "E") : JSON.stringify(value);
 }

@@ -214,7 +214,11 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
 
     let mut overtaken = overtaking::overtaken_requests(&trace);
     for sentence in &mut sentences {
-        if let Some(earlier) = sentence.messages.first().and_then(|id| overtaken.remove(id)) {
+        if let Some(earlier) = sentence
+            .messages
+            .first()
+            .and_then(|id| overtaken.remove(id))
+        {
             sentence.text += &words::overtaking(earlier);
         }
         sentence.text = escaped(&sentence.text);

@@ -16,7 +16,7 @@ use quipu_maelstrom::{
     encode_request,
 };
 use quipu_node::{KvError, KvRequest, NodeId, Reply, Request, Service, Time, Value};
-use quipu_sim::{Endpoint, Fault, LossCause, Probe, TraceEvent, TraceKind};
+use quipu_sim::{Endpoint, Fault, LossCause, Probe, RefusedSwap, TraceEvent, TraceKind};
 
 use super::fingerprint::Fingerprint;
 use super::nodes::{Halt, HistoryId, Nodes, Packet, Reaction};
@@ -619,7 +619,7 @@ impl Cluster {
         transit: &Transit,
         served: Served,
     ) -> Option<Transit> {
-        let (node, ..) = transit.rpc()?;
+        let (node, service, request) = transit.rpc()?;
         self.record(transit, TraceKind::Received);
 
         let at = self.stamp();
@@ -634,7 +634,8 @@ impl Cluster {
             });
         }
 
-        let packet = nodes.answer(node, &transit.packet, &served.answer);
+        let refusal = RefusedSwap::of(service, request, served.held.as_ref());
+        let packet = nodes.answer(node, &transit.packet, (served.answer, refusal));
         Some(self.send(transit.to(), packet))
     }
 

@@ -1,10 +1,13 @@
 //! Confirms a failure on fresh nodes, and explains it.
 //!
 //! The execution itself is the explanation. `mark` finds the step that goes wrong, and `explanation` names a cause if
-//! that step proves one.
+//! that step proves one. `stall` does the finding for a request without an answer, and `account` relates the changes of
+//! a store to the adds.
 
+mod account;
 mod explanation;
 mod mark;
+mod stall;
 
 use quipu_node::{Reply, Service, Time};
 use quipu_sim::{Endpoint, LossCause, Observation, Probes, StoreChange, TraceEvent, TraceKind};

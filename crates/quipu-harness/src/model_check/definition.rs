@@ -40,7 +40,12 @@ struct Rpc {
     /// The node's requests that were answered before it sent this one.
     predecessors: Set,
     answer: Option<Result<Answer, KvError>>,
+    /// The value that its answer reveals, if it is a refused swap.
+    found: Option<Value>,
 }
+
+/// A possible answer to a request. A refused swap may come with the value that it has found.
+pub(super) type Candidate = (Result<Answer, KvError>, Option<Value>);
 
 impl Rpc {
     const fn is_write(&self) -> bool {
@@ -60,7 +65,8 @@ impl Rpc {
     /// Runs the request on a key that holds `held`. Returns whether that changes it, or `None` if the answer differs.
     fn changes(&self, held: Option<&Value>) -> Option<bool> {
         let evaluation = evaluate(held, &self.request);
-        let is_explained = self.answer.iter().all(|it| *it == evaluation.answer);
+        let is_explained = self.answer.iter().all(|it| *it == evaluation.answer)
+            && self.found.iter().all(|found| Some(found) == held);
         is_explained.then(|| evaluation.changed_value(held).is_some())
     }
 }
@@ -94,17 +100,21 @@ impl Requests {
             key: self.all.iter().position(has_key).unwrap_or(self.all.len()),
             predecessors: known.map(|(index, _)| 1 << index).sum(),
             answer: None,
+            found: None,
         }));
     }
 
-    pub(super) fn answer(&mut self, packet: usize, answer: Result<Answer, KvError>) {
+    pub(super) fn answer(&mut self, packet: usize, (answer, found): Candidate) {
         if let Some(index) = self.index_of(packet) {
-            Rc::make_mut(&mut self.all[index]).answer = Some(answer);
+            let rpc = Rc::make_mut(&mut self.all[index]);
+            rpc.answer = Some(answer);
+            rpc.found = found;
         }
     }
 
     /// The answers that a request can get from the initial value and the values that some node has asked to write.
-    pub(super) fn candidates(&self, request: &KvRequest) -> Vec<Result<Answer, KvError>> {
+    /// With `reveals_values`, there is a refusal for each value that a swap can find.
+    pub(super) fn candidates(&self, request: &KvRequest, reveals_values: bool) -> Vec<Candidate> {
         let same_key = self.all.iter();
         let same_key = same_key.filter(|rpc| key_of(&rpc.request) == key_of(request));
         let written = same_key.filter_map(|rpc| rpc.written()).map(Some);
@@ -112,8 +122,10 @@ impl Requests {
         let mut answers = Vec::new();
         for held in [self.initial.as_ref()].into_iter().chain(written) {
             let answer = evaluate(held, request).answer;
-            if !answers.contains(&answer) {
-                answers.push(answer);
+            let is_revealed = reveals_values && answer == Err(KvError::PreconditionFailed);
+            let candidate = (answer, held.filter(|_| is_revealed).cloned());
+            if !answers.contains(&candidate) {
+                answers.push(candidate);
             }
         }
         answers

@@ -161,6 +161,7 @@ impl Search<'_> {
                     demands: self.demands,
                     bounds: self.bounds,
                     scenario: &scenario,
+                    reads_error_texts: launcher.reads_error_texts(),
                 },
                 watch: self.watch,
                 stats: &mut self.stats,

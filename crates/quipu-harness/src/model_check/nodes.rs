@@ -9,15 +9,16 @@ use std::collections::BTreeMap;
 use std::ops::Add;
 use std::rc::Rc;
 
-use quipu_maelstrom::{Body, body_text, decode_body, decode_kv_request, encode_answer};
+use quipu_maelstrom::{Body, body_text, decode_body, decode_kv_request};
 use quipu_node::{Answer, KvError, KvRequest, Time, Value};
-use quipu_sim::Endpoint;
+use quipu_sim::{Endpoint, RefusedSwap};
 
 use super::Watch;
 use super::coverage::Limit;
 use super::footprint::Footprint;
 use super::spec::Limits;
 use crate::history::StepStderr;
+use crate::world::answer_body;
 use crate::world::stepped::{Instance, Launcher, Message, Start, Stopped};
 
 /// The number of steps that count as much work as a start.
@@ -110,7 +111,8 @@ pub(super) enum Halt {
 /// A time and a message. Without a message, the node's timers fire.
 type Input = (Time, Option<Message>);
 
-type KvResult = Result<Answer, KvError>;
+/// A service's answer, with the values of a refused swap.
+type KvResult = (Result<Answer, KvError>, Option<Box<RefusedSwap>>);
 
 struct History {
     start: Start,
@@ -350,21 +352,22 @@ impl<'a> Nodes<'a> {
     }
 
     /// The packet with a service's answer to a request. Equal answers share one, which saves encoding them again.
-    pub(super) fn answer(&mut self, node: u16, request: &Packet, answer: &KvResult) -> Rc<Packet> {
+    pub(super) fn answer(&mut self, node: u16, request: &Packet, answer: KvResult) -> Rc<Packet> {
         let known = self.answers.entry(request.id).or_default();
-        if let Some((_, packet)) = known.iter().find(|(known, _)| known == answer) {
+        if let Some((_, packet)) = known.iter().find(|(known, _)| *known == answer) {
             return Rc::clone(packet);
         }
 
+        let (result, refusal) = &answer;
         let msg_id = request.fields.get("msg_id").unwrap_or(&Value::Null);
         let message = Message {
             src: request.message.dest,
             dest: Endpoint::Node(node),
-            body: body_text(encode_answer(answer, msg_id)).into(),
+            body: body_text(answer_body(result, refusal.as_deref(), msg_id)).into(),
         };
         self.packets += 1;
         let packet = Packet::unparsed(self.packets, message);
-        known.push((answer.clone(), Rc::clone(&packet)));
+        known.push((answer, Rc::clone(&packet)));
         packet
     }
 

@@ -25,6 +25,8 @@ pub(super) struct Store {
 /// The result of a request.
 pub(super) struct Served {
     pub(super) answer: Result<Answer, KvError>,
+    /// The value that its key held in the state that has answered.
+    pub(super) held: Option<Value>,
     pub(super) observation: Option<Observation>,
 }
 
@@ -66,6 +68,7 @@ impl Store {
         let missed = self.changes[state..].iter();
         Served {
             answer: evaluation.answer,
+            held: held.clone(),
             observation: Some(Observation {
                 request: request.clone(),
                 held,
@@ -90,13 +93,19 @@ impl Store {
     /// The older states that can answer a request of a node. Of those with the same answer, only the oldest is listed,
     /// because the node can still reach the others from there.
     pub(super) fn stale_states(&self, node: u16, request: &KvRequest) -> Vec<usize> {
-        let mut states = self.distinct_states(node, request);
+        let mut states = self.distinct_states(node, request, false);
         states.retain(|state| *state < self.newest());
         states
     }
 
-    /// The oldest state for each outcome that a request of a node can have.
-    pub(super) fn distinct_states(&self, node: u16, request: &KvRequest) -> Vec<usize> {
+    /// The oldest state for each outcome that a request of a node can have. With `reveals_values`, swaps that are
+    /// refused by different values have different outcomes.
+    pub(super) fn distinct_states(
+        &self,
+        node: u16,
+        request: &KvRequest,
+        reveals_values: bool,
+    ) -> Vec<usize> {
         let mut outcomes = Vec::new();
         let mut states = Vec::new();
         for state in self.position(node)..=self.newest() {
@@ -104,7 +113,8 @@ impl Store {
             let evaluation = evaluate(held, request);
             let changes = evaluation.changed_value(held).is_some();
 
-            let outcome = (evaluation.answer, changes);
+            let is_revealed = reveals_values && evaluation.answer.is_err();
+            let outcome = (evaluation.answer, changes, held.filter(|_| is_revealed));
             if (!changes || state == self.newest()) && !outcomes.contains(&outcome) {
                 outcomes.push(outcome);
                 states.push(state);
@@ -132,6 +142,7 @@ impl Store {
         self.push(node, packet, Value::Null, None, timestamp.into());
         Served {
             answer: Ok(Answer::Timestamp(timestamp)),
+            held: None,
             observation: None,
         }
     }

@@ -9,11 +9,11 @@
 //!
 //! Messages between nodes are never lost, because that has no other effect than delivering them last.
 
-use quipu_node::{Answer, KvError, Service, Value};
+use quipu_node::{Service, Value};
 use quipu_sim::Endpoint;
 
 use super::cluster::{Answering, Cluster, Transit};
-use super::definition::{Order, Requests};
+use super::definition::{Candidate, Order, Requests};
 use super::explorer::Count;
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
@@ -36,7 +36,7 @@ pub(super) enum Step {
     /// A service executes the node's request on the state with this number.
     Execute(usize, usize),
     /// The node gets this answer to a request, by [`Rule::Definition`].
-    Answer(usize, Result<Answer, KvError>),
+    Answer(usize, Candidate),
     /// The node gives up waiting for a request or its answer.
     GiveUp(usize),
     /// The node's first timer fires.
@@ -66,6 +66,8 @@ pub(super) struct StepRules<'a> {
     pub(super) demands: Demands,
     pub(super) bounds: Bounds,
     pub(super) scenario: &'a Scenario,
+    /// True if the nodes may learn from the text of a refused swap which value it has found.
+    pub(super) reads_error_texts: bool,
 }
 
 impl StepRules<'_> {
@@ -137,13 +139,15 @@ impl StepRules<'_> {
             }
             Step::Receive(index) => state.cluster.deliver(nodes, *index, Answering::Promptly)?,
             Step::Execute(index, on) => self.execute(nodes, state, *node, *index, *on)?,
-            Step::Answer(index, answer) => {
+            Step::Answer(index, candidate) => {
+                let (answer, held) = candidate.clone();
                 let packet = state.cluster.in_flight[*index].packet.id;
                 let served = Served {
-                    answer: answer.clone(),
+                    answer,
+                    held,
                     observation: order.and_then(|it| it.observation(packet, &state.requests)),
                 };
-                state.requests.answer(packet, answer.clone());
+                state.requests.answer(packet, candidate.clone());
                 state.cluster.answer_with(nodes, *index, served)?;
             }
             Step::GiveUp(index) => {
@@ -224,14 +228,17 @@ impl StepRules<'_> {
 
         let node = match (transit.rpc(), transit.to()) {
             (Some((node, _, request)), _) if self.is_by_definition(transit) => {
-                let answers = state.requests.candidates(request).into_iter();
+                let answers = state
+                    .requests
+                    .candidates(request, self.reads_error_texts)
+                    .into_iter();
                 moves.extend(answers.map(|answer| (node, Step::Answer(index, answer))));
                 node
             }
             (Some((node, service, request)), _) => {
                 let states = match state.cluster.stores.get(&service) {
                     Some(store) if service == Service::SeqKv => {
-                        store.distinct_states(node, request)
+                        store.distinct_states(node, request, self.reads_error_texts)
                     }
                     store => vec![store.map_or(0, Store::newest)],
                 };

@@ -24,7 +24,7 @@ mod tests {
 
     use quipu_maelstrom::{
         Body, ERROR_CODES, ReplyShape, body_text, check_reply, decode_body, decode_init,
-        decode_kv_request, decode_request, encode_answer, encode_request, parse_line,
+        decode_kv_request, decode_request, encode_request, parse_line,
     };
     use quipu_node::{Reply, Request, Rng, Service};
     use quipu_sim::{Endpoint, Intent, SeqKvModel, Services};
@@ -32,6 +32,7 @@ mod tests {
     use super::*;
     use crate::history::{Action, Named, Options, Workload};
     use crate::workload::{ClientView, Generator, rules};
+    use crate::world::answer_body;
 
     /// The examples of a section that start with `mark`.
     fn examples(name: &str, mark: &'static str) -> impl Iterator<Item = &'static str> {
@@ -116,7 +117,8 @@ mod tests {
                     let request = decode_kv_request(service, body).unwrap();
                     let served =
                         services.handle(service, Endpoint::Node(0), &request, Intent::Unknown);
-                    encode_answer(&served.answer.unwrap(), &body["msg_id"]) == *reply
+                    let refusal = served.refusal.as_deref();
+                    answer_body(&served.answer.unwrap(), refusal, &body["msg_id"]) == *reply
                 })
             };
             assert!((0..100).any(answers_as_shown), "{service}");

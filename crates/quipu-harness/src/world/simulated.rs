@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_maelstrom::{
-    ReplyShape, body_text, encode_kv_request, encode_reply, encode_request,
-};
+use quipu_maelstrom::{ReplyShape, body_text, encode_kv_request, encode_reply, encode_request};
 use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
     Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, PlacedFault, Probes,
@@ -217,7 +215,10 @@ fn body_of(message: &Message) -> String {
             question, request, ..
         } => encode_kv_request(request, number(question), &mut body),
         Message::Answer {
-            question, result, refusal, ..
+            question,
+            result,
+            refusal,
+            ..
         } => {
             let in_reply_to = number(question).into();
             return body_text(answer_body(result, refusal.as_deref(), &in_reply_to));

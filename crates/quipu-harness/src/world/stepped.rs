@@ -17,6 +17,11 @@ pub trait Launcher {
     /// Starts a node without memory and files. Its first message must be `init`.
     fn launch(&self, start: Start) -> Result<Box<dyn Instance>, Stopped>;
 
+    /// False if the nodes see only the kind of a store's error, so that a search need not try each of its texts.
+    fn reads_error_texts(&self) -> bool {
+        true
+    }
+
     /// Keeps the calling thread and its nodes on one core until the result is dropped, if that makes steps faster.
     fn pin(&self) -> Option<Box<dyn std::any::Any>> {
         None

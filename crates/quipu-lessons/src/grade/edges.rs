@@ -1,23 +1,31 @@
 //! Scenes at the edges of what a task teaches: skewed clocks, a long absence, similar values and long typing.
 //!
-//! Each is a [`Session`] without concurrent updates, so that it has one right result. Each function returns the reason
+//! Each is a [`Session`] that has one right result. Each function returns the reason
 //! why the node fails, or `None` if it passes.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use quipu_harness::history::Workload;
 use quipu_harness::text::{counted, printable};
+use quipu_sim::Endpoint;
 use serde_json::{Value as Json, json};
 
 use super::SubjectError;
 use super::scene::{Action, Link};
 use super::session::{Deviation, Session};
-use super::stage::{Stage, add};
+use super::stage::{LATENCY, Stage, add};
 
 /// The difference between two clocks, and the length of an absence. It is longer than a session waits for a value.
 const MINUTES: u64 = 2;
 const LEAP: Duration = Duration::from_secs(60 * MINUTES);
+
+/// The milliseconds in which a node writes to each peer. No common tick divides them, so no step meets a timer.
+const ROUND: f64 = 1013.0;
+
+/// The number of messages on each link that arrive late.
+const MAX_LATE_MESSAGES: usize = 4;
 
 /// A request, and the value that all nodes must show after it.
 type Update = (Json, Json);
@@ -116,9 +124,85 @@ pub(super) fn similar_values(stage: &Stage<'_>) -> Reason {
         ],
         _ => return Ok(None),
     };
-    play(stage, |session| {
+    let reason = play(stage, |session| {
         take_turns(session, stage.nodes(), &updates)
-    })
+    })?;
+    reason.map_or_else(|| crossed_adds(stage), |reason| Ok(Some(reason)))
+}
+
+/// Catches nodes that take equal values for equal states, as by a digest of their elements. n0 and n1 each add and
+/// remove the same element, and then receive each other's add. All nodes show it, until they exchange the removals.
+fn crossed_adds(stage: &Stage<'_>) -> Reason {
+    let workload = stage.options.workload;
+    if !matches!(workload, Workload::OrSet | Workload::Cart) || stage.options.node_count < 2 {
+        return Ok(None);
+    }
+    let updates = dependent_updates(workload);
+    let ((addition, _), (removal, expected)) = (&updates[0], &updates[1]);
+
+    let (result, _) = stage.play(stage.cluster(LATENCY), |player| {
+        stage.set_all_links(player, 0.0, Action::Cut);
+        let session = &mut Session::new(player);
+        session.wait(ROUND);
+
+        // After each pair of updates, the messages from before it arrive. A node that pulls gets its data that way.
+        for update in [addition, removal] {
+            let late = last_lost_messages(session);
+            for node in [0, 1] {
+                let reply = session.ask(node, update.clone());
+                if reply.is_null() || reply["type"] == "error" {
+                    return Ok(());
+                }
+            }
+            session.wait(ROUND);
+            deliver_through_cut(stage, session, late);
+        }
+
+        let now = session.player.now();
+        stage.set_all_links(session.player, now, Action::Heal);
+        session.await_value(stage.nodes(), expected)
+    })?;
+
+    Ok(result.err().map(|Deviation { node, shown }| {
+        format!(
+            "n0 and n1 each received `{addition}` and then `{removal}`. The messages about the adds arrived late, and those \
+             about the removals were lost. A minute after the network had healed, n{node} showed {} instead of \
+             `{expected}`. Nodes that show the same value may still know different changes, and must exchange them.",
+            quoted(&shown)
+        )
+    }))
+}
+
+/// The actions that send the last lost messages of each link again, in their order.
+fn last_lost_messages(session: &mut Session<'_, '_>) -> Vec<Action> {
+    let now = session.player.now();
+    let mut counts = BTreeMap::new();
+    let mut actions = Vec::new();
+    for message in session.player.run_until(now).between_nodes().rev() {
+        let count = counts.entry((message.from, message.to)).or_insert(0);
+        if let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to)
+            && message.is_lost
+            && message.is_verbatim
+            && *count < MAX_LATE_MESSAGES
+        {
+            *count += 1;
+            let body = message.text.clone();
+            actions.push(Action::Send { from, to, body });
+        }
+    }
+    actions.reverse();
+    actions
+}
+
+/// Opens all links for just long enough that these messages arrive. The answers to them are lost.
+fn deliver_through_cut(stage: &Stage<'_>, session: &mut Session<'_, '_>, messages: Vec<Action>) {
+    let now = session.player.now();
+    stage.set_all_links(session.player, now, Action::Heal);
+    for message in messages {
+        session.player.schedule(now, message);
+    }
+    stage.set_all_links(session.player, now + 1.5 * LATENCY, Action::Cut);
+    session.wait(3.0 * LATENCY);
 }
 
 /// True if a set can hold a string. The test runs add only numbers, so a node need not.

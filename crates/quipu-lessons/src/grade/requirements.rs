@@ -51,7 +51,7 @@ pub(super) enum Requirement {
     SkewedClocks,
     /// A node that was cut off for minutes brings nothing back.
     LongAbsence,
-    /// Values that are nearly or exactly equal are not confused.
+    /// Values that are nearly or exactly equal are not confused, and neither are states that show equal values.
     SimilarValues,
     /// Many characters that are typed at one place keep their order.
     LongTyping,

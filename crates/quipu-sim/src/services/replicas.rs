@@ -28,11 +28,7 @@ impl Replicas {
     }
 
     /// Carries out one request; no answer if the store does not know such a request.
-    pub(super) fn handle(
-        &mut self,
-        request: &KvRequest,
-        rng: &mut Rng,
-    ) -> Served {
+    pub(super) fn handle(&mut self, request: &KvRequest, rng: &mut Rng) -> Served {
         let Some(key) = key_of(request) else {
             return Served::default();
         };

@@ -269,6 +269,39 @@ fn observing_changes_no_answer() {
 }
 
 #[test]
+fn every_store_names_the_value_that_refuses_a_swap() {
+    let models = [
+        SeqKvModel::Maelstrom,
+        SeqKvModel::Strict,
+        SeqKvModel::Adversary,
+        SeqKvModel::Lazy,
+    ];
+    for model in models {
+        for service in [Service::SeqKv, Service::LinKv, Service::LwwKv] {
+            let mut services = services(model, 1);
+            let mut rng = Rng::new(2);
+            let mut refusals = 0;
+            for _ in 0..300 {
+                let [from, to] = [(); 2].map(|()| i64::try_from(rng.below(3)).unwrap());
+                let caller = [N0, N1][rng.index(2)];
+                let request = [write("x", to), cas("x", from, to)];
+                let request = &request[rng.index(2)];
+                let served = services.handle(service, caller, request, Intent::Unknown);
+
+                let is_refused = served.answer == Some(Err(KvError::PreconditionFailed));
+                assert_eq!(served.refusal.is_some(), is_refused, "{service} {model}");
+                refusals += usize::from(is_refused);
+                if let Some((refusal, seen)) = served.refusal.zip(served.observation) {
+                    let expected = format!("current value {} is not {from}", seen.held.unwrap());
+                    assert_eq!(refusal.to_string(), expected, "{service} {model}");
+                }
+            }
+            assert!(refusals > 0, "{service} {model}");
+        }
+    }
+}
+
+#[test]
 fn lin_kv_is_one_map_and_the_oracle_counts() {
     let mut services = services(SeqKvModel::Maelstrom, 1);
     let mut ask = |service, caller, request: &KvRequest| {

@@ -16,6 +16,8 @@ impl Failure {
             Mistake::StaleRead(read) => self.stale_read_cause(read)?,
             Mistake::UnawaitedFence(node) => overtaken_fence_cause(node),
             Mistake::MissingKey(call) => self.missing_key_cause(call, mark.at)?,
+            Mistake::DoubledAdd(amount) => self.doubled_add_cause(mark.at, amount)?,
+            Mistake::EndlessRetry => self.endless_retry_cause(mark.at)?,
             Mistake::OldMessage { is_duplicate } => old_message_cause(is_duplicate),
         };
         Some(Cause {
@@ -41,6 +43,28 @@ impl Failure {
             "Lost update: {node} overwrote {old} with {value} in key {key}, so `add {lost}` is lost"
         );
         Some((CauseKind::LostUpdate, "lost-update", sentence))
+    }
+
+    fn doubled_add_cause(&self, at: Time, amount: i128) -> Option<Explanation> {
+        let (event, seen) = self.observation_at(at)?;
+        let (node, key) = (event.to, key_of(&seen.request)?);
+        let sentence = format!(
+            "Doubled add: {node} adds {amount} to key {key} again, although it has stored that amount before"
+        );
+        Some((CauseKind::DoneTwice, "retries", sentence))
+    }
+
+    fn endless_retry_cause(&self, at: Time) -> Option<Explanation> {
+        let (event, seen) = self.observation_at(at)?;
+        let (store, node) = (event.from, event.to);
+        let reason = match &seen.held {
+            Some(_) => "The value has changed, so each attempt must start from a new read",
+            None => "The key is missing, and the swap does not ask to create it",
+        };
+
+        let sentence =
+            format!("Endless retry: {node} repeats a swap that {store} has refused. {reason}");
+        Some((CauseKind::EndlessRetries, "compare-and-swap", sentence))
     }
 
     fn missing_key_cause(&self, call: usize, at: Time) -> Option<Explanation> {

@@ -6,12 +6,17 @@
 //!
 //! A learner can change only the program. So if a fault is decisive, but a step of a node does the damage, that step
 //! gets the mark.
+//!
+//! A mark is a claim. A decisive step may be correct, as the swap of a rival is. It then gets no mark, and the execution
+//! has none unless another step is shown to be wrong.
 
 use std::mem::discriminant;
 
 use quipu_node::{KvRequest, Reply, Time, Value};
-use quipu_sim::{Endpoint, Observation, TraceEvent, TraceKind, evaluate, key_of};
+use quipu_sim::{Endpoint, Observation, TraceEvent, TraceKind, key_of};
 
+use super::account::Account;
+use super::stall::is_refused;
 use super::{Failure, final_sum, is_stale};
 use crate::check::AcceptableSums;
 use crate::history::Action;
@@ -39,25 +44,29 @@ pub(super) enum Mistake {
     UnawaitedFence(u16),
     /// The call with this index fails as soon as the store reports a missing key.
     MissingKey(usize),
+    /// A change stores adds with this amount for the second time.
+    DoubledAdd(i128),
+    /// A swap is repeated without end, although the store refuses it each time.
+    EndlessRetry,
     /// An old message changes a value.
     OldMessage { is_duplicate: bool },
 }
 
 impl Mark {
-    const fn proving(mut self, mistake: Mistake) -> Self {
+    pub(super) const fn proving(mut self, mistake: Mistake) -> Self {
         self.mistake = Some(mistake);
         self
     }
 }
 
 impl Failure {
-    /// The step that goes wrong. `None` if the reruns single out no step.
+    /// The step that goes wrong. `None` if no step can be singled out.
     pub(super) fn mark(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
         Ok(match &self.violation {
             Violation::Crash(crash) => Some(self.step(crash.at)),
-            Violation::Unanswered(call) => Some(self.step(self.cluster.calls[*call].invoked)),
-            Violation::Unserved(call) => Some(self.mark_unserved(*call)),
-            Violation::MissedAdd { read, .. } => self.stale_answer(*read),
+            Violation::Unanswered(call) => self.mark_stall(&self.cluster.calls[*call]),
+            Violation::Unserved(call) => self.mark_unserved(*call),
+            Violation::MissedAdd { read, .. } => self.mark_missed_add(*read),
             Violation::Changed(old) => Some(self.step(old.arrived).proving(Mistake::OldMessage {
                 is_duplicate: old.is_duplicate,
             })),
@@ -65,7 +74,7 @@ impl Failure {
         })
     }
 
-    fn mark_unserved(&self, index: usize) -> Mark {
+    fn mark_unserved(&self, index: usize) -> Option<Mark> {
         let call = &self.cluster.calls[index];
         let last_answer = call
             .reply
@@ -73,21 +82,47 @@ impl Failure {
             .and_then(|(at, _)| self.observation_at(*at));
         if let Some((event, seen)) = last_answer
             && seen.held.is_none()
-            && evaluate(None, &seen.request).answer.is_err()
+            && is_refused(seen)
         {
-            return self.step(event.at).proving(Mistake::MissingKey(index));
+            return Some(self.step(event.at).proving(Mistake::MissingKey(index)));
         }
 
         // The search has tried the same operations without the kill.
         let kill = self.cluster.faults.first().map(|(at, _)| self.step(*at));
-        self.reply(call)
-            .or(kill)
-            .unwrap_or_else(|| self.step(call.invoked))
+        self.reply(call).or_else(|| self.mark_stall(call)).or(kill)
+    }
+
+    /// Marks the step that keeps an acknowledged add from the read with this index.
+    fn mark_missed_add(&self, index: usize) -> Option<Mark> {
+        let read = &self.cluster.calls[index];
+        if let Some(stale) = self.stale_answer(index) {
+            return Some(stale);
+        }
+        if self.observations_during(index).next().is_none() {
+            return self.reply(read);
+        }
+
+        let (replied, Reply::Counter(sum)) = read.reply.as_ref()? else {
+            return None;
+        };
+        let account = self.account(*replied, |total| total == *sum);
+        let of_account = account.and_then(|account| {
+            self.only_wrong_change(&account)
+                .or_else(|| self.only_unstored_add(&account, read.invoked))
+        });
+        of_account.or_else(|| self.misread(read))
     }
 
     fn mark_wrong_result(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
-        if let Some(mark) = self.overtaken_read().or_else(|| self.stale_final_read()) {
-            return Ok(Some(mark));
+        let account = self
+            .wrong_sum()
+            .and_then(|(_, sum, _)| self.account(self.cluster.stamp(), |total| total == sum));
+        let evident = (account.as_ref().and_then(|it| self.doubled_add(it)))
+            .or_else(|| self.overtaken_read())
+            .or_else(|| self.stale_answer(self.wrong_final_read()?))
+            .or_else(|| self.misread(&self.cluster.calls[self.wrong_final_read()?]));
+        if evident.is_some() {
+            return Ok(evident);
         }
 
         let has_values = self.recording.probes.is_some();
@@ -104,10 +139,68 @@ impl Failure {
         if has_values {
             return Ok(None);
         }
-        self.mark_decisive_step(nodes)
+        let decisive = self.mark_decisive_step(nodes, account.as_ref())?;
+        Ok(decisive.or_else(|| {
+            let account = account.as_ref()?;
+            self.only_wrong_change(account)
+                .or_else(|| self.only_unstored_add(account, self.cluster.stamp()))
+        }))
     }
 
-    fn mark_decisive_step(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
+    /// The first change that stores an add again, if the final sum is off in that direction.
+    fn doubled_add(&self, account: &Account) -> Option<Mark> {
+        let first = account.unexplained.first()?;
+        let amount = first.repeated?;
+        let (_, sum, acceptable) = self.wrong_sum()?;
+
+        let mut bounds = acceptable
+            .intervals()
+            .iter()
+            .flat_map(|(low, high)| [low, high]);
+        let is_excess = acceptable.contains(sum.saturating_sub(amount))
+            || bounds.all(|bound| sum.cmp(bound) == amount.cmp(&0));
+        is_excess.then(|| self.step(first.at).proving(Mistake::DoubledAdd(amount)))
+    }
+
+    /// The change of the sum that no add explains, if there is exactly one.
+    fn only_wrong_change(&self, account: &Account) -> Option<Mark> {
+        let [change] = &account.unexplained[..] else {
+            return None;
+        };
+        Some(Mark {
+            mistake: self.replacement_at(change.at).map(|_| Mistake::Overwrite),
+            ..self.step(change.at)
+        })
+    }
+
+    /// The acknowledgement before a time of an add that was not stored, if nothing else is wrong with the account.
+    fn only_unstored_add(&self, account: &Account, before: Time) -> Option<Mark> {
+        let calls = self.cluster.calls.iter().enumerate();
+        let mut unstored = calls.filter(|(index, call)| {
+            matches!(call.reply, Some((at, Reply::AddOk)) if at < before)
+                && !account.stored.contains(index)
+        });
+        // An account without a stored add may be that of another key.
+        let is_sound = account.unexplained.is_empty() && !account.stored.is_empty();
+        let (_, first) = unstored.next().filter(|_| is_sound)?;
+        self.reply(first).filter(|_| unstored.next().is_none())
+    }
+
+    /// The wrong reply to a read, if every acknowledged add was rightly stored before the read began.
+    fn misread(&self, read: &Call) -> Option<Mark> {
+        let acknowledged: i128 = self.cluster.acknowledged(read.invoked).sum();
+        let account = self.account(read.invoked, |total| total == acknowledged)?;
+        let is_sound = account.unexplained.is_empty() && !account.stored.is_empty();
+        self.reply(read)
+            .filter(|_| is_sound && self.cluster.faults.is_empty())
+    }
+
+    /// Marks the decisive step, or a write that leads to it. The `account` is that of the wrong sum.
+    fn mark_decisive_step(
+        &self,
+        nodes: &mut Nodes<'_>,
+        account: Option<&Account>,
+    ) -> Result<Option<Mark>, Halt> {
         let checkpoints = &self.recording.checkpoints;
         let mut waits = Waits::default();
         let is_doomed = |state: &Cluster| {
@@ -141,19 +234,52 @@ impl Failure {
         if updates.count() <= 1 && self.recording.faults.is_empty() && (is_reply || index == 0) {
             return Ok(None);
         }
-        let step = (index > 0).then(|| self.step(decisive));
-        Ok(self.false_acknowledgement(decisive).or(step))
+        if let Some(add) = self.lost_add_acknowledged_at(decisive) {
+            let is_stored = account.is_some_and(|it| it.stored.contains(&add));
+            return Ok(self.reply(&self.cluster.calls[add]).filter(|_| !is_stored));
+        }
+        if index == 0
+            || self.is_sound_change(nodes, &checkpoints[index - 1], &checkpoints[index])?
+        {
+            return Ok(None);
+        }
+        Ok(Some(self.step(decisive)))
     }
 
-    /// The acknowledgement, in the step at this time, of the add that the final sum lacks.
-    fn false_acknowledgement(&self, time: Time) -> Option<Mark> {
-        let is_lost = |call: &&Call| match (&call.action, &call.reply) {
+    /// True if the step before the state `after` changes a counter's store, but the sum only by adds of clients.
+    fn is_sound_change(
+        &self,
+        nodes: &mut Nodes<'_>,
+        before: &Cluster,
+        after: &Cluster,
+    ) -> Result<bool, Halt> {
+        let seen = self.observation_at(after.stamp());
+        if !after.spec().is_counter() || !seen.is_some_and(|(_, seen)| seen.changed) {
+            return Ok(false);
+        }
+
+        let sums = sum_from(nodes, before)?.zip(sum_from(nodes, after)?);
+        let open = after
+            .calls
+            .iter()
+            .filter_map(|call| match (&call.action, &call.reply) {
+                (_, Some((replied, _))) if *replied <= before.stamp() => None,
+                (Action::Add(delta), _) => Some(*delta),
+                _ => None,
+            });
+        let open: Vec<_> = open.collect();
+        Ok(sums.is_none_or(|(old, new)| AcceptableSums::new(old, &open).contains(new)))
+    }
+
+    /// The index of the add that is acknowledged in the step at this time, and that the final sum lacks.
+    fn lost_add_acknowledged_at(&self, time: Time) -> Option<usize> {
+        let is_lost = |call: &Call| match (&call.action, &call.reply) {
             (Action::Add(delta), Some((at, Reply::AddOk))) => {
                 *at == time && self.lacks((*delta).into())
             }
             _ => false,
         };
-        self.reply(self.cluster.calls.iter().rfind(is_lost)?)
+        self.cluster.calls.iter().rposition(is_lost)
     }
 
     /// The last write that changes the sum, unless its node merely adds what its clients have asked for. A swap does not
@@ -278,11 +404,11 @@ impl Failure {
         self.cluster.nodes().any(is_right).then_some(mark)
     }
 
-    /// The stale answer behind the first wrong final read.
-    fn stale_final_read(&self) -> Option<Mark> {
+    /// The index of the first wrong final read of a counter.
+    fn wrong_final_read(&self) -> Option<usize> {
         let (node, ..) = self.wrong_sum()?;
         let mut calls = self.cluster.calls.iter();
-        self.stale_answer(calls.position(|call| call.is_final && call.node == node)?)
+        calls.position(|call| call.is_final && call.node == node)
     }
 
     /// The last stale answer during a call, unless its node got a current one for the same key afterwards.
@@ -297,7 +423,7 @@ impl Failure {
     }
 
     /// Marks the event with which the step at this time begins.
-    fn step(&self, at: Time) -> Mark {
+    pub(super) fn step(&self, at: Time) -> Mark {
         let first = self.recording.trace.iter().find(|event| event.at == at);
         Mark {
             at,

@@ -39,8 +39,10 @@ fn served(model: SeqKvModel, callers: u64, count: usize, rng: &mut Rng) -> Reque
         let answer = handled.answer.expect("it knows such requests");
 
         requests.send(node, packet, &request);
-        assert!(requests.candidates(&request).contains(&answer));
-        requests.answer(packet, answer);
+        let seen = handled.observation.filter(|_| handled.refusal.is_some());
+        let candidate = (answer, seen.and_then(|seen| seen.held));
+        assert!(requests.candidates(&request, true).contains(&candidate));
+        requests.answer(packet, candidate);
     }
     requests
 }

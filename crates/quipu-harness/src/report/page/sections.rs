@@ -152,7 +152,11 @@ fn story_items(data: &PageData) -> String {
         write!(items, "<li>{}", escape(&shorten(text, MAX_ITEM_CHARS))).expect(TO_STRING);
         if let Some(log) = data.story_stderr.get(&index) {
             let (node, lines) = (escape(&log.node), escape(&log.lines.join("\n")));
-            write!(items, "<pre class='log'><b>stderr of {node}</b>\n{lines}</pre>").expect(TO_STRING);
+            write!(
+                items,
+                "<pre class='log'><b>stderr of {node}</b>\n{lines}</pre>"
+            )
+            .expect(TO_STRING);
         }
         items.push_str("</li>");
     }

@@ -5,8 +5,7 @@
 use std::sync::Arc;
 
 use quipu_maelstrom::{
-    Body, LineError, body_text, decode_body, decode_kv_request, encode_answer, parse_raw_line,
-    write_raw_line,
+    Body, LineError, body_text, decode_body, decode_kv_request, parse_raw_line, write_raw_line,
 };
 use quipu_node::{Service, Time, Value};
 use quipu_sim::{DeliveryOutcome, Endpoint, Envelope, Intent, TraceEvent, TraceKind};
@@ -15,6 +14,7 @@ use super::mistakes::{hint, quoted};
 use super::probing::Probing;
 use super::world::ProcessWorld;
 use crate::history::MistakeKind;
+use crate::world::answer_body;
 use crate::world::{World, label};
 
 /// The body of a message and the sender that it names.
@@ -356,7 +356,7 @@ impl ProcessWorld {
                 now,
                 from,
                 envelope.from,
-                encode_answer(&answer, in_reply_to),
+                answer_body(&answer, served.refusal.as_deref(), in_reply_to),
             );
         }
     }

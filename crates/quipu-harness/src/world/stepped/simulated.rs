@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quipu_maelstrom::{
-    decode_answer, decode_init, decode_request, encode_kv_request, encode_reply,
+    decode_answer, decode_body, decode_init, decode_request, encode_kv_request, encode_reply,
 };
 use quipu_node::{
     Effect, Event, Identity, KvError, NodeHost, NodeId, PeerMessage, PendingRpcs, REPLY_WITHIN,
@@ -73,6 +73,10 @@ impl Launcher for Simulated {
             records: 0,
             sent: Vec::new(),
         }))
+    }
+
+    fn reads_error_texts(&self) -> bool {
+        self.untimed_seed.is_none()
     }
 }
 
@@ -167,6 +171,11 @@ impl Machine {
                     self.clock = self.clock.max(deadline);
                 }
                 let is_awaited = self.rpcs.remove(question) || deadline.is_some();
+                if is_awaited && result == Err(KvError::PreconditionFailed) {
+                    self.host
+                        .as_mut()?
+                        .note_error_text(&ErrorText(&message.body));
+                }
                 is_awaited.then_some(Event::Answer { question, result })
             }
             Endpoint::Node(_) => {
@@ -262,6 +271,20 @@ impl Machine {
             let src = Endpoint::Node(self.start.node);
             self.sent.push(Message { src, dest, body });
         }
+    }
+}
+
+/// Displays the field `text` of a body. Most nodes ignore it, so the body is parsed only then.
+struct ErrorText<'a>(&'a str);
+
+impl std::fmt::Display for ErrorText<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let body = decode_body(self.0).unwrap_or_default();
+        f.write_str(
+            body.get("text")
+                .and_then(Value::as_text)
+                .unwrap_or_default(),
+        )
     }
 }
 

@@ -109,6 +109,7 @@ impl GivenFlags {
         } else if subject.program.ignores_names(options) {
             self.warn_about_names("--node-count differs from their number");
         }
+        self.warn_about_count_as_name(options, subject);
 
         if subject.is_real_time() {
             self.warn("hop", "the program runs in real time");
@@ -120,6 +121,19 @@ impl GivenFlags {
         self.warn_without_program();
         self.warn("hop", "servers run in real time");
         self.warn("seq-kv", "servers do not use that store");
+    }
+
+    /// Warns if `-n 5` has given the only node the name 5. It looks like a count, but Jepsen reads it as a name.
+    fn warn_about_count_as_name(&self, options: &Options, subject: NodeUnderTest<'_>) {
+        if let [name] = &subject.program.another_node[..]
+            && options.node_count == 1
+            && !self.contains("node-count")
+            && name.trim().parse::<u16>().is_ok_and(|count| count > 1)
+        {
+            eprint_line(format!(
+                "warning: -n {name} runs one node with the name {name}, as in Maelstrom; for {name} nodes, use --node-count {name}"
+            ));
+        }
     }
 
     fn warn_without_program(&self) {
