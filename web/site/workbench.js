@@ -77,17 +77,17 @@ export class Workbench {
     this.many = h("button", { type: "button", class: "many", title: "Measures the failure rate", onclick: () => this.runMany() });
     this.starts = h("div", { class: "choices" });
     this.note = h("div", { class: "from-link" });
+    const editor = h("div", { class: "editor" },
+      h("div", { class: "bars" },
+        h("div", { class: "bar" }, this.languages(), this.starts),
+        h("div", { class: "bar" }, this.once, this.checks, this.many,
+          shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
+          downloadSheet(task, () => this.program))),
+      this.note, this.editor.element,
+      h("p", { class: "hint keys" }, "Ctrl+Enter runs the code. Escape, then Tab leaves the editor."));
+    // The editor is sticky within the desk. The figures stand outside it, so that the editor cannot slide over them.
     this.element = h("section", { class: "workbench", "aria-label": "Code and tests" },
-      this.brief(),
-      h("div", { class: "editor" },
-        h("div", { class: "bars" },
-          h("div", { class: "bar" }, this.languages(), this.starts),
-          h("div", { class: "bar" }, this.once, this.checks, this.many,
-            shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
-            downloadSheet(task, () => this.program))),
-        this.note, this.editor.element,
-        h("p", { class: "hint keys" }, "Ctrl+Enter runs the code. Escape, then Tab leaves the editor.")),
-      this.results, this.evidence);
+      h("div", { class: "desk" }, this.brief(), editor, this.results), this.evidence);
     this.showStarts();
     this.showNote();
   }
